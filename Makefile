@@ -64,7 +64,7 @@ docs: $(INSTALLED)
 CHECK_TESTS := \
 	tests/test_layout.py tests/compatibility/test_public_interface.py tests/compatibility/test_stored_data.py \
 	tests/schema/changes tests/schema/ddl tests/schema/types \
-	tests/engine/mvcc tests/engine/txn tests/engine/replication tests/engine/query/test_golden.py \
+	tests/engine/mvcc tests/engine/txn tests/engine/distributed tests/engine/replication tests/engine/query/test_golden.py \
 	tests/differential/test_sql_cases.py tests/hostile tests/tpch \
 	tests/cluster/core tests/cluster/replica/test_replica.py tests/cluster/transport/test_wire.py \
 	tests/simulation/test_core_schedules.py tests/simulation/test_restart_schedules.py \

@@ -11,7 +11,7 @@ from typing import NamedTuple, Protocol
 
 from exdbsql.cluster.core.spool import Spool
 from exdbsql.schema.distribution.shipment import Condition, Inventory, Progress, ScratchMap, TableShipment
-from exdbsql.schema.model.difference import Sides
+from exdbsql.schema.model.printing.difference import Sides
 from exdbsql.schema.threads.steps import Steps
 
 Vector = Mapping[int, int]

@@ -1,7 +1,7 @@
 """The database engine: local commits, two-phase commits through the replicated log, and DDL.
 
-`Database` joins transactions, DDL execution and replication. Its base class in :mod:`exdbsql.engine.txn.state` holds
-the tables and publishes versions.
+`Database` joins transactions, DDL execution and replication. Its base class in :mod:`exdbsql.engine.txn.shared.state`
+holds the tables and publishes versions.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -15,39 +15,40 @@ from exdbsql.engine.ddl.node_local_rows import node_local_writes
 from exdbsql.engine.ddl.rehearsal import rehearsed_locally
 from exdbsql.engine.ddl.remote_ddl import follow_remote_ddl, must_follow
 from exdbsql.engine.ddl.transactional import drop_temporary, execute_in_transaction
+from exdbsql.engine.distributed.exchange import Exchange
 from exdbsql.engine.mvcc.base.gc_tuning import BULK
 from exdbsql.engine.mvcc.dots.version_vectors import origin_of
 from exdbsql.engine.mvcc.tables.overlay import Overlay
 from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.replication import replicated_state
-from exdbsql.engine.replication.distributed import Exchange
 from exdbsql.engine.replication.snapshot_import import SnapshotImport
-from exdbsql.engine.txn import commits, constraints
-from exdbsql.engine.txn.certification import certify, proven_changes, resolve
+from exdbsql.engine.txn import commits
+from exdbsql.engine.txn.altering.resolved_ddl import ResolvedDdl
+from exdbsql.engine.txn.certifying.certification import certify, proven_changes, resolve
+from exdbsql.engine.txn.certifying.index_keys import CostlyKeys
+from exdbsql.engine.txn.certifying.moved_rows import with_guessed_origins
+from exdbsql.engine.txn.certifying.serialized_read_set import serialize_reads
+from exdbsql.engine.txn.certifying.write_set import WriteSet, write_set_of
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
-from exdbsql.engine.txn.disk_faults import require_room
-from exdbsql.engine.txn.index_keys import CostlyKeys
+from exdbsql.engine.txn.integrity import constraints
 from exdbsql.engine.txn.large.publication import spill_for_commit
-from exdbsql.engine.txn.moved_rows import with_guessed_origins
-from exdbsql.engine.txn.read_set import ReadSet
-from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
+from exdbsql.engine.txn.reading.read_set import ReadSet
 from exdbsql.engine.txn.serializable import (
     SerializableTransaction,
     check_pending,
     check_reads,
     local_part,
 )
-from exdbsql.engine.txn.serialized_read_set import serialize_reads
-from exdbsql.engine.txn.state import EngineState
+from exdbsql.engine.txn.shared.disk_faults import require_room
+from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.engine.txn.system.stream_events import guarded_values, note_definitions, note_deletions
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.waivers import waivers_of
-from exdbsql.engine.txn.write_set import WriteSet, write_set_of
 from exdbsql.schema.errors import ConflictError, Error, InternalError
-from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import REPLICATED, TableKind
+from exdbsql.schema.model.objects.table import REPLICATED, TableKind
+from exdbsql.schema.model.statements.ddl_statements import DdlStatement
 
 
 class _AlteredTableError(Exception):

@@ -33,14 +33,14 @@ from exdbsql.engine.durability.storage import Storage
 from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.replication.cluster_seed import ClusterSeed
-from exdbsql.replication.damaged_start import has_other_voters
+from exdbsql.replication.durability.damaged_start import has_other_voters
+from exdbsql.replication.durability.node_storage import NodeStorage
+from exdbsql.replication.durability.storage_health import repairs_itself, storage_state
 from exdbsql.replication.exchange_store import ClusterExchangeStore
 from exdbsql.replication.joining import packed_definitions
 from exdbsql.replication.logged_sequences import ReplicatedSequences
-from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.replication.replicator import Replication
 from exdbsql.replication.site_commands import SiteCommands
-from exdbsql.replication.storage_health import repairs_itself, storage_state
 from exdbsql.schema.credentials.keyring import Keyring
 from exdbsql.schema.ddl.files import canonical
 from exdbsql.schema.errors import (
@@ -52,7 +52,7 @@ from exdbsql.schema.errors import (
 )
 from exdbsql.schema.files.local_paths import refuse_url
 from exdbsql.schema.model import dictionary as model
-from exdbsql.schema.model.table import StorageOption, TableKind
+from exdbsql.schema.model.objects.table import StorageOption, TableKind
 from exdbsql.server import name_lock
 from exdbsql.server.shared_database import SharedDatabase, Wanted, open_shared
 

@@ -5,14 +5,14 @@ from typing import Any
 
 from exdbsql.schema.errors import ProgrammingError, ProtocolError
 from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA
-from exdbsql.schema.model.access import INITIAL_ACCESS, access_from_wire, access_to_wire
 from exdbsql.schema.model.dictionary import CODE_PARTS, Dictionary
-from exdbsql.schema.model.entry_wire import part_from_wire, part_to_wire, value_from_wire, value_to_wire
-from exdbsql.schema.model.layouts import NO_LAYOUTS, layouts_from_wire, layouts_to_wire
-from exdbsql.schema.model.lookups import Term
-from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS
-from exdbsql.schema.model.parts import Entry
-from exdbsql.schema.model.table import (
+from exdbsql.schema.model.entries.entry_wire import part_from_wire, part_to_wire, value_from_wire, value_to_wire
+from exdbsql.schema.model.entries.layouts import NO_LAYOUTS, layouts_from_wire, layouts_to_wire
+from exdbsql.schema.model.entries.lookups import Term
+from exdbsql.schema.model.entries.optional_parts import OPTIONAL_PARTS
+from exdbsql.schema.model.entries.parts import Entry
+from exdbsql.schema.model.objects.access import INITIAL_ACCESS, access_from_wire, access_to_wire
+from exdbsql.schema.model.objects.table import (
     CommentKey,
 )
 from exdbsql.schema.structures.copies import replace

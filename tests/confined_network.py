@@ -4,8 +4,8 @@ from exchange_network import Network
 
 import exdbsql
 from exdbsql.commands.exchange_tables import ExchangeTables
-from exdbsql.schema.model.admissions import Admission
-from exdbsql.schema.model.ddl_statements import AccessChange
+from exdbsql.schema.model.objects.admissions import Admission
+from exdbsql.schema.model.statements.ddl_statements import AccessChange
 
 
 class ConfinedNetwork(Network):

@@ -2,8 +2,8 @@
 
 import exdbsql.engine.query.prepare  # noqa: F401  # registers the compiler of definitions
 from exdbsql.engine.compat import text_ddl
-from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
-from exdbsql.engine.txn.write_set import WriteSet
+from exdbsql.engine.txn.altering.resolved_ddl import ResolvedDdl
+from exdbsql.engine.txn.certifying.write_set import WriteSet
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error
 from exdbsql.schema.types import codec

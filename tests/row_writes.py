@@ -1,6 +1,6 @@
 """Changes rows without SQL, through the steps that generated code calls."""
 
-from exdbsql.engine.txn.reads import Reads
+from exdbsql.engine.txn.reading.reads import Reads
 from exdbsql.engine.txn.triggers.relations import NO_TRIGGERS
 from exdbsql.engine.txn.writes.statement import Statement
 

@@ -48,7 +48,7 @@ def private_uses(text):
 def test_no_other_package_uses_the_private_parts_of_a_store():
     paths = {path.resolve() for layer in ("exdbsql", "engine", "shell") for path in (ROOT / layer).rglob("*.py")}
     outside = [path for path in paths if ROOT / "engine/mvcc" not in path.parents]
-    assert ROOT / "engine/txn/reads.py" in outside
+    assert ROOT / "engine/txn/reading/reads.py" in outside
     assert {str(path): uses for path in outside if (uses := private_uses(path.read_text(encoding="utf-8")))} == {}
 
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 
-from exdbsql.schema.model.admissions import Admission
+from exdbsql.schema.model.objects.admissions import Admission
 
 
 class Confinement:

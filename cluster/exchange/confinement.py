@@ -1,4 +1,4 @@
-"""Stands between the exchanges of a voter and its confined sites. engine/replication/sites/ judges the rows.
+"""Stands between the exchanges of a voter and its confined sites. engine/distributed/sites/ judges the rows.
 
 1. A site sends requests only for its own operations, and replies only for those in which it takes part.
 2. An operation with a site ends unless its frames keep a least rate. Reports of progress do not extend it.

@@ -1,7 +1,7 @@
 """The origin of an eviction, which removes rows from this node only. It needs no quorum.
 
 1. The origin asks each named node to confirm. That node syncs its log and answers with its inventories, the *receipts*.
-2. The origin removes the rows that all receipts cover (engine/replication/eviction.py).
+2. The origin removes the rows that all receipts cover (engine/distributed/eviction.py).
 
 A node gives no receipt for a table while it is evicting that table, and later receipts exclude what it has evicted. A
 receipt for a row therefore precedes the giver's own eviction of that row. In a ring of nodes that name each other, every

@@ -87,7 +87,7 @@ from exdbsql.schema.errors import (
     ProtocolError,
     SyncError,
 )
-from exdbsql.schema.model.admissions import Admission
+from exdbsql.schema.model.objects.admissions import Admission
 from exdbsql.schema.sqlstate import DISK_FULL
 
 log = logging.getLogger("exdbsql.cluster")

@@ -43,7 +43,7 @@ from exdbsql.schema.errors import (
     ProtocolError,
     SyncError,
 )
-from exdbsql.schema.model.difference import Sides
+from exdbsql.schema.model.printing.difference import Sides
 
 PROTOCOL_VERSION: Final = 7
 """Nodes with different versions refuse each other. A compatible addition gets a feature level instead."""

@@ -19,9 +19,9 @@ from exdbsql.engine.mvcc.tables.computed_index import ComputedIndex, IndexFuncti
 from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.tables.index import OUTSIDE, Index
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn import constraints
+from exdbsql.engine.txn.integrity import constraints
 from exdbsql.schema.errors import Error
-from exdbsql.schema.model.table import IndexDef
+from exdbsql.schema.model.objects.table import IndexDef
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.threads.decimal_context import in_own_context
 from exdbsql.schema.versioning.overrides import Overrides, overriding
@@ -38,7 +38,7 @@ class _OldIndex:
 
 @lazy_dataclass(frozen=True, eq=False)
 class OldIndexRules:
-    """The :class:`~exdbsql.engine.txn.certification.IndexRules` of a feature level."""
+    """The :class:`~exdbsql.engine.txn.certifying.certification.IndexRules` of a feature level."""
 
     rules: Overrides
 

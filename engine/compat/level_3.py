@@ -4,19 +4,19 @@ from collections.abc import Callable, Iterator
 from typing import Final
 
 from exdbsql.engine.query.binder.system import system_columns
-from exdbsql.engine.txn.catalogs import PrivateCatalog
+from exdbsql.engine.txn.altering.catalogs import PrivateCatalog
 from exdbsql.schema.catalogs.declarations import find_system_relation
 from exdbsql.schema.changes.privilege_changes import with_owner, without_grantees
 from exdbsql.schema.extensions.manifests import listing
 from exdbsql.schema.lexer.stored_names import bare_name
-from exdbsql.schema.model.access import PREDEFINED_ROLES, SUPERUSER, Access, Acl
 from exdbsql.schema.model.changed_objects import changed_tables
-from exdbsql.schema.model.dependencies import structural_terms
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.parts import ACCESS_PARTS, changed_entries, parts_of
-from exdbsql.schema.model.stored_calls import trees
-from exdbsql.schema.model.stored_texts import texts_of
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.entries.dependencies import structural_terms
+from exdbsql.schema.model.entries.parts import ACCESS_PARTS, changed_entries, parts_of
+from exdbsql.schema.model.entries.stored_texts import texts_of
+from exdbsql.schema.model.objects.access import PREDEFINED_ROLES, SUPERUSER, Access, Acl
+from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.text.stored_calls import trees
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.structures.persistent_map import PersistentMap
 from exdbsql.schema.syntax import nodes

@@ -3,11 +3,11 @@
 from collections.abc import Iterator
 from typing import Final
 
-from exdbsql.engine.txn.catalogs import PrivateCatalog
+from exdbsql.engine.txn.altering.catalogs import PrivateCatalog
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.parts import changed_entries, parts_of
-from exdbsql.schema.model.stored_calls import trees
-from exdbsql.schema.model.stored_texts import texts_of
+from exdbsql.schema.model.entries.parts import changed_entries, parts_of
+from exdbsql.schema.model.entries.stored_texts import texts_of
+from exdbsql.schema.model.text.stored_calls import trees
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.tree import walk
 

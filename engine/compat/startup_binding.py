@@ -15,11 +15,11 @@ from exdbsql.schema.ddl.parser import read_ddl
 from exdbsql.schema.ddl.resolution import is_contested
 from exdbsql.schema.lexer.tokens import scan
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.references import Edits, string_elements
-from exdbsql.schema.model.refs import Changes, Ref
-from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.table import View
-from exdbsql.schema.model.triggers import Trigger
+from exdbsql.schema.model.entries.refs import Changes, Ref
+from exdbsql.schema.model.objects.routines import Routine
+from exdbsql.schema.model.objects.table import View
+from exdbsql.schema.model.objects.triggers import Trigger
+from exdbsql.schema.model.text.references import Edits, string_elements
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import SqlType
 

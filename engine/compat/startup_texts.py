@@ -19,14 +19,14 @@ from exdbsql.schema.changes.uses import Uses
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.lexer.tokens import tokenize
-from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.references import Edits, replaced
-from exdbsql.schema.model.refs import Changes, Ref
-from exdbsql.schema.model.search_path import Names, SearchPath
-from exdbsql.schema.model.stored_calls import calls_in
-from exdbsql.schema.model.stored_texts import StoredText
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.entries.refs import Changes, Ref
+from exdbsql.schema.model.entries.stored_texts import StoredText
+from exdbsql.schema.model.names.search_path import Names, SearchPath
+from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.statements.ddl_statements import AlterTable, DdlStatement
+from exdbsql.schema.model.text.references import Edits, replaced
+from exdbsql.schema.model.text.stored_calls import calls_in
 from exdbsql.schema.syntax import nodes as syntax
 
 

@@ -18,15 +18,15 @@ from exdbsql.engine.ddl.definitions import SchemaChange, SchemaOwner, complete_i
 from exdbsql.engine.ddl.new_columns import computes_values, refuse_computed_values, rows_without_values, volatile_column
 from exdbsql.engine.ddl.stores import indexes_for, new_store
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn.foreign_key_checks import Written, validate_rows
-from exdbsql.engine.txn.rebuilds import rebuilt, same_key
+from exdbsql.engine.txn.altering.rebuilds import rebuilt, same_key
+from exdbsql.engine.txn.integrity.foreign_key_checks import Written, validate_rows
 from exdbsql.engine.txn.sequences import restarted_by
 from exdbsql.schema.errors import DdlNotSupportedError
 from exdbsql.schema.model.changed_objects import changed_tables
-from exdbsql.schema.model.ddl_statements import AlterTable, AlterType, DdlStatement, NamespaceStatement
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.layouts import NO_LAYOUTS
-from exdbsql.schema.model.table import REPLICATED, Table, TableKind
+from exdbsql.schema.model.entries.layouts import NO_LAYOUTS
+from exdbsql.schema.model.objects.table import REPLICATED, Table, TableKind
+from exdbsql.schema.model.statements.ddl_statements import AlterTable, AlterType, DdlStatement, NamespaceStatement
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.threads.decimal_context import in_own_context
 from exdbsql.schema.threads.recursion import too_complex

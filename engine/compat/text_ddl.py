@@ -25,16 +25,16 @@ from exdbsql.engine.ddl.node_local_rows import UNKNOWN_TABLE
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.mvcc.places import new_table
 from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.engine.txn.altering.rebuilds import rebuilt
+from exdbsql.engine.txn.certifying.write_set import WriteSet
 from exdbsql.engine.txn.commits import DefinitionChange, PreparedCommit
-from exdbsql.engine.txn.foreign_key_checks import Written
-from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph, relinked
-from exdbsql.engine.txn.rebuilds import rebuilt
-from exdbsql.engine.txn.write_set import WriteSet
+from exdbsql.engine.txn.integrity.foreign_key_checks import Written
+from exdbsql.engine.txn.integrity.foreign_keys import NO_LINKS, ForeignKeyGraph, relinked
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error, ProtocolError
-from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import Table, TableKind
+from exdbsql.schema.model.objects.table import Table, TableKind
+from exdbsql.schema.model.statements.ddl_statements import DdlStatement
 from exdbsql.schema.values.array_bounds import Restriction, with_restriction
 from exdbsql.schema.versioning.overrides import overriding
 

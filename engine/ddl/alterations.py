@@ -19,17 +19,17 @@ from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.tables.catalog import Definitions
 from exdbsql.engine.mvcc.tables.definition_compiler import compiler
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn.rebuilds import RowChange
-from exdbsql.engine.txn.row_mapping import RowMapping, Source
+from exdbsql.engine.txn.altering.rebuilds import RowChange
+from exdbsql.engine.txn.altering.row_mapping import RowMapping, Source
 from exdbsql.schema.changes.action_order import in_steps
 from exdbsql.schema.changes.alter_changes import ordered
 from exdbsql.schema.changes.partition_statements import partition_steps
-from exdbsql.schema.model.ddl_actions import SetExpression, SetType
-from exdbsql.schema.model.ddl_statements import AlterDomain, AlterTable, AlterType, DdlStatement, RenameLabel
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.domains import expanded, expanded_column
-from exdbsql.schema.model.expressions import referenced_columns
-from exdbsql.schema.model.table import Check, Column, Table
+from exdbsql.schema.model.objects.domains import expanded, expanded_column
+from exdbsql.schema.model.objects.table import Check, Column, Table
+from exdbsql.schema.model.statements.ddl_actions import SetExpression, SetType
+from exdbsql.schema.model.statements.ddl_statements import AlterDomain, AlterTable, AlterType, DdlStatement, RenameLabel
+from exdbsql.schema.model.text.expressions import referenced_columns
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values import array_bounds, date_style, input_clock

@@ -1,7 +1,7 @@
 """Converts and validates the rows of a table for one action of a transaction's DDL, outside the commit lock.
 
-The result is an :class:`~exdbsql.engine.txn.altered_table.AlteredTable`. The transaction's earlier writes move to its
-private table.
+The result is an :class:`~exdbsql.engine.txn.altering.altered_table.AlteredTable`. The transaction's earlier writes move
+to its private table.
 
 A commit identifies rows by key, and converts committed rows independently of each other. A volatile default or USING
 expression is evaluated once, and its results travel as computed values. If it changes keys or meets the transaction's
@@ -51,9 +51,8 @@ from exdbsql.engine.mvcc.indexing.index_inputs import is_functional, read_positi
 from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.placement.sizes import bytes_in_memory
-from exdbsql.engine.txn.altered_table import AlteredTable
-from exdbsql.engine.txn.deferral import deferrable_constraints
-from exdbsql.engine.txn.rebuilds import (
+from exdbsql.engine.txn.altering.altered_table import AlteredTable
+from exdbsql.engine.txn.altering.rebuilds import (
     RowChange,
     build_index,
     key_definition,
@@ -63,24 +62,25 @@ from exdbsql.engine.txn.rebuilds import (
     share_history,
     verify_rows,
 )
-from exdbsql.engine.txn.row_mapping import RowMapping, Source
+from exdbsql.engine.txn.altering.row_mapping import RowMapping, Source
+from exdbsql.engine.txn.deferral import deferrable_constraints
 from exdbsql.schema.changes.composite_changes import drops_attributes
 from exdbsql.schema.changes.relabelling import key_relabelling, loses_fields
 from exdbsql.schema.errors import DataError, DdlNotSupportedError, IntegrityError
 from exdbsql.schema.memory.gc_untracking import untrack_each, untrack_nested
-from exdbsql.schema.model.ddl_statements import AlterTable, AlterType, DdlStatement, NamespaceStatement
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.domains import expanded
-from exdbsql.schema.model.expressions import referenced_columns
-from exdbsql.schema.model.table import REPLICATED, Check, ForeignKey, IndexDef, Table
+from exdbsql.schema.model.objects.domains import expanded
+from exdbsql.schema.model.objects.table import REPLICATED, Check, ForeignKey, IndexDef, Table
+from exdbsql.schema.model.statements.ddl_statements import AlterTable, AlterType, DdlStatement, NamespaceStatement
 from exdbsql.schema.model.table_rules import index_expressions
+from exdbsql.schema.model.text.expressions import referenced_columns
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.wider_types import includes, relaxes_limit
 from exdbsql.schema.versioning.overrides import active_overrides, overridable
 
 if TYPE_CHECKING:
-    from exdbsql.engine.txn.catalogs import PrivateCatalog
+    from exdbsql.engine.txn.altering.catalogs import PrivateCatalog
     from exdbsql.engine.txn.transaction import Transaction
 
 

@@ -5,9 +5,9 @@ A column that a map of IDs lacks has its name as its ID.
 
 from collections.abc import Callable, Collection, Iterator, Mapping
 
-from exdbsql.engine.txn.resolved_ddl import TableChange
+from exdbsql.engine.txn.altering.resolved_ddl import TableChange
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.structures.persistent_map import PersistentMap
 

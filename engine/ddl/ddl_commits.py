@@ -33,30 +33,32 @@ from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.commit_dots import StoreDots
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn import certification, commits, constraints
-from exdbsql.engine.txn.catalogs import PrivateCatalog
-from exdbsql.engine.txn.certification import REWRITTEN, WINDOW, CertificationHistory, certify, too_old
+from exdbsql.engine.txn import commits
+from exdbsql.engine.txn.altering.catalogs import PrivateCatalog
+from exdbsql.engine.txn.altering.ddl_parts import without_parts
+from exdbsql.engine.txn.altering.resolved_ddl import ResolvedDdl, TableChange
+from exdbsql.engine.txn.certifying import certification
+from exdbsql.engine.txn.certifying.certification import REWRITTEN, WINDOW, CertificationHistory, certify, too_old
+from exdbsql.engine.txn.certifying.index_keys import CostlyKeys, IndexKeys
+from exdbsql.engine.txn.certifying.serialized_read_set import certify_reads, serialize_reads
+from exdbsql.engine.txn.certifying.write_set import TableWrites, WriteSet, write_set_of
 from exdbsql.engine.txn.commits import Changes, DefinitionChange, PreparedCommit
-from exdbsql.engine.txn.ddl_parts import without_parts
-from exdbsql.engine.txn.disk_faults import halting
-from exdbsql.engine.txn.foreign_key_checks import links_to_recheck, with_rewritten_orphans
-from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph, Reference
-from exdbsql.engine.txn.index_keys import CostlyKeys, IndexKeys
-from exdbsql.engine.txn.read_set import ReadSet, TableReads
-from exdbsql.engine.txn.resolved_ddl import ResolvedDdl, TableChange
+from exdbsql.engine.txn.integrity import constraints
+from exdbsql.engine.txn.integrity.foreign_key_checks import links_to_recheck, with_rewritten_orphans
+from exdbsql.engine.txn.integrity.foreign_keys import NO_LINKS, ForeignKeyGraph, Reference
+from exdbsql.engine.txn.reading.read_set import ReadSet, TableReads
 from exdbsql.engine.txn.serializable import SerializableTransaction, check_pending, check_reads, local_part
-from exdbsql.engine.txn.serialized_read_set import certify_reads, serialize_reads
-from exdbsql.engine.txn.state import EngineState
+from exdbsql.engine.txn.shared.disk_faults import halting
+from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.engine.txn.system.stream_events import guarded_values
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.waivers import refuse_distributed_orphans, waivers_of
-from exdbsql.engine.txn.write_set import TableWrites, WriteSet, write_set_of
 from exdbsql.engine.txn.writes.references import check_new_orphans
 from exdbsql.schema.changes.sealing import is_sealed
 from exdbsql.schema.errors import ConflictError, Error
 from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import REPLICATED
+from exdbsql.schema.model.objects.table import REPLICATED
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.structures.persistent_map import PersistentMap
 

@@ -3,10 +3,13 @@
 from collections import Counter
 from collections.abc import Collection, Iterable
 
-from exdbsql.engine.txn.rebuilds import unique_definitions
+from exdbsql.engine.txn.altering.rebuilds import unique_definitions
 from exdbsql.schema.errors import DdlNotSupportedError
-from exdbsql.schema.model.ddl_actions import RenameColumn, RenameConstraint, RenameTable, ValidateConstraint
-from exdbsql.schema.model.ddl_statements import (
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.objects.domains import expanded
+from exdbsql.schema.model.objects.table import Check, Column, IndexDef, Table
+from exdbsql.schema.model.statements.ddl_actions import RenameColumn, RenameConstraint, RenameTable, ValidateConstraint
+from exdbsql.schema.model.statements.ddl_statements import (
     AlterDatabase,
     AlterObject,
     AlterRoutine,
@@ -16,9 +19,6 @@ from exdbsql.schema.model.ddl_statements import (
     DdlStatement,
     SetSchema,
 )
-from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.domains import expanded
-from exdbsql.schema.model.table import Check, Column, IndexDef, Table
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.nested_types import converts_to
 from exdbsql.schema.types.range_types import RangeType

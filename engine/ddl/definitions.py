@@ -18,19 +18,19 @@ from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.row_counts import RowCountsByDatabase
 from exdbsql.engine.mvcc.tables.table import StoredTable, footprint_of, shape_of
 from exdbsql.engine.placement.placement import Placement
-from exdbsql.engine.txn.certification import CertificationHistory
+from exdbsql.engine.txn.altering.doubtful_rows import DoubtfulRows
+from exdbsql.engine.txn.altering.rebuilds import RowChange, key_change, loses_key, takes_writes
+from exdbsql.engine.txn.certifying.certification import CertificationHistory
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
-from exdbsql.engine.txn.doubtful_rows import DoubtfulRows
-from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph, relinked
-from exdbsql.engine.txn.rebuilds import RowChange, key_change, loses_key, takes_writes
+from exdbsql.engine.txn.integrity.foreign_keys import NO_LINKS, ForeignKeyGraph, relinked
+from exdbsql.engine.txn.integrity.table_code import SchemaCode
 from exdbsql.engine.txn.sequences import UNUSED, SequenceValues
-from exdbsql.engine.txn.table_code import SchemaCode
 from exdbsql.schema.distribution.shipment import Progress
 from exdbsql.schema.memory.disposal import Footprint
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.system_tables import SYSTEM_TABLES
-from exdbsql.schema.model.table import Table, TableKind
-from exdbsql.schema.model.triggers import Trigger
+from exdbsql.schema.model.objects.system_tables import SYSTEM_TABLES
+from exdbsql.schema.model.objects.table import Table, TableKind
+from exdbsql.schema.model.objects.triggers import Trigger
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.structures.persistent_map import PersistentMap
 
@@ -43,7 +43,7 @@ class ReservationHolder(Protocol):
 
 
 class Installer(Protocol):
-    """Installs the rows of large exchanges (:mod:`exdbsql.engine.replication.installation`)."""
+    """Installs the rows of large exchanges (:mod:`exdbsql.engine.distributed.installation`)."""
 
     @property
     def is_installing(self) -> bool:

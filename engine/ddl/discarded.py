@@ -3,8 +3,8 @@
 from collections.abc import Iterable
 
 from exdbsql.engine.mvcc.tables.table import StoredTable, footprint_of
-from exdbsql.engine.txn.catalogs import PrivateCatalog
-from exdbsql.engine.txn.state import EngineState
+from exdbsql.engine.txn.altering.catalogs import PrivateCatalog
+from exdbsql.engine.txn.shared.state import EngineState
 
 Catalogs = Iterable[PrivateCatalog | None]
 

@@ -3,10 +3,10 @@
 from collections.abc import Iterator
 
 from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.engine.txn.altering.doubtful_rows import DoubtfulRows
 from exdbsql.engine.txn.commits import PreparedCommit
-from exdbsql.engine.txn.doubtful_rows import DoubtfulRows
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.objects.table import Table
 
 
 def dropped_rows(

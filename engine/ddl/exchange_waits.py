@@ -13,7 +13,7 @@ from time import monotonic
 from typing import Final
 
 from exdbsql.engine.ddl.definitions import affected_tables, installer_of
-from exdbsql.engine.txn.state import EngineState
+from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.schema.distribution.shipment import Progress
 from exdbsql.schema.model.dictionary import Dictionary
 

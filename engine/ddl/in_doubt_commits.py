@@ -10,16 +10,16 @@ from exdbsql.engine.ddl.schema_change import prepare_schema_change
 from exdbsql.engine.mvcc.places import new_table
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import commits
+from exdbsql.engine.txn.altering.rebuilds import rebuilt
+from exdbsql.engine.txn.altering.resolved_ddl import ResolvedDdl
+from exdbsql.engine.txn.certifying.write_set import WriteSet
 from exdbsql.engine.txn.commits import Changes, DefinitionChange, PreparedCommit
-from exdbsql.engine.txn.foreign_key_checks import Written
-from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph
-from exdbsql.engine.txn.rebuilds import rebuilt
-from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
-from exdbsql.engine.txn.state import EngineState
-from exdbsql.engine.txn.write_set import WriteSet
+from exdbsql.engine.txn.integrity.foreign_key_checks import Written
+from exdbsql.engine.txn.integrity.foreign_keys import ForeignKeyGraph
+from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.delta import force_delta
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.objects.table import Table
 
 
 def prepare_with_ddl_again(database: EngineState, resolved: ResolvedDdl, written: Written) -> PreparedCommit:

@@ -12,10 +12,10 @@ from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.tables.inverted_index import COMPANION
 from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn.rebuilds import verify_rows
-from exdbsql.engine.txn.state import EngineState
+from exdbsql.engine.txn.altering.rebuilds import verify_rows
+from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import IndexDef
+from exdbsql.schema.model.objects.table import IndexDef
 from exdbsql.schema.threads.decimal_context import in_own_context
 
 

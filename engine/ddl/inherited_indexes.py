@@ -14,15 +14,15 @@ from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.inverted_index import COMPANION, with_companions
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn.rebuilds import compiles_current_values, unique_definitions
-from exdbsql.engine.txn.row_mapping import RowMapping
+from exdbsql.engine.txn.altering.rebuilds import compiles_current_values, unique_definitions
+from exdbsql.engine.txn.altering.row_mapping import RowMapping
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.expressions import with_renamed_columns
-from exdbsql.schema.model.named_routines import named_objects
-from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.table import Column, IndexDef, Table
+from exdbsql.schema.model.names.named_routines import named_objects
+from exdbsql.schema.model.objects.routines import Routine
+from exdbsql.schema.model.objects.table import Column, IndexDef, Table
 from exdbsql.schema.model.table_rules import index_expressions
+from exdbsql.schema.model.text.expressions import with_renamed_columns
 
 Inherited = dict[str, Index | None]
 """By the name of each index of a new definition, the index that has its entries, or None if it needs a build."""

@@ -1,4 +1,4 @@
-"""Records row layouts (:mod:`exdbsql.schema.model.layouts`), and converts rows of any earlier layout.
+"""Records row layouts (:mod:`exdbsql.schema.model.entries.layouts`), and converts rows of any earlier layout.
 
 A layout follows the row mapping that each DDL entry carries. `mapping_between` therefore equals the composition of the
 mappings that a node would have applied one by one. A mapping with computed values starts a new chain of layouts.
@@ -10,11 +10,19 @@ from collections.abc import Iterable
 from itertools import count
 from typing import Final
 
-from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
-from exdbsql.engine.txn.row_mapping import RowMapping, Source
+from exdbsql.engine.txn.altering.resolved_ddl import ResolvedDdl
+from exdbsql.engine.txn.altering.row_mapping import RowMapping, Source
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.layouts import Layout, Layouts, StoredColumn, first_layout, labels_of, new_column, revision_of
-from exdbsql.schema.model.table import REPLICATED, Column, Table
+from exdbsql.schema.model.entries.layouts import (
+    Layout,
+    Layouts,
+    StoredColumn,
+    first_layout,
+    labels_of,
+    new_column,
+    revision_of,
+)
+from exdbsql.schema.model.objects.table import REPLICATED, Column, Table
 
 MAX_DROPPED: Final = 4096
 """How many dropped tables are remembered. A returning node treats an older one as a table of another cluster."""

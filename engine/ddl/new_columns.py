@@ -17,20 +17,20 @@ from exdbsql.engine.mvcc.base.batches import batches_of
 from exdbsql.engine.mvcc.tables.definition_compiler import compiler
 from exdbsql.engine.mvcc.tables.overlay import Overlay
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn.rebuilds import RowChange
+from exdbsql.engine.txn.altering.rebuilds import RowChange
 from exdbsql.engine.txn.writes.references import check_parents
 from exdbsql.schema.changes.alter_changes import ordered
 from exdbsql.schema.errors import ConflictError, DdlNotSupportedError
-from exdbsql.schema.model.ddl_actions import AddColumn, AlterAction, SetExpression
-from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.domains import expanded
-from exdbsql.schema.model.expressions import referenced_columns
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.objects.domains import expanded
+from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.statements.ddl_actions import AddColumn, AlterAction, SetExpression
+from exdbsql.schema.model.statements.ddl_statements import AlterTable, DdlStatement
+from exdbsql.schema.model.text.expressions import referenced_columns
 from exdbsql.schema.threads.preemption import yielding
 
 if TYPE_CHECKING:
-    from exdbsql.engine.txn.catalogs import PrivateCatalog
+    from exdbsql.engine.txn.altering.catalogs import PrivateCatalog
     from exdbsql.engine.txn.transaction import Transaction
 
 

@@ -22,9 +22,8 @@ from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.mvcc.dots.version_vectors import node_of, origin_of, resolution_origin
 from exdbsql.engine.mvcc.places import reset_dots
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn.commits import Changes, DefinitionChange, PreparedCommit
-from exdbsql.engine.txn.doubtful_rows import DoubtfulRows, Fate
-from exdbsql.engine.txn.rebuilds import (
+from exdbsql.engine.txn.altering.doubtful_rows import DoubtfulRows, Fate
+from exdbsql.engine.txn.altering.rebuilds import (
     RowChange,
     key_change,
     moved_writes,
@@ -33,15 +32,16 @@ from exdbsql.engine.txn.rebuilds import (
     share_history,
     takes_writes,
 )
-from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
+from exdbsql.engine.txn.altering.resolved_ddl import ResolvedDdl
+from exdbsql.engine.txn.commits import Changes, DefinitionChange, PreparedCommit
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.layouts import Layout
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.entries.layouts import Layout
+from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.threads.decimal_context import in_own_context
 
 if TYPE_CHECKING:
-    from exdbsql.engine.txn.state import EngineState
+    from exdbsql.engine.txn.shared.state import EngineState
 
 UNKNOWN_TABLE: Final = ""
 """The name of a table of which an in-doubt commit knows only the id. Its rows cannot follow other definitions."""

@@ -9,12 +9,12 @@ from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.overlay import Overlay
 from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn import constraints
-from exdbsql.engine.txn.altered_table import AlteredTable
-from exdbsql.engine.txn.catalogs import PrivateCatalog
+from exdbsql.engine.txn.altering.altered_table import AlteredTable
+from exdbsql.engine.txn.altering.catalogs import PrivateCatalog
+from exdbsql.engine.txn.altering.rebuilds import RowChange, clash_in_build, duplicate_key, moved_writes, rekeyed
 from exdbsql.engine.txn.commits import changes_of
+from exdbsql.engine.txn.integrity import constraints
 from exdbsql.engine.txn.large.spilling import spill_table
-from exdbsql.engine.txn.rebuilds import RowChange, clash_in_build, duplicate_key, moved_writes, rekeyed
 from exdbsql.schema.threads.preemption import give_way
 
 if TYPE_CHECKING:

@@ -7,14 +7,21 @@ values. A statement that adds one therefore first converts its columns to the fo
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
-from exdbsql.engine.txn.rebuilds import compiles_current_values
-from exdbsql.engine.txn.state import EngineState
-from exdbsql.schema.model.ddl_actions import AddColumn, AddConstraint, AlterAction, AttachPartition, SetType, UseIndex
-from exdbsql.schema.model.ddl_statements import AlterTable, CreatePartition, CreateTable, DdlStatement
+from exdbsql.engine.txn.altering.rebuilds import compiles_current_values
+from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.partition_members import key_columns
-from exdbsql.schema.model.partition_tree import ancestors_of
-from exdbsql.schema.model.table import Column, ForeignKey, IndexDef, Table, TableKind, UniqueKey
+from exdbsql.schema.model.objects.table import Column, ForeignKey, IndexDef, Table, TableKind, UniqueKey
+from exdbsql.schema.model.partitioning.partition_members import key_columns
+from exdbsql.schema.model.partitioning.partition_tree import ancestors_of
+from exdbsql.schema.model.statements.ddl_actions import (
+    AddColumn,
+    AddConstraint,
+    AlterAction,
+    AttachPartition,
+    SetType,
+    UseIndex,
+)
+from exdbsql.schema.model.statements.ddl_statements import AlterTable, CreatePartition, CreateTable, DdlStatement
 from exdbsql.schema.types.sql_types import TEXT, array_of
 from exdbsql.schema.types.type_names import parse_type
 from exdbsql.schema.versioning.overrides import in_startup_schema

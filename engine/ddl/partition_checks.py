@@ -6,11 +6,11 @@ their rows validated, or abort (R14).
 
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.partitions.bounds import admits
-from exdbsql.engine.txn.rebuilds import RowChange
+from exdbsql.engine.txn.altering.rebuilds import RowChange
 from exdbsql.schema.errors import DdlNotSupportedError, IntegrityError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.partition_changes import deciding_bounds, detached_leaves, narrowed_leaves
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.partitioning.partition_changes import deciding_bounds, detached_leaves, narrowed_leaves
 from exdbsql.schema.sqlstate import CHECK_VIOLATION
 
 

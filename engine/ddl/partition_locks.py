@@ -1,11 +1,17 @@
 """The table locks that DDL takes in a partition tree, as in PostgreSQL."""
 
 from exdbsql.schema.isolation.lock_modes import ACCESS_EXCLUSIVE_LOCK, ACCESS_SHARE_LOCK, SHARE_UPDATE_EXCLUSIVE_LOCK
-from exdbsql.schema.model.ddl_actions import AttachPartition, DetachPartition, RenameTable
-from exdbsql.schema.model.ddl_statements import AlterTable, CreatePartition, CreateView, DdlStatement, DropTable
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.partition_tree import ancestors_of, default_partition, subtree_of
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.partitioning.partition_tree import ancestors_of, default_partition, subtree_of
+from exdbsql.schema.model.statements.ddl_actions import AttachPartition, DetachPartition, RenameTable
+from exdbsql.schema.model.statements.ddl_statements import (
+    AlterTable,
+    CreatePartition,
+    CreateView,
+    DdlStatement,
+    DropTable,
+)
 
 
 def locks_in_trees(dictionary: Dictionary, statement: DdlStatement, named: list[Table], mode: int) -> dict[int, int]:

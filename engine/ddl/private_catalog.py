@@ -22,20 +22,20 @@ from exdbsql.engine.disk.binding import require_rocksdb
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.places import new_table
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn import constraints
-from exdbsql.engine.txn.altered_table import AlteredTable
-from exdbsql.engine.txn.catalogs import PrivateCatalog
+from exdbsql.engine.txn.altering.altered_table import AlteredTable
+from exdbsql.engine.txn.altering.catalogs import PrivateCatalog
+from exdbsql.engine.txn.altering.rebuilds import rebuilt
 from exdbsql.engine.txn.deferral import deferrable_constraints
-from exdbsql.engine.txn.foreign_keys import Reference, relinked
-from exdbsql.engine.txn.rebuilds import rebuilt
+from exdbsql.engine.txn.integrity import constraints
+from exdbsql.engine.txn.integrity.foreign_keys import Reference, relinked
 from exdbsql.engine.txn.sequences import UNUSED, restarted_by
 from exdbsql.engine.txn.writes.references import check_parents
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.changed_objects import changed_sequences, changed_tables
-from exdbsql.schema.model.ddl_statements import AlterTable, AlterType, DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.partition_changes import detached_leaves, narrowed_leaves
-from exdbsql.schema.model.table import REPLICATED, Table
+from exdbsql.schema.model.objects.table import REPLICATED, Table
+from exdbsql.schema.model.partitioning.partition_changes import detached_leaves, narrowed_leaves
+from exdbsql.schema.model.statements.ddl_statements import AlterTable, AlterType, DdlStatement
 from exdbsql.schema.sqlstate import INVALID_COLUMN_DEFINITION
 from exdbsql.schema.structures.copies import replace
 

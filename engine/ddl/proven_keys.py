@@ -4,8 +4,8 @@
 - The transaction has added its columns without a default, as Alembic does.
 """
 
-from exdbsql.engine.txn.catalogs import PrivateCatalog
-from exdbsql.schema.model.table import ForeignKey, Table
+from exdbsql.engine.txn.altering.catalogs import PrivateCatalog
+from exdbsql.schema.model.objects.table import ForeignKey, Table
 
 
 def proven_keys(catalog: PrivateCatalog, table: Table) -> tuple[ForeignKey, ...]:

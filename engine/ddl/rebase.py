@@ -18,18 +18,18 @@ from exdbsql.engine.ddl.own_writes import move_writes
 from exdbsql.engine.ddl.partition_checks import has_validated_bounds
 from exdbsql.engine.mvcc.base.derived_rows import omitting
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn.catalogs import PrivateCatalog
-from exdbsql.engine.txn.foreign_keys import relinked
-from exdbsql.engine.txn.rebuilds import rebuilt
+from exdbsql.engine.txn.altering.catalogs import PrivateCatalog
+from exdbsql.engine.txn.altering.rebuilds import rebuilt
+from exdbsql.engine.txn.integrity.foreign_keys import relinked
 from exdbsql.engine.txn.sequences import SequenceValues
-from exdbsql.engine.txn.state import EngineState
+from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.errors import ConflictError
 from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.parts import changed_entries, parts_of, with_entries
+from exdbsql.schema.model.entries.parts import changed_entries, parts_of, with_entries
+from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.model.preconditions import preconditions_of
-from exdbsql.schema.model.table import Table
 from exdbsql.schema.structures.persistent_map import PersistentMap
 
 _ID_GAP: Final = 2**16

@@ -7,13 +7,13 @@ from exdbsql.engine.ddl.definitions import SchemaChange
 from exdbsql.engine.history.encoding import Ddl, OldRows
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
-from exdbsql.engine.txn.row_mapping import RowMapping, Source
+from exdbsql.engine.txn.altering.resolved_ddl import ResolvedDdl
+from exdbsql.engine.txn.altering.row_mapping import RowMapping, Source
 from exdbsql.schema.changes.relabelling import former_keys
 from exdbsql.schema.model.delta import delta_to_wire
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.model.published import replica_identity
-from exdbsql.schema.model.table import Table
 from exdbsql.schema.types.codec import pack
 
 

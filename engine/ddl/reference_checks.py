@@ -13,8 +13,9 @@ from exdbsql.engine.mvcc.base.batches import batches_of
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn import constraints
-from exdbsql.engine.txn.foreign_key_checks import (
+from exdbsql.engine.txn.altering.resolved_ddl import ResolvedDdl, TableChange
+from exdbsql.engine.txn.integrity import constraints
+from exdbsql.engine.txn.integrity.foreign_key_checks import (
     Written,
     is_proven,
     orphaned_values,
@@ -22,11 +23,10 @@ from exdbsql.engine.txn.foreign_key_checks import (
     validate_rows,
     violation_except,
 )
-from exdbsql.engine.txn.foreign_keys import Reference, Waivers
+from exdbsql.engine.txn.integrity.foreign_keys import Reference, Waivers
 from exdbsql.engine.txn.large.proofs import Check, Known
 from exdbsql.engine.txn.large.removals import Removal, all_rows
-from exdbsql.engine.txn.resolved_ddl import ResolvedDdl, TableChange
-from exdbsql.engine.txn.state import EngineState
+from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.schema.changes.relabelling import former_keys
 
 

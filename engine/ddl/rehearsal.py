@@ -18,27 +18,27 @@ from exdbsql.engine.mvcc.staged_batch import Target, stage, stage_in_memory
 from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.placement.sizes import bytes_in_memory
-from exdbsql.engine.txn import constraints
-from exdbsql.engine.txn.catalogs import PrivateCatalog
-from exdbsql.engine.txn.certification import WINDOW
+from exdbsql.engine.txn.altering.catalogs import PrivateCatalog
+from exdbsql.engine.txn.altering.rebuilds import unique_definitions
+from exdbsql.engine.txn.altering.resolved_ddl import ResolvedDdl, TableChange
+from exdbsql.engine.txn.certifying.certification import WINDOW
+from exdbsql.engine.txn.certifying.index_keys import CostlyKeys, IndexKeys
+from exdbsql.engine.txn.certifying.write_set import WriteSet, write_set_of
 from exdbsql.engine.txn.commits import Changes, changes_of, has_checked_snapshot
-from exdbsql.engine.txn.foreign_keys import NO_LINKS
-from exdbsql.engine.txn.index_keys import CostlyKeys, IndexKeys
+from exdbsql.engine.txn.integrity import constraints
+from exdbsql.engine.txn.integrity.foreign_keys import NO_LINKS
 from exdbsql.engine.txn.large.early_checks import check_ahead
 from exdbsql.engine.txn.large.proofs import Check, Known, rules_of
 from exdbsql.engine.txn.large.publication import move_tables, must_move, run_cancellable
-from exdbsql.engine.txn.rebuilds import unique_definitions
-from exdbsql.engine.txn.resolved_ddl import ResolvedDdl, TableChange
-from exdbsql.engine.txn.state import EngineState
+from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.waivers import waivers_of
-from exdbsql.engine.txn.write_set import WriteSet, write_set_of
 from exdbsql.schema.errors import ConflictError, OperationalError
 from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.delta import apply_delta
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.system_tables import EVENT_TABLES
-from exdbsql.schema.model.table import REPLICATED, TableKind
+from exdbsql.schema.model.objects.system_tables import EVENT_TABLES
+from exdbsql.schema.model.objects.table import REPLICATED, TableKind
 from exdbsql.schema.threads.decimal_context import in_own_context
 from exdbsql.schema.threads.preemption import give_way
 

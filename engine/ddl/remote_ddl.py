@@ -12,12 +12,12 @@ from functools import partial
 from exdbsql.engine.mvcc.base.batches import batches_of
 from exdbsql.engine.mvcc.tables.overlay import Overlay
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn import constraints
+from exdbsql.engine.txn.altering.rebuilds import RowChange, key_change, moved_writes
 from exdbsql.engine.txn.commits import check_first_committer
-from exdbsql.engine.txn.rebuilds import RowChange, key_change, moved_writes
+from exdbsql.engine.txn.integrity import constraints
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
-from exdbsql.schema.model.table import REPLICATED
+from exdbsql.schema.model.objects.table import REPLICATED
 from exdbsql.schema.types.codec import pack
 
 

@@ -1,4 +1,4 @@
-"""Turns a transaction's private catalog into the :class:`~exdbsql.engine.txn.resolved_ddl.ResolvedDdl` of its commit.
+"""Turns a transaction's private catalog into the :class:`~exdbsql.engine.txn.altering.resolved_ddl.ResolvedDdl` of its commit.
 
 The statements have validated the rows of their snapshot. An optimistic transaction has held no table lock, so others may
 have changed rows since. `catch_up` validates and converts just these, and can be repeated until none are left (R14).
@@ -10,13 +10,14 @@ from operator import itemgetter
 from exdbsql.engine.ddl.definition_changes import checked_indexes
 from exdbsql.engine.ddl.new_columns import rows_without_values
 from exdbsql.engine.mvcc.base.versions import Key, Row
-from exdbsql.engine.txn import commits, constraints
-from exdbsql.engine.txn.altered_table import AlteredTable, CaughtUp
-from exdbsql.engine.txn.catalogs import PrivateCatalog
-from exdbsql.engine.txn.computed_values import ComputedValues
-from exdbsql.engine.txn.resolved_ddl import ResolvedDdl, TableChange
-from exdbsql.engine.txn.row_mapping import RowMapping, Source
-from exdbsql.engine.txn.state import EngineState
+from exdbsql.engine.txn import commits
+from exdbsql.engine.txn.altering.altered_table import AlteredTable, CaughtUp
+from exdbsql.engine.txn.altering.catalogs import PrivateCatalog
+from exdbsql.engine.txn.altering.computed_values import ComputedValues
+from exdbsql.engine.txn.altering.resolved_ddl import ResolvedDdl, TableChange
+from exdbsql.engine.txn.altering.row_mapping import RowMapping, Source
+from exdbsql.engine.txn.integrity import constraints
+from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.changes.sealing import with_sealed_verifiers
 from exdbsql.schema.model.changed_objects import changed_tables

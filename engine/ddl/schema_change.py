@@ -14,13 +14,13 @@ from exdbsql.engine.ddl.layouts import layouts_after
 from exdbsql.engine.ddl.node_local_rows import carry_dots
 from exdbsql.engine.ddl.stores import Verifies, altered_store, indexes_for, new_store
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn.foreign_key_checks import Written
-from exdbsql.engine.txn.rebuilds import rebuilt
-from exdbsql.engine.txn.resolved_ddl import ResolvedDdl, TableChange
+from exdbsql.engine.txn.altering.rebuilds import rebuilt
+from exdbsql.engine.txn.altering.resolved_ddl import ResolvedDdl, TableChange
+from exdbsql.engine.txn.integrity.foreign_key_checks import Written
 from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.delta import apply_delta
-from exdbsql.schema.model.layouts import NO_LAYOUTS
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.entries.layouts import NO_LAYOUTS
+from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.threads.decimal_context import in_own_context
 

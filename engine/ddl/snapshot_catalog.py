@@ -14,17 +14,17 @@ from exdbsql.engine.ddl.widening import keeps_values
 from exdbsql.engine.mvcc.base.derived_rows import derived
 from exdbsql.engine.mvcc.tables.catalog import Catalog, Definitions, definitions_in_force
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn.altered_table import AlteredTable
-from exdbsql.engine.txn.catalogs import SessionCatalog, no_temporary_tables
-from exdbsql.engine.txn.constraints import altered_table_conflict
-from exdbsql.engine.txn.rebuilds import rebuilt
-from exdbsql.engine.txn.resolved_ddl import TableChange
-from exdbsql.engine.txn.row_mapping import RowMapping
+from exdbsql.engine.txn.altering.altered_table import AlteredTable
+from exdbsql.engine.txn.altering.catalogs import SessionCatalog, no_temporary_tables
+from exdbsql.engine.txn.altering.rebuilds import rebuilt
+from exdbsql.engine.txn.altering.resolved_ddl import TableChange
+from exdbsql.engine.txn.altering.row_mapping import RowMapping
+from exdbsql.engine.txn.integrity.constraints import altered_table_conflict
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.errors import IntegrityError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.partition_tree import ancestors_of
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.partitioning.partition_tree import ancestors_of
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.wider_types import includes
 

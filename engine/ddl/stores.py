@@ -18,7 +18,7 @@ from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.inverted_index import with_companions
 from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn.rebuilds import (
+from exdbsql.engine.txn.altering.rebuilds import (
     build_index,
     duplicate_key,
     empty_index,
@@ -26,13 +26,13 @@ from exdbsql.engine.txn.rebuilds import (
     share_history,
     unique_definitions,
 )
-from exdbsql.engine.txn.resolved_ddl import TableChange
-from exdbsql.engine.txn.row_mapping import RowMapping
+from exdbsql.engine.txn.altering.resolved_ddl import TableChange
+from exdbsql.engine.txn.altering.row_mapping import RowMapping
 from exdbsql.schema.changes.relabelling import former_keys, key_relabelling
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.domains import expanded
-from exdbsql.schema.model.table import REPLICATED, IndexDef, Table
+from exdbsql.schema.model.objects.domains import expanded
+from exdbsql.schema.model.objects.table import REPLICATED, IndexDef, Table
 from exdbsql.schema.types.codec import pack
 
 Verifies = Callable[[StoredTable, Dictionary, TableChange], bool]

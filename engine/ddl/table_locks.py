@@ -9,8 +9,19 @@ from exdbsql.engine.ddl.partition_locks import locks_in_trees
 from exdbsql.engine.txn.sequences import restarted_by
 from exdbsql.schema.isolation import lock_modes as modes
 from exdbsql.schema.model.changed_objects import changed_sequences, changed_tables
-from exdbsql.schema.model.ddl_actions import AddConstraint, AlterAction, SetFiring, StorageSetting, ValidateConstraint
-from exdbsql.schema.model.ddl_statements import (
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.entries.parts import changed_entries, parts_of
+from exdbsql.schema.model.objects.table import ONLY_CHECKS, ForeignKey, Table
+from exdbsql.schema.model.partitioning.partition_references import keys_from_rows, keys_to_rows
+from exdbsql.schema.model.partitioning.partition_tree import subtree_of
+from exdbsql.schema.model.statements.ddl_actions import (
+    AddConstraint,
+    AlterAction,
+    SetFiring,
+    StorageSetting,
+    ValidateConstraint,
+)
+from exdbsql.schema.model.statements.ddl_statements import (
     AlterIndex,
     AlterPolicy,
     AlterPublication,
@@ -26,12 +37,7 @@ from exdbsql.schema.model.ddl_statements import (
     DropTable,
     DropTrigger,
 )
-from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.partition_references import keys_from_rows, keys_to_rows
-from exdbsql.schema.model.partition_tree import subtree_of
-from exdbsql.schema.model.parts import changed_entries, parts_of
-from exdbsql.schema.model.queries import read_relations
-from exdbsql.schema.model.table import ONLY_CHECKS, ForeignKey, Table
+from exdbsql.schema.model.text.queries import read_relations
 from exdbsql.schema.types.nested_types import user_types
 
 

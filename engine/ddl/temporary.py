@@ -1,9 +1,9 @@
 """DDL and ON COMMIT actions for temporary tables.
 
-A session's temporary objects form a :class:`~exdbsql.engine.txn.catalogs.PrivateCatalog` that outlives transactions. A
-rollback restores an earlier catalog, and a commit passes the new one to the session. The tables are ordinary LOCAL
-tables that the database does not list. They need no log or quorum, and appear in no shared dictionary or replication
-snapshot.
+A session's temporary objects form a :class:`~exdbsql.engine.txn.altering.catalogs.PrivateCatalog` that outlives
+transactions. A rollback restores an earlier catalog, and a commit passes the new one to the session. The tables are
+ordinary LOCAL tables that the database does not list. They need no log or quorum, and appear in no shared dictionary or
+replication snapshot.
 
 Temporary objects have stored names in the schema pg_temp, and owners and privileges like permanent ones.
 Temporary ids are negative, so they cannot collide with permanent ones.
@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 from exdbsql.engine.ddl.private_catalog import execute_privately, with_tables
 from exdbsql.engine.mvcc.tables.definition_compiler import compiler
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn.catalogs import (
+from exdbsql.engine.txn.altering.catalogs import (
     PrivateCatalog,
     no_temporary_tables,
 )
@@ -36,9 +36,14 @@ from exdbsql.schema.changes.temporary_objects import (
 )
 from exdbsql.schema.errors import NotSupportedError, invalid_table
 from exdbsql.schema.lexer.stored_names import is_temporary_name, temporary_name
-from exdbsql.schema.model.access import INITIAL_ACCESS
-from exdbsql.schema.model.access_actions import GrantPrivileges, SetOwner
-from exdbsql.schema.model.ddl_statements import (
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.entries.optional_parts import SESSION_PARTS
+from exdbsql.schema.model.entries.parts import Entry, changed_entries, parts_of, value_of, with_entries
+from exdbsql.schema.model.entries.stored_texts import CODE_PARTS
+from exdbsql.schema.model.objects.access import INITIAL_ACCESS
+from exdbsql.schema.model.objects.table import ForeignKey, OnCommit
+from exdbsql.schema.model.statements.access_actions import GrantPrivileges, SetOwner
+from exdbsql.schema.model.statements.ddl_statements import (
     AccessChange,
     AlterIndex,
     AlterRoutine,
@@ -70,13 +75,8 @@ from exdbsql.schema.model.ddl_statements import (
     TriggerStatement,
     added_foreign_keys,
 )
-from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.optional_parts import SESSION_PARTS
-from exdbsql.schema.model.parts import Entry, changed_entries, parts_of, value_of, with_entries
-from exdbsql.schema.model.queries import read_relations
-from exdbsql.schema.model.stored_calls import calls_in
-from exdbsql.schema.model.stored_texts import CODE_PARTS
-from exdbsql.schema.model.table import ForeignKey, OnCommit
+from exdbsql.schema.model.text.queries import read_relations
+from exdbsql.schema.model.text.stored_calls import calls_in
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.transaction import Transaction

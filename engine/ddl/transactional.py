@@ -7,13 +7,13 @@ from exdbsql.engine.ddl.padded_columns import keeping_padding, stores_padding, t
 from exdbsql.engine.ddl.private_catalog import execute_privately
 from exdbsql.engine.ddl.temporary import after_permanent_ddl, execute_temporary, for_temporary, without_objects
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn import constraints
-from exdbsql.engine.txn.catalogs import PrivateCatalog
-from exdbsql.engine.txn.rebuilds import compiles_current_values
-from exdbsql.engine.txn.state import EngineState
+from exdbsql.engine.txn.altering.catalogs import PrivateCatalog
+from exdbsql.engine.txn.altering.rebuilds import compiles_current_values
+from exdbsql.engine.txn.integrity import constraints
+from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.lexer.stored_names import sibling_name
-from exdbsql.schema.model.ddl_statements import (
+from exdbsql.schema.model.statements.ddl_statements import (
     AlterTrigger,
     CreateIndex,
     CreateTable,

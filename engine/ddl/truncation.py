@@ -12,17 +12,17 @@ from exdbsql.engine.ddl.transactional import private_catalog_of
 from exdbsql.engine.mvcc.base.batches import CACHED_ROWS, batches_of
 from exdbsql.engine.mvcc.base.row_sizes import ROW_BYTES
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn.altered_table import AlteredTable
-from exdbsql.engine.txn.foreign_keys import relinked
+from exdbsql.engine.txn.altering.altered_table import AlteredTable
+from exdbsql.engine.txn.altering.rebuilds import rebuilt
+from exdbsql.engine.txn.altering.row_mapping import RowMapping
+from exdbsql.engine.txn.integrity.foreign_keys import relinked
 from exdbsql.engine.txn.large.spilling import must_spill, review, spill_table
-from exdbsql.engine.txn.rebuilds import rebuilt
-from exdbsql.engine.txn.row_mapping import RowMapping
-from exdbsql.engine.txn.state import EngineState
+from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.model.ddl_statements import NoEffect
-from exdbsql.schema.model.partition_references import keys_to_rows
-from exdbsql.schema.model.system_tables import SLOTS
-from exdbsql.schema.model.table import REPLICATED, TableKind
+from exdbsql.schema.model.objects.system_tables import SLOTS
+from exdbsql.schema.model.objects.table import REPLICATED, TableKind
+from exdbsql.schema.model.partitioning.partition_references import keys_to_rows
+from exdbsql.schema.model.statements.ddl_statements import NoEffect
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.threads.preemption import give_way
 

@@ -8,10 +8,10 @@ from dataclasses import replace
 
 from exdbsql.engine.ddl.alterations import first_values
 from exdbsql.engine.ddl.definition_changes import refuse_by_rows
-from exdbsql.engine.txn.rebuilds import same_key
-from exdbsql.engine.txn.row_mapping import RowMapping, Source
+from exdbsql.engine.txn.altering.rebuilds import same_key
+from exdbsql.engine.txn.altering.row_mapping import RowMapping, Source
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import Column, Table, TableKind
+from exdbsql.schema.model.objects.table import Column, Table, TableKind
 from exdbsql.schema.types.nested_types import converts_to
 from exdbsql.schema.values.date_style import ISO_ONLY
 

@@ -4,8 +4,8 @@ from collections.abc import Callable
 from typing import Final
 
 from exdbsql.schema.errors import Error
-from exdbsql.schema.model.ddl_actions import SetType
-from exdbsql.schema.model.table import Column, Table
+from exdbsql.schema.model.objects.table import Column, Table
+from exdbsql.schema.model.statements.ddl_actions import SetType
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.parse import parse_expression
 from exdbsql.schema.syntax.tree import walk

@@ -29,7 +29,7 @@ from exdbsql.engine.log.io_errors import io_error
 from exdbsql.engine.log.wal import NODE_FORMAT, CheckpointFile, LogReader, WriteAheadLog
 from exdbsql.engine.mvcc.tables.catalog import Definitions
 from exdbsql.engine.placement.sizes import resident_bytes
-from exdbsql.engine.txn.state import EngineState
+from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.schema.errors import Error, OperationalError
 from exdbsql.schema.files.faults import Fault, classify
 from exdbsql.schema.files.shortages import SHORTAGES

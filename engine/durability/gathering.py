@@ -14,8 +14,8 @@ from exdbsql.engine.mvcc.base.row_sizes import KEY_ENTRY_BYTES, rows_size_functi
 from exdbsql.engine.mvcc.base.sharing import BATCH_ROWS
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn.state import EngineState
-from exdbsql.engine.txn.write_set import rows_by_key
+from exdbsql.engine.txn.certifying.write_set import rows_by_key
+from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.schema.types.column_batches import BY_COLUMN
 from exdbsql.schema.types.value_size import room_behind
 

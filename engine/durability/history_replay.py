@@ -5,6 +5,7 @@ from typing import Any, Final
 
 from exdbsql.engine.database import Database
 from exdbsql.engine.disk.binding import HAS_ROCKSDB
+from exdbsql.engine.distributed.installation import assign_dots
 from exdbsql.engine.durability.image import ALL
 from exdbsql.engine.durability.replay import Replay
 from exdbsql.engine.history.reader import definitions_after
@@ -13,9 +14,8 @@ from exdbsql.engine.log.redo import SPILLED
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.places import new_table
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
-from exdbsql.engine.replication.installation import assign_dots
-from exdbsql.schema.model.system_tables import SYSTEM_TABLES
-from exdbsql.schema.model.table import TableKind
+from exdbsql.schema.model.objects.system_tables import SYSTEM_TABLES
+from exdbsql.schema.model.objects.table import TableKind
 from exdbsql.schema.types.codec import unpack_tuples
 
 SPILLED_BYTES: Final = 4 << 20

@@ -32,14 +32,14 @@ from exdbsql.engine.mvcc.dots.dot_moves import open_dots, saved_dots, space_of_d
 from exdbsql.engine.mvcc.places import open_saved, saved_rows
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.query.dictionary import new_dictionary
+from exdbsql.engine.txn.certifying.write_set import key_from_wire
 from exdbsql.engine.txn.exported_rows import exported_rows
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.engine.txn.write_set import key_from_wire
 from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.errors import OperationalError, ProtocolError
-from exdbsql.schema.model.system_tables import SLOTS
-from exdbsql.schema.model.table import TableKind
+from exdbsql.schema.model.objects.system_tables import SLOTS
+from exdbsql.schema.model.objects.table import TableKind
 from exdbsql.schema.sqlstate import DATA_CORRUPTED
 from exdbsql.schema.types.codec import pack, unpack
 from exdbsql.schema.types.column_batches import suits_columns

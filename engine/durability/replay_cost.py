@@ -13,7 +13,7 @@ from exdbsql.engine.mvcc.base.advisory_work import advisory
 from exdbsql.engine.mvcc.tables.catalog import Definitions
 from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn.state import EngineState
+from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.schema.model.changed_objects import changed_tables
 
 CHANGE_S: Final = 0.001

@@ -13,8 +13,8 @@ from typing import Final
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.files.disk_sync import sync_file, sync_folder
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.difference import Sides
-from exdbsql.schema.model.table import Column, Table
+from exdbsql.schema.model.objects.table import Column, Table
+from exdbsql.schema.model.printing.difference import Sides
 from exdbsql.schema.sqlstate import INVALID_SCHEMA_DEFINITION
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.sql_types import TEXT, array_of

@@ -5,10 +5,10 @@ from typing import Self
 
 from exdbsql.engine.database import Database
 from exdbsql.engine.durability.image import ALL
+from exdbsql.engine.txn.certifying.write_set import rows_by_key
 from exdbsql.engine.txn.commits import Changes
-from exdbsql.engine.txn.write_set import rows_by_key
-from exdbsql.schema.model.access import INITIAL_ACCESS, Access
-from exdbsql.schema.model.table import TableKind
+from exdbsql.schema.model.objects.access import INITIAL_ACCESS, Access
+from exdbsql.schema.model.objects.table import TableKind
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.codec import pack, unpack_tuples
 

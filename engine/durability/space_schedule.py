@@ -6,7 +6,7 @@ from typing import Final
 
 from exdbsql.engine.disk.reserve import SMALL_BALLAST
 from exdbsql.engine.log.wal import WriteAheadLog
-from exdbsql.engine.txn.state import EngineState
+from exdbsql.engine.txn.shared.state import EngineState
 
 PAUSE_S: Final = 0.5
 """The pause after a checkpoint is at least this long, and as long as the checkpoint took."""

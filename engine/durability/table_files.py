@@ -18,7 +18,7 @@ from exdbsql.engine.disk.saved_files import Inventory
 from exdbsql.engine.durability.image import image
 from exdbsql.engine.log.wal import WORKING_TABLES, CheckpointFile, LogReader, WriteAheadLog
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import TableKind
+from exdbsql.schema.model.objects.table import TableKind
 from exdbsql.schema.types.codec import pack, unpack_tuples
 
 

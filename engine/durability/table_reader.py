@@ -5,7 +5,7 @@ from typing import Final
 
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.types.codec import pack
 from exdbsql.schema.types.column_batches import BY_COLUMN, pack_batches
 from exdbsql.schema.types.sql_types import SqlType

@@ -11,7 +11,7 @@ from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.storage import NEWEST, Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.schema.model.system_tables import EVENT_TABLES
+from exdbsql.schema.model.objects.system_tables import EVENT_TABLES
 from exdbsql.schema.types.codec import pack
 
 SMALL_ROWS: Final = 1000

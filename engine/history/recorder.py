@@ -46,8 +46,8 @@ from exdbsql.engine.log.redo import LoggedChanges, LoggedDatabase, Merge, dots_t
 from exdbsql.engine.mvcc.tables.commit_dots import StoreDots
 from exdbsql.schema.errors import BusyError, Error
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.system_tables import SLOTS
-from exdbsql.schema.model.table import REPLICATED
+from exdbsql.schema.model.objects.system_tables import SLOTS
+from exdbsql.schema.model.objects.table import REPLICATED
 from exdbsql.schema.threads.supervisor import Supervisor, Task
 from exdbsql.schema.types.codec import pack
 

@@ -2,7 +2,7 @@
 applies them.
 
 A change is logged before it is published. DML is logged as rows, because statements may be nondeterministic. DDL is
-logged as its result (:mod:`exdbsql.engine.txn.resolved_ddl`). Each record is one atomic transaction::
+logged as its result (:mod:`exdbsql.engine.txn.altering.resolved_ddl`). Each record is one atomic transaction::
 
     ["row", position, table id, key, row]                       a single-row commit
     ["rows", position, changes, dots, merges]                   a commit or a completed exchange
@@ -42,7 +42,7 @@ from exdbsql.engine.mvcc.tables.commit_dots import LoggedRuns, StoreDots
 from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.distribution.knowledge import Knowledge, merged
 from exdbsql.schema.errors import OperationalError
-from exdbsql.schema.model.table import TableKind
+from exdbsql.schema.model.objects.table import TableKind
 from exdbsql.schema.types.codec import pack
 from exdbsql.schema.types.column_batches import BY_COLUMN, pack_batches, suits_columns
 from exdbsql.schema.types.long_arrays import unpack_changes

@@ -73,7 +73,7 @@ log = logging.getLogger("exdbsql.engine")
 FORMAT: Final = 1
 """In the header of each file: what its records are."""
 NODE_FORMAT: Final = 3
-"""The same of a node of a cluster, which has other records (:mod:`exdbsql.replication.node_records`); they were of formats 1 and 2 formerly."""
+"""The same of a node of a cluster, which has other records (:mod:`exdbsql.replication.durability.node_records`); they were of formats 1 and 2 formerly."""
 _WITH_TABLE_FILES: Final = {FORMAT: 4, NODE_FORMAT: 5}
 """The format of a checkpoint that has table files. Its first record is their inventory."""
 REFUSED_WRITE_S: Final = 10.0

@@ -16,7 +16,7 @@ from exdbsql.engine.mvcc.memory.borrowed_store import BorrowedStore, BorrowedTab
 from exdbsql.engine.mvcc.memory.store import MemoryStore
 from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.objects.table import Table
 
 
 def new_table(definition: Table, version: int, disk: Disk | None = None, *, sized: bool = False) -> StoredTable:

@@ -13,9 +13,9 @@ from exdbsql.engine.mvcc.base.keys import canonical
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.tables.definition_compiler import compiler
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.partition_tree import ancestors_of, key_as_index, partitions_of
-from exdbsql.schema.model.partitions import Bound, Unbounded
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.objects.partitions import Bound, Unbounded
+from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.partitioning.partition_tree import ancestors_of, key_as_index, partitions_of
 from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.partition_hash import key_hasher
 from exdbsql.schema.types.sql_types import SqlType

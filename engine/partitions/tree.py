@@ -14,8 +14,8 @@ from exdbsql.engine.partitions.bounds import Bounds, bounds_of, key_reader, proj
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import IntegrityError
 from exdbsql.schema.lexer.stored_names import bare_name
-from exdbsql.schema.model.partition_tree import key_as_index
-from exdbsql.schema.model.table import IndexColumn, Table
+from exdbsql.schema.model.objects.table import IndexColumn, Table
+from exdbsql.schema.model.partitioning.partition_tree import key_as_index
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 

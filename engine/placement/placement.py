@@ -29,8 +29,8 @@ from exdbsql.engine.placement import settings
 from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.placement.sizes import added_bytes, bytes_in_memory
 from exdbsql.schema.lexer.stored_names import bare_name
-from exdbsql.schema.model.system_tables import SYSTEM_TABLES
-from exdbsql.schema.model.table import StorageOption, Table
+from exdbsql.schema.model.objects.system_tables import SYSTEM_TABLES
+from exdbsql.schema.model.objects.table import StorageOption, Table
 from exdbsql.schema.threads.locks import new_lock
 from exdbsql.schema.threads.supervisor import Supervisor, Task
 

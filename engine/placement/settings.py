@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from exdbsql.schema.model.table import StorageOption
+from exdbsql.schema.model.objects.table import StorageOption
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 LARGEST_BUDGET: Final = 1 << 30

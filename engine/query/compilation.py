@@ -57,9 +57,9 @@ from exdbsql.engine.query.variants import Asked, Run, Variant, Variants, size_of
 from exdbsql.schema.errors import DataError, ProgrammingError
 from exdbsql.schema.isolation.lock_modes import ACCESS_SHARE_LOCK, ROW_EXCLUSIVE_LOCK, ROW_SHARE_LOCK, TableLocks
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.partition_tree import with_partitions
-from exdbsql.schema.model.search_path import Names, SearchPath
-from exdbsql.schema.model.table import REPLICATED, Table, TableKind
+from exdbsql.schema.model.names.search_path import Names, SearchPath
+from exdbsql.schema.model.objects.table import REPLICATED, Table, TableKind
+from exdbsql.schema.model.partitioning.partition_tree import with_partitions
 from exdbsql.schema.syntax.parse import Placeholders, parse_statement
 from exdbsql.schema.types.sql_types import TEXT
 

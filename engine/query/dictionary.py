@@ -7,9 +7,9 @@ from exdbsql.engine.query.bound.service import BINDER
 from exdbsql.schema.changes.apply import apply_ddl
 from exdbsql.schema.model import dictionary as model
 from exdbsql.schema.model.binder import Binder
-from exdbsql.schema.model.ddl_statements import DdlStatement
+from exdbsql.schema.model.names.search_path import STORED_PATH, Names
 from exdbsql.schema.model.script import dictionary_sql
-from exdbsql.schema.model.search_path import STORED_PATH, Names
+from exdbsql.schema.model.statements.ddl_statements import DdlStatement
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.versioning.overrides import active_overrides
 

@@ -19,9 +19,9 @@ from exdbsql.engine.query.ir.statements import BoundStatement, Change, Update, e
 from exdbsql.engine.query.ir.volatility import evaluated_parts
 from exdbsql.engine.query.short_statements import is_referred_to
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.partition_references import keys_from_rows, keys_to_rows
-from exdbsql.schema.model.partition_tree import with_partitions
-from exdbsql.schema.model.table import ONLY_CHECKS, REPLICATED, Table
+from exdbsql.schema.model.objects.table import ONLY_CHECKS, REPLICATED, Table
+from exdbsql.schema.model.partitioning.partition_references import keys_from_rows, keys_to_rows
+from exdbsql.schema.model.partitioning.partition_tree import with_partitions
 
 _READ_NO_TABLE: Final = frozenset(
     (

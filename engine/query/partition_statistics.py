@@ -13,8 +13,8 @@ from exdbsql.engine.partitions.indexes import Signatures, common_signatures, cou
 from exdbsql.engine.partitions.tree import PartitionTree, tree_of
 from exdbsql.engine.query.binder.index_matching import BoundIndex, bound_index
 from exdbsql.engine.query.questions import Buffers, size_answer
-from exdbsql.schema.model.partition_tree import is_valid_index
-from exdbsql.schema.model.table import IndexDef, Table
+from exdbsql.schema.model.objects.table import IndexDef, Table
+from exdbsql.schema.model.partitioning.partition_tree import is_valid_index
 
 
 class TreeSize:

@@ -38,7 +38,7 @@ from exdbsql.engine.query.templates import Template
 from exdbsql.engine.txn.routine_host import Variable, Variables
 from exdbsql.schema.errors import DataError, Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.search_path import DEFAULT_PATH, SearchPath
+from exdbsql.schema.model.names.search_path import DEFAULT_PATH, SearchPath
 from exdbsql.schema.syntax.parse import Placeholders, parse_statement
 from exdbsql.schema.types.sql_types import SqlType
 

@@ -25,15 +25,15 @@ from exdbsql.engine.query.semantics.parameters import Converter, Parameters, bin
 from exdbsql.engine.query.semantics.plan_dependencies import PlanDependencies
 from exdbsql.engine.query.statistics import DatabaseStatistics
 from exdbsql.engine.query.variants import Run
+from exdbsql.engine.txn.reading.table_scan import reads_disk
 from exdbsql.engine.txn.routine_host import RoutineCall
-from exdbsql.engine.txn.table_scan import reads_disk
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
 from exdbsql.schema.isolation.lock_modes import TableLocks
-from exdbsql.schema.model.access import Requirement
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import Sequence as SequenceDefinition
-from exdbsql.schema.model.table import TableKind
+from exdbsql.schema.model.objects.access import Requirement
+from exdbsql.schema.model.objects.table import Sequence as SequenceDefinition
+from exdbsql.schema.model.objects.table import TableKind
 from exdbsql.schema.syntax.parse import Placeholders
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.sql_types import SqlType

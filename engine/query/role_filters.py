@@ -18,9 +18,9 @@ from exdbsql.engine.query.ir.volatility import called_routines, has_effects
 from exdbsql.engine.query.semantics.context import Slot, StatementContext
 from exdbsql.engine.query.statistics import DatabaseStatistics
 from exdbsql.schema.errors import NotSupportedError
-from exdbsql.schema.model.partition_tree import ancestors_of, with_partitions
-from exdbsql.schema.model.search_path import Names, SearchPath
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.names.search_path import Names, SearchPath
+from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.partitioning.partition_tree import ancestors_of, with_partitions
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.syntax.parse import Placeholders
 from exdbsql.schema.types.sql_types import BIGINT, record_of

@@ -61,8 +61,8 @@ from exdbsql.engine.query.questions import (
 from exdbsql.engine.query.rules.access import access_paths
 from exdbsql.engine.query.rules.indexes.index_searches import SEARCH_SHARE, is_searchable
 from exdbsql.engine.query.semantics.context import StatementContext
-from exdbsql.engine.txn.rebuilds import unique_definitions
-from exdbsql.schema.model.table import IndexDef, Table
+from exdbsql.engine.txn.altering.rebuilds import unique_definitions
+from exdbsql.schema.model.objects.table import IndexDef, Table
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.values import date_style
 

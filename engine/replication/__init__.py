@@ -1,4 +1,1 @@
-"""Snapshots of replicated tables and the exchange of DISTRIBUTED rows.
-
-This package may import `schema`. Within `engine`, it may import `mvcc`, `log`, `txn`, `ddl`.
-"""
+"""Snapshots of the replicated state: their export in chunks, and their installation on another node."""

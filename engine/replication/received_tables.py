@@ -23,13 +23,13 @@ from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.commits import Changes
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.system_tables import SYSTEM_TABLES
-from exdbsql.schema.model.table import Table, TableKind
+from exdbsql.schema.model.objects.system_tables import SYSTEM_TABLES
+from exdbsql.schema.model.objects.table import Table, TableKind
 from exdbsql.schema.types.codec import is_identical
 from exdbsql.schema.types.column_batches import BY_COLUMN
 
 if TYPE_CHECKING:
-    from exdbsql.engine.txn.state import EngineState
+    from exdbsql.engine.txn.shared.state import EngineState
 
 _DRAINED_ROWS: Final = 128
 _DRAIN_STEPS: Final = 200

@@ -23,19 +23,19 @@ from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn.certification import Remembered
-from exdbsql.engine.txn.claims import Claim
+from exdbsql.engine.txn.certifying.certification import Remembered
+from exdbsql.engine.txn.certifying.claims import Claim
+from exdbsql.engine.txn.certifying.history_summary import HistorySummary
 from exdbsql.engine.txn.exported_rows import exported_rows
-from exdbsql.engine.txn.history_summary import HistorySummary
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.dictionary_wire import dictionary_to_wire
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import TableKind
+from exdbsql.schema.model.objects.table import TableKind
 from exdbsql.schema.types.codec import pack
 from exdbsql.schema.types.column_batches import BY_COLUMN, pack_batches, suits_columns
 
 if TYPE_CHECKING:
-    from exdbsql.engine.txn.state import EngineState
+    from exdbsql.engine.txn.shared.state import EngineState
 
 FORMAT: Final = 1
 ROWS_PER_CHUNK: Final = 10_000

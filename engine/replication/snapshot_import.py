@@ -15,22 +15,22 @@ from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.replication.received_tables import ReceivedTables
 from exdbsql.engine.replication.replicated_state import FORMAT
-from exdbsql.engine.txn.certification import CertificationHistory
-from exdbsql.engine.txn.claims import Claim, claim_from_wire
+from exdbsql.engine.txn.certifying.certification import CertificationHistory
+from exdbsql.engine.txn.certifying.claims import Claim, claim_from_wire
+from exdbsql.engine.txn.certifying.history_summary import HistorySummary
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
-from exdbsql.engine.txn.disk_faults import halting
-from exdbsql.engine.txn.history_summary import HistorySummary
 from exdbsql.engine.txn.sequence_ledger import Ledger, ledger_from_wire
+from exdbsql.engine.txn.shared.disk_faults import halting
 from exdbsql.engine.txn.system.slots import follow_slots
 from exdbsql.schema.dictionary_wire import dictionary_from_wire
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.system_tables import SYSTEM_TABLES
+from exdbsql.schema.model.objects.system_tables import SYSTEM_TABLES
 from exdbsql.schema.types.codec import pack, unpack, unpack_tuples
 from exdbsql.schema.types.column_decoding import unpack_chunk
 
 if TYPE_CHECKING:
-    from exdbsql.engine.txn.state import EngineState
+    from exdbsql.engine.txn.shared.state import EngineState
 
 _HEAD: Final = pack("head")
 

@@ -37,7 +37,7 @@ from exdbsql.engine.routines.inputs import (
 from exdbsql.engine.routines.narrowing import narrowed
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import Error
-from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.model.names.search_path import Names
 from exdbsql.schema.plpgsql.nodes import Reference, Sql, Variable
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.catalog_types import is_vector

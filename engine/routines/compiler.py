@@ -11,8 +11,8 @@ from exdbsql.engine.routines.sql_functions import compile_sql, validate_sql
 from exdbsql.engine.routines.sql_isolated import isolated_function
 from exdbsql.engine.txn.routine_host import RoutineCall, RoutineFunction, RoutineHost, TriggerCall
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.model.names.search_path import Names
+from exdbsql.schema.model.objects.routines import Routine
 
 
 def compile_routine(

@@ -34,8 +34,8 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import Error
 from exdbsql.schema.lexer.statements import first_keywords, split_statements
-from exdbsql.schema.model.named_routines import reached_by_definitions
-from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.model.names.named_routines import reached_by_definitions
+from exdbsql.schema.model.names.search_path import Names
 from exdbsql.schema.plpgsql import nodes
 from exdbsql.schema.plpgsql.nodes import Sql
 from exdbsql.schema.plpgsql.source import SELECT

@@ -12,7 +12,7 @@ from exdbsql.engine.routines.casts import Casts
 from exdbsql.engine.txn.routine_host import RoutineHost, Variable, Variables
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import OperationalError
-from exdbsql.schema.model.search_path import ALL_NAMES, Names
+from exdbsql.schema.model.names.search_path import ALL_NAMES, Names
 from exdbsql.schema.plpgsql import nodes
 from exdbsql.schema.plpgsql.nodes import Reference
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass

@@ -30,8 +30,8 @@ from exdbsql.engine.txn.routine_host import RoutineCall, RoutineFunction, Routin
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.errors import Error, NotSupportedError
 from exdbsql.schema.lexer.stored_names import bare_name, split_name
-from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.model.names.search_path import Names
+from exdbsql.schema.model.objects.routines import Routine
 from exdbsql.schema.plpgsql import nodes
 from exdbsql.schema.plpgsql.nodes import Variable
 from exdbsql.schema.plpgsql.parser import compilation_context, parse_body

@@ -23,8 +23,8 @@ from exdbsql.schema.errors import ConflictError, Error, NotSupportedError
 from exdbsql.schema.lexer.statements import first_keywords
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.model.names.search_path import Names
+from exdbsql.schema.model.objects.routines import Routine
 from exdbsql.schema.syntax.parse import is_utility, parse_statement
 from exdbsql.schema.types.pseudo_types import POLYMORPHIC, VOID
 from exdbsql.schema.types.sql_types import RECORD, TEXT

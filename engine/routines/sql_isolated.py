@@ -23,11 +23,11 @@ from exdbsql.engine.txn.routine_host import RoutineCall, RoutineFunction, Routin
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import Error, OperationalError, ProgrammingError
 from exdbsql.schema.lexer.statements import first_keywords
-from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.named_routines import own_path
-from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.model.names.named_routines import own_path
+from exdbsql.schema.model.names.search_path import Names
+from exdbsql.schema.model.objects.access import SUPERUSER
+from exdbsql.schema.model.objects.routines import Routine
 from exdbsql.schema.notices import Notice
 from exdbsql.schema.syntax.parse import is_utility
 from exdbsql.schema.threads.preemption import give_way, preempted

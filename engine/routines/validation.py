@@ -12,7 +12,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.ddl.parser import is_ddl, parse_ddl
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.statements import first_keywords
-from exdbsql.schema.model.routines import INVALID_DEFINITION, Routine
+from exdbsql.schema.model.objects.routines import INVALID_DEFINITION, Routine
 from exdbsql.schema.plpgsql import nodes
 from exdbsql.schema.plpgsql.parser import compilation_context
 from exdbsql.schema.syntax.parse import parse_statement

@@ -1,4 +1,6 @@
-"""Transactions: reads, buffered writes, constraints, commit and certification.
+"""Transactions. Start with :mod:`.transaction` and :mod:`.commits`.
 
-This package may import `schema`. Within `engine`, it may import `mvcc`, `log`.
+A transaction reads a snapshot (:mod:`.reading`), and buffers its rows (:mod:`.writes`) and its DDL (:mod:`.altering`).
+Its commit checks constraints (:mod:`.integrity`) and, in a cluster, is certified (:mod:`.certifying`). It then becomes
+a new version of the state that all transactions share (:mod:`.shared`).
 """

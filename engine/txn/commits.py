@@ -15,22 +15,22 @@ from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.overlay import changed_among
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn import constraints
-from exdbsql.engine.txn.foreign_key_checks import reference_violation, relied_on
-from exdbsql.engine.txn.foreign_keys import NO_WAIVERS, ForeignKeyGraph, Waivers
-from exdbsql.engine.txn.index_keys import CostlyKeys
+from exdbsql.engine.txn.altering.rebuilds import RowChange, moved_writes
+from exdbsql.engine.txn.altering.resolved_ddl import ResolvedDdl
+from exdbsql.engine.txn.certifying.index_keys import CostlyKeys
+from exdbsql.engine.txn.certifying.moved_rows import MovingWrites
+from exdbsql.engine.txn.certifying.write_set import WriteSet
+from exdbsql.engine.txn.integrity import constraints
+from exdbsql.engine.txn.integrity.foreign_key_checks import reference_violation, relied_on
+from exdbsql.engine.txn.integrity.foreign_keys import NO_WAIVERS, ForeignKeyGraph, Waivers
+from exdbsql.engine.txn.integrity.table_code import SchemaCode
 from exdbsql.engine.txn.large.early_checks import reserved_ahead
-from exdbsql.engine.txn.moved_rows import MovingWrites
-from exdbsql.engine.txn.read_set import ReadSet, TableReads
-from exdbsql.engine.txn.rebuilds import RowChange, moved_writes
-from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
-from exdbsql.engine.txn.table_code import SchemaCode
+from exdbsql.engine.txn.reading.read_set import ReadSet, TableReads
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.waivers import refuse_distributed_orphans, waivers_of
-from exdbsql.engine.txn.write_set import WriteSet
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.system_tables import SYSTEM_TABLES
-from exdbsql.schema.model.table import REPLICATED
+from exdbsql.schema.model.objects.system_tables import SYSTEM_TABLES
+from exdbsql.schema.model.objects.table import REPLICATED
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 Changes = list[tuple[StoredTable, Mapping[Key, Row | None]]]

@@ -8,15 +8,15 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Final, TypeAlias
 
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn.foreign_keys import Reference
+from exdbsql.engine.txn.integrity.foreign_keys import Reference
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import ForeignKey, Table, UniqueKey
-from exdbsql.schema.model.triggers import Trigger
+from exdbsql.schema.model.objects.table import ForeignKey, Table, UniqueKey
+from exdbsql.schema.model.objects.triggers import Trigger
 from exdbsql.schema.sqlstate import UNDEFINED_OBJECT, WRONG_OBJECT_TYPE
 
 if TYPE_CHECKING:
-    from exdbsql.engine.txn.catalogs import CatalogWithForeignKeys
+    from exdbsql.engine.txn.altering.catalogs import CatalogWithForeignKeys
 
 Deferrable: TypeAlias = ForeignKey | UniqueKey
 

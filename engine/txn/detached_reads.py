@@ -9,7 +9,7 @@ from collections.abc import Collection
 from exdbsql.engine.mvcc.tables.overlay import Overlay
 from exdbsql.engine.mvcc.tables.scan_state import scan_state
 from exdbsql.engine.txn.serializable import SerializableTransaction
-from exdbsql.engine.txn.state import EngineState
+from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
 
 

@@ -8,8 +8,8 @@ from typing import Final
 
 from exdbsql.engine.mvcc.tables.overlay import Overlay
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn import constraints
-from exdbsql.engine.txn.read_set import ReadSet
+from exdbsql.engine.txn.integrity import constraints
+from exdbsql.engine.txn.reading.read_set import ReadSet
 
 KEY_BYTES: Final = 16
 

@@ -12,11 +12,11 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.tables.catalog import Catalog
 from exdbsql.schema.errors import Error
-from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.search_path import Names
-from exdbsql.schema.model.triggers import Event, Trigger
+from exdbsql.schema.model.names.search_path import Names
+from exdbsql.schema.model.objects.routines import Routine
+from exdbsql.schema.model.objects.triggers import Event, Trigger
+from exdbsql.schema.model.statements.ddl_statements import DdlStatement
 from exdbsql.schema.notices import Notice
 from exdbsql.schema.types.domain_types import Domain, variable_collation
 from exdbsql.schema.types.sql_types import SqlType, record_of

@@ -10,10 +10,10 @@ from typing import Any, Final, TypeVar
 
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn import constraints
+from exdbsql.engine.txn.certifying.moved_rows import moved_keys
+from exdbsql.engine.txn.integrity import constraints
 from exdbsql.engine.txn.large.backlog import room_for
 from exdbsql.engine.txn.lock_needs import rows_of
-from exdbsql.engine.txn.moved_rows import moved_keys
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
 from exdbsql.schema.isolation.lock_modes import KEY_SHARE, PROBE

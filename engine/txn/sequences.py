@@ -27,10 +27,10 @@ from exdbsql.engine.txn.sequence_ledger import Ledger
 from exdbsql.schema.changes.alter_identity import identity_sequence
 from exdbsql.schema.errors import DataError, OperationalError, beyond_range
 from exdbsql.schema.model.changed_objects import changed_sequences
-from exdbsql.schema.model.ddl_actions import SetIdentity
-from exdbsql.schema.model.ddl_statements import AlterSequence, AlterTable, DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import Sequence
+from exdbsql.schema.model.objects.table import Sequence
+from exdbsql.schema.model.statements.ddl_actions import SetIdentity
+from exdbsql.schema.model.statements.ddl_statements import AlterSequence, AlterTable, DdlStatement
 from exdbsql.schema.sqlstate import (
     OBJECT_NOT_IN_PREREQUISITE_STATE,
     SEQUENCE_GENERATOR_LIMIT_EXCEEDED,

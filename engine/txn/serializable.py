@@ -17,15 +17,15 @@ from typing import TYPE_CHECKING, Any, Final
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn import constraints
-from exdbsql.engine.txn.read_set import Range, ReadSet, TableReads
-from exdbsql.engine.txn.reads import primary_of
+from exdbsql.engine.txn.integrity import constraints
+from exdbsql.engine.txn.reading.read_set import Range, ReadSet, TableReads
+from exdbsql.engine.txn.reading.reads import primary_of
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.model.table import TableKind
+from exdbsql.schema.model.objects.table import TableKind
 from exdbsql.schema.threads.locks import new_lock
 
 if TYPE_CHECKING:
-    from exdbsql.engine.txn.state import EngineState
+    from exdbsql.engine.txn.shared.state import EngineState
 
 MOST_DISK_KEYS: Final = 100_000
 """After so many rows from indexes, all of a table on disk counts as read."""

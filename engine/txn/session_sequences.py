@@ -16,9 +16,9 @@ from exdbsql.schema.errors import OperationalError, ProgrammingError
 from exdbsql.schema.lexer.identifiers import did_you_mean, fold, truncate_name
 from exdbsql.schema.lexer.stored_names import is_temporary_name
 from exdbsql.schema.memory.caches import text_cache
-from exdbsql.schema.model.access import SUPERUSER, ObjectKey
-from exdbsql.schema.model.search_path import DEFAULT_PATH, SearchPath
-from exdbsql.schema.model.table import Sequence
+from exdbsql.schema.model.names.search_path import DEFAULT_PATH, SearchPath
+from exdbsql.schema.model.objects.access import SUPERUSER, ObjectKey
+from exdbsql.schema.model.objects.table import Sequence
 from exdbsql.schema.sqlstate import (
     OBJECT_NOT_IN_PREREQUISITE_STATE,
     READ_ONLY_SQL_TRANSACTION,
@@ -33,7 +33,7 @@ from exdbsql.schema.values.uuids import random_uuid
 if TYPE_CHECKING:
     from exdbsql.engine.txn.routine_host import RoutineHost
     from exdbsql.engine.txn.row_locker import RowLocker
-    from exdbsql.engine.txn.state import EngineState
+    from exdbsql.engine.txn.shared.state import EngineState
     from exdbsql.engine.txn.transaction import Transaction
 
 T = TypeVar("T")

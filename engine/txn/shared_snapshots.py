@@ -6,7 +6,7 @@ The snapshot has the commits that its exporter saw, and none of the exporter's o
 from weakref import ref
 
 from exdbsql.engine.txn.serializable import SerializableTransaction
-from exdbsql.engine.txn.state import EngineState
+from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 

@@ -1,4 +1,4 @@
-"""Transactions: a snapshot, buffered writes and savepoints. The read methods are in :mod:`exdbsql.engine.txn.reads`.
+"""Transactions: a snapshot, buffered writes and savepoints. The read methods are in :mod:`exdbsql.engine.txn.reading.reads`.
 
 Writes go into per-table overlays, and the journal records how to undo them. :mod:`exdbsql.engine.txn.writes` checks
 their constraints. A failed statement leaves its writes, so its caller must roll back or return to a savepoint.
@@ -20,21 +20,21 @@ from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.definition_compiler import RowFunctions, compiler
 from exdbsql.engine.mvcc.tables.overlay import Overlay, changed_among
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn import constraints
-from exdbsql.engine.txn.catalogs import (
+from exdbsql.engine.txn.altering.catalogs import (
     CatalogWithForeignKeys,
     PrivateCatalog,
     SessionCatalog,
 )
+from exdbsql.engine.txn.certifying.moved_rows import UNRECORDED, Origins
 from exdbsql.engine.txn.deferral import AS_DEFINED, Deferral
 from exdbsql.engine.txn.event_state import EventState
-from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph
+from exdbsql.engine.txn.integrity import constraints
+from exdbsql.engine.txn.integrity.foreign_keys import ForeignKeyGraph
 from exdbsql.engine.txn.journal import Journal
 from exdbsql.engine.txn.large import spilling
 from exdbsql.engine.txn.large.backlog import most_keys
-from exdbsql.engine.txn.moved_rows import UNRECORDED, Origins
-from exdbsql.engine.txn.read_set import ReadSet
-from exdbsql.engine.txn.reads import Reads
+from exdbsql.engine.txn.reading.read_set import ReadSet
+from exdbsql.engine.txn.reading.reads import Reads
 from exdbsql.engine.txn.reinsertions import Reinsertions
 from exdbsql.engine.txn.session_sequences import NO_SESSION_VALUES, Sequences, SessionValues
 from exdbsql.engine.txn.triggers.deferred import DeferredEvents, check_definitions_kept
@@ -43,15 +43,15 @@ from exdbsql.schema.changes.temporary_objects import with_current_roles
 from exdbsql.schema.credentials.keyring import Keyring
 from exdbsql.schema.errors import InterfaceError, OperationalError
 from exdbsql.schema.lexer.stored_names import is_temporary_name
-from exdbsql.schema.model.access import Access
-from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import REPLICATED, TableKind
+from exdbsql.schema.model.objects.access import Access
+from exdbsql.schema.model.objects.table import REPLICATED, TableKind
+from exdbsql.schema.model.statements.ddl_statements import DdlStatement
 from exdbsql.schema.sqlstate import NO_ACTIVE_SQL_TRANSACTION, READ_ONLY_SQL_TRANSACTION
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.row_locker import RowLocker
-    from exdbsql.engine.txn.state import EngineState
+    from exdbsql.engine.txn.shared.state import EngineState
     from exdbsql.engine.txn.statement_start import StatementStart
 
 
@@ -89,7 +89,7 @@ class StartTimes(Protocol):
 
 
 class Released:
-    """What replaces the row versions of a released snapshot (:mod:`exdbsql.engine.txn.idle_snapshots`).
+    """What replaces the row versions of a released snapshot (:mod:`exdbsql.engine.txn.shared.idle_snapshots`).
 
     Attributes:
         version: the changes up to this version may have been pruned.

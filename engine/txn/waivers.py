@@ -11,9 +11,9 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn.foreign_keys import NO_WAIVERS, Reference, Value, Waivers
+from exdbsql.engine.txn.integrity.foreign_keys import NO_WAIVERS, Reference, Value, Waivers
 from exdbsql.schema.errors import NotSupportedError
-from exdbsql.schema.model.table import TableKind
+from exdbsql.schema.model.objects.table import TableKind
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.transaction import Transaction

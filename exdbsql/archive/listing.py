@@ -11,7 +11,7 @@ from exdbsql.archive.reading import Warn, by_node, commit_id, noting_other_key, 
 from exdbsql.backup.verify import shown_name
 from exdbsql.engine.history.records import Commit
 from exdbsql.schema.model.delta import delta_from_wire
-from exdbsql.schema.model.system_tables import LARGE_OBJECT_TABLES, SYSTEM_TABLES
+from exdbsql.schema.model.objects.system_tables import LARGE_OBJECT_TABLES, SYSTEM_TABLES
 from exdbsql.schema.types.codec import unpack
 
 _OBJECTS: Final = {f"{one}s": one for one in ("database", "schema", "type", "table", "view", "routine", "role")}

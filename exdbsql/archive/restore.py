@@ -31,12 +31,12 @@ from exdbsql.engine.durability.table_files import close_disk
 from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.query.dictionary import new_dictionary
 from exdbsql.engine.replication.replicated_state import FORMAT
-from exdbsql.engine.txn.doubtful_rows import DoubtfulRows
+from exdbsql.engine.txn.altering.doubtful_rows import DoubtfulRows
 from exdbsql.schema.changes.sealing import for_backup
 from exdbsql.schema.dictionary_wire import dictionary_to_wire
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import TableKind
+from exdbsql.schema.model.objects.table import TableKind
 from exdbsql.schema.sqlstate import DATA_CORRUPTED, OBJECT_NOT_IN_PREREQUISITE_STATE
 from exdbsql.schema.types.codec import pack
 

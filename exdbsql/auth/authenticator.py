@@ -25,7 +25,7 @@ from exdbsql.schema import sqlstate as states
 from exdbsql.schema.credentials.keyring import Keyring
 from exdbsql.schema.credentials.passwords import ITERATIONS, SALT_BYTES, Verifier, parse_verifier
 from exdbsql.schema.errors import OperationalError
-from exdbsql.schema.model.access import INITIAL_ACCESS, SUPERUSER, Access
+from exdbsql.schema.model.objects.access import INITIAL_ACCESS, SUPERUSER, Access
 from exdbsql.schema.threads.locks import new_lock
 
 log = logging.getLogger("exdbsql.auth")

@@ -22,8 +22,8 @@ from exdbsql.engine.durability import image
 from exdbsql.engine.replication import replicated_state
 from exdbsql.engine.txn.sequence_ledger import Ledger
 from exdbsql.replication.commit_ids import CommitRegistry
-from exdbsql.replication.early_data import Parts
-from exdbsql.replication.node_local_writes import LocalWriteTokens
+from exdbsql.replication.durability.node_local_writes import LocalWriteTokens
+from exdbsql.replication.large.early_data import Parts
 from exdbsql.replication.ranges.sizes import ranged_sequences
 from exdbsql.schema.dictionary_wire import dictionary_to_wire
 from exdbsql.schema.model.dictionary import Dictionary
@@ -57,7 +57,7 @@ def standalone_checkpoint(backup: BackupFile, node_id: int, schema: Dictionary |
 
 
 def node_checkpoint(backup: BackupFile, params: ClusterParams, schema: Dictionary, cluster_id: int) -> Iterator[bytes]:
-    """The records that :class:`~exdbsql.replication.node_storage.NodeStorage` reads."""
+    """The records that :class:`~exdbsql.replication.durability.node_storage.NodeStorage` reads."""
     yield pack(["node", schema.to_sql(), dictionary_to_wire(schema), False, False, params.nodeId])
     yield pack(["state", _INDEX, _TERM, configuration_to_wire(_configuration(params))])
     for piece in _snapshot(backup):

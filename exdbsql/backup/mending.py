@@ -22,14 +22,14 @@ from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.query.dictionary import Dictionary
+from exdbsql.engine.txn.altering.resolved_ddl import ResolvedDdl
 from exdbsql.engine.txn.commits import Changes
-from exdbsql.engine.txn.constraints import key_text
-from exdbsql.engine.txn.foreign_key_checks import Written, validate_rows
-from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
+from exdbsql.engine.txn.integrity.constraints import key_text
+from exdbsql.engine.txn.integrity.foreign_key_checks import Written, validate_rows
 from exdbsql.schema.errors import ConflictError, Error, OperationalError
-from exdbsql.schema.model.domains import expanded
-from exdbsql.schema.model.partition_tree import subtree_of
-from exdbsql.schema.model.table import Column, Table
+from exdbsql.schema.model.objects.domains import expanded
+from exdbsql.schema.model.objects.table import Column, Table
+from exdbsql.schema.model.partitioning.partition_tree import subtree_of
 from exdbsql.schema.sqlstate import DATA_CORRUPTED
 from exdbsql.schema.structures.copies import replace
 

@@ -22,7 +22,7 @@ from exdbsql.engine.log.padding import unpadded_size
 from exdbsql.engine.mvcc.dots.dot_space import DOT_KEYS, keyed_dots
 from exdbsql.engine.mvcc.encoding.layouts import Layouts
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn.constraints import key_text
+from exdbsql.engine.txn.integrity.constraints import key_text
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.sqlstate import DATA_CORRUPTED
 from exdbsql.schema.types.codec import pack, unpack_tuples

@@ -26,7 +26,7 @@ from exdbsql.engine.durability.table_files import close_disk
 from exdbsql.engine.log.redo import read
 from exdbsql.engine.log.wal import NODE_FORMAT, LogReader
 from exdbsql.engine.query.dictionary import new_dictionary
-from exdbsql.replication.node_storage import NodeStorage
+from exdbsql.replication.durability.node_storage import NodeStorage
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.files.faults import DAMAGE, classify
 from exdbsql.schema.model.dictionary import Dictionary

@@ -26,12 +26,12 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.image import OWN, image
 from exdbsql.engine.history.segments import Segment
 from exdbsql.engine.mvcc.base.atomic import copy_of
-from exdbsql.replication.backup_marks import MARK, missed_mark
+from exdbsql.replication.peers.backup_marks import MARK, missed_mark
 from exdbsql.schema.changes.sealing import for_backup
 from exdbsql.schema.errors import BusyError, ClusterError, Error, InternalError, ProtocolError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.system_tables import SLOTS
-from exdbsql.schema.model.table import TableKind
+from exdbsql.schema.model.objects.system_tables import SLOTS
+from exdbsql.schema.model.objects.table import TableKind
 from exdbsql.schema.types.codec import pack
 
 if TYPE_CHECKING:
@@ -164,7 +164,7 @@ class _Snapshot:
         self.capture()
 
     def capture_all_nodes(self, replication: Replication) -> None:
-        """See :mod:`exdbsql.replication.backup_marks`."""
+        """See :mod:`exdbsql.replication.peers.backup_marks`."""
         node, token = replication.node, secrets.token_bytes(16)
         node.refuse_in_callback("backup()")
         if replication.is_detached:

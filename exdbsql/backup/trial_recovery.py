@@ -12,7 +12,7 @@ from exdbsql.engine.durability.storage import recover
 from exdbsql.engine.log.wal import LogReader
 from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.query.dictionary import Dictionary
-from exdbsql.replication.node_storage import NodeStorage
+from exdbsql.replication.durability.node_storage import NodeStorage
 from exdbsql.replication.replicator import Replication
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.sqlstate import DATA_CORRUPTED

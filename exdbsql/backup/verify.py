@@ -22,8 +22,8 @@ from exdbsql.engine.placement.settings import SMALLEST_CACHE
 from exdbsql.engine.query.runtime.digests import digest_text, hash_sum
 from exdbsql.schema.errors import Error, OperationalError, ProtocolError
 from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, split_name
-from exdbsql.schema.model.system_tables import SYSTEM_TABLES
-from exdbsql.schema.model.table import Table, TableKind
+from exdbsql.schema.model.objects.system_tables import SYSTEM_TABLES
+from exdbsql.schema.model.objects.table import Table, TableKind
 from exdbsql.schema.sqlstate import DATA_CORRUPTED, DISK_FULL, UNDEFINED_FILE
 from exdbsql.schema.types.codec import unpack_tuples
 from exdbsql.schema.types.column_batches import count_rows

@@ -20,14 +20,14 @@ from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.commands.exchange_tables import ExchangeTables
 from exdbsql.common.cancellation import Cancellation
 from exdbsql.common.interface import Where
-from exdbsql.engine.replication.missed_changes import replaced_warning, report_replaced
-from exdbsql.engine.replication.rejections import quarantine_warning
+from exdbsql.engine.distributed.missed_changes import replaced_warning, report_replaced
+from exdbsql.engine.distributed.rejections import quarantine_warning
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import BusyError, ClusterError, NotClusterError, OperationalError
-from exdbsql.schema.model.access_actions import RemoveSite
-from exdbsql.schema.model.admissions import Admission
-from exdbsql.schema.model.ddl_statements import AccessChange
-from exdbsql.schema.model.routine_lookup import written_name
+from exdbsql.schema.model.names.routine_lookup import written_name
+from exdbsql.schema.model.objects.admissions import Admission
+from exdbsql.schema.model.statements.access_actions import RemoveSite
+from exdbsql.schema.model.statements.ddl_statements import AccessChange
 
 if TYPE_CHECKING:
     from exdbsql.cluster.host.node import ClusterNode

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
-from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.model.names.search_path import Names
 from exdbsql.schema.values.object_names import Resolver
 
 if TYPE_CHECKING:
@@ -20,15 +20,15 @@ if TYPE_CHECKING:
     from exdbsql.engine.durability.storage import Storage
     from exdbsql.engine.mvcc.tables.catalog import Catalog
     from exdbsql.engine.mvcc.tables.table import StoredTable
-    from exdbsql.engine.txn.catalogs import PrivateCatalog
+    from exdbsql.engine.txn.altering.catalogs import PrivateCatalog
     from exdbsql.engine.txn.session_sequences import SessionValues
     from exdbsql.engine.txn.transaction import Transaction
-    from exdbsql.replication.node_storage import NodeStorage
+    from exdbsql.replication.durability.node_storage import NodeStorage
     from exdbsql.replication.replicator import Replication
     from exdbsql.schema.isolation.lock_modes import TableLocks
-    from exdbsql.schema.model.ddl_statements import AlterDatabase, CreateDatabase, DropDatabase
     from exdbsql.schema.model.dictionary import Dictionary
-    from exdbsql.schema.model.table import Table
+    from exdbsql.schema.model.objects.table import Table
+    from exdbsql.schema.model.statements.ddl_statements import AlterDatabase, CreateDatabase, DropDatabase
 
 
 class CommandModes(Protocol):

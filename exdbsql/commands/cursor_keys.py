@@ -12,15 +12,15 @@ from weakref import ref
 from exdbsql.common.result import Shape
 from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.query.semantics.scope import alias_of
-from exdbsql.engine.txn.moved_rows import moved_keys
+from exdbsql.engine.txn.certifying.moved_rows import moved_keys
 from exdbsql.engine.txn.reinsertions import Reinsertions
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.memory.caches import text_cache
-from exdbsql.schema.model.partition_tree import subtree_of
-from exdbsql.schema.model.search_path import Names
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.names.search_path import Names
+from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.partitioning.partition_tree import subtree_of
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import parse_statement
 from exdbsql.schema.syntax.tree import walk

@@ -32,8 +32,8 @@ from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import NotSupportedError, OperationalError, ProgrammingError
 from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.lexer.statements import first_keywords
-from exdbsql.schema.model.partition_tree import leaves_of
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.partitioning.partition_tree import leaves_of
 from exdbsql.schema.values.object_names import with_names
 
 

@@ -15,11 +15,11 @@ from exdbsql.schema import sqlstate as states
 from exdbsql.schema.distribution.shipment import RowChoice
 from exdbsql.schema.errors import ConflictError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import bare_name
-from exdbsql.schema.model.access import denied
-from exdbsql.schema.model.partition_tree import subtree_of
+from exdbsql.schema.model.names.search_path import Names
+from exdbsql.schema.model.objects.access import denied
+from exdbsql.schema.model.objects.table import Table, TableKind
+from exdbsql.schema.model.partitioning.partition_tree import subtree_of
 from exdbsql.schema.model.row_security import has_row_privilege, require_unrestricted
-from exdbsql.schema.model.search_path import Names
-from exdbsql.schema.model.table import Table, TableKind
 
 
 class ExchangeTables:

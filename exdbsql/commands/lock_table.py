@@ -7,7 +7,7 @@ from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.isolation.lock_modes import ACCESS_SHARE_LOCK, ROW_EXCLUSIVE_LOCK
-from exdbsql.schema.model.partition_tree import subtree_of
+from exdbsql.schema.model.partitioning.partition_tree import subtree_of
 
 
 def lock_tables(session: CommandSession, statement: LockTables) -> None:

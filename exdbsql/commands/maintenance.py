@@ -9,8 +9,8 @@ from exdbsql.commands.context import CommandSession
 from exdbsql.commands.no_effect import NoEffect
 from exdbsql.schema.isolation.lock_modes import ACCESS_SHARE_LOCK, SHARE_UPDATE_EXCLUSIVE_LOCK
 from exdbsql.schema.lexer.stored_names import bare_name
-from exdbsql.schema.model.partition_tree import subtree_of
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.partitioning.partition_tree import subtree_of
 
 
 def maintain_tables(session: CommandSession, statement: NoEffect) -> None:

@@ -11,13 +11,13 @@ from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.lexer.stored_names import bare_name, split_name, stored_schema
 from exdbsql.schema.lexer.tokens import scan
-from exdbsql.schema.model.access import ObjectKey, denied, schema_key
-from exdbsql.schema.model.object_errors import undefined_column
-from exdbsql.schema.model.partition_members import index_subtree_of
-from exdbsql.schema.model.partition_tree import subtree_of
-from exdbsql.schema.model.row_types import system_table
-from exdbsql.schema.model.search_path import Names, missing_schema
-from exdbsql.schema.model.table import IndexDef
+from exdbsql.schema.model.names.search_path import Names, missing_schema
+from exdbsql.schema.model.objects.access import ObjectKey, denied, schema_key
+from exdbsql.schema.model.objects.object_errors import undefined_column
+from exdbsql.schema.model.objects.row_types import system_table
+from exdbsql.schema.model.objects.table import IndexDef
+from exdbsql.schema.model.partitioning.partition_members import index_subtree_of
+from exdbsql.schema.model.partitioning.partition_tree import subtree_of
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax.reader import END
 from exdbsql.schema.types.utility_reader import UtilityReader

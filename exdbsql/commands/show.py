@@ -34,10 +34,13 @@ from exdbsql.schema.bound.binder import shown_entry
 from exdbsql.schema.changes.entries import security_of
 from exdbsql.schema.errors import Error, ProgrammingError
 from exdbsql.schema.lexer.stored_names import SEPARATOR, split_name, without_prefixes
-from exdbsql.schema.model.access import ObjectKey
-from exdbsql.schema.model.partition_tree import leaves_of
-from exdbsql.schema.model.policy_printer import row_security_sql
-from exdbsql.schema.model.printer import (
+from exdbsql.schema.model.names.search_path import Names
+from exdbsql.schema.model.objects.access import ObjectKey
+from exdbsql.schema.model.objects.row_types import relation_of
+from exdbsql.schema.model.objects.table import Column, Table
+from exdbsql.schema.model.partitioning.partition_tree import leaves_of
+from exdbsql.schema.model.printing.policy_printer import row_security_sql
+from exdbsql.schema.model.printing.printer import (
     attachment_sql,
     comment_sql,
     create_sequence_sql,
@@ -45,9 +48,6 @@ from exdbsql.schema.model.printer import (
     sequence_owner_sql,
 )
 from exdbsql.schema.model.publication_printer import identity_sql
-from exdbsql.schema.model.row_types import relation_of
-from exdbsql.schema.model.search_path import Names
-from exdbsql.schema.model.table import Column, Table
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.nested_types import is_user_defined, with_element
 from exdbsql.schema.types.sql_types import enum_type

@@ -71,7 +71,7 @@ from exdbsql.schema.credentials.passwords import redact
 from exdbsql.schema.errors import InternalError, OperationalError, ProgrammingError
 from exdbsql.schema.lexer.statements import first_keywords
 from exdbsql.schema.lexer.stored_names import bare_name
-from exdbsql.schema.model.access_actions import ConfigureRole
+from exdbsql.schema.model.statements.access_actions import ConfigureRole
 from exdbsql.schema.notices import Notice
 
 NO_TRANSACTION: Final = Notice("WARNING: there is no transaction in progress", states.NO_ACTIVE_SQL_TRANSACTION)

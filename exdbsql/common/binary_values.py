@@ -11,7 +11,7 @@ from uuid import UUID
 
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import DataError, ProgrammingError
-from exdbsql.schema.model.oids import FIRST_USER_OID, Oids
+from exdbsql.schema.model.entries.oids import FIRST_USER_OID, Oids
 from exdbsql.schema.types.binary_numbers import NUMBER_FORMS
 from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.sql_types import SqlType

@@ -50,7 +50,7 @@ from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, InterfaceError, InvalidParameterError
 from exdbsql.schema.files.encodings import decode_file
 from exdbsql.schema.files.local_paths import local_path, refuse_url
-from exdbsql.schema.model.table import StorageOption
+from exdbsql.schema.model.objects.table import StorageOption
 from exdbsql.schema.syntax.parse import parse_expression
 
 log = logging.getLogger("exdbsql.cluster")

@@ -29,7 +29,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.credentials.passwords import make_verifier
 from exdbsql.schema.errors import Error, InterfaceError
 from exdbsql.schema.lexer.identifiers import quote_name, quote_text
-from exdbsql.schema.model.access import SUPERUSER
+from exdbsql.schema.model.objects.access import SUPERUSER
 from exdbsql.session.session import Session
 
 _LOCK: Final = int.from_bytes(b"initdb.d")

@@ -27,16 +27,16 @@ from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.storage import Storage
 from exdbsql.engine.query.dictionary import Dictionary
-from exdbsql.engine.txn.constraints import unique_conflict, was_looked_for
+from exdbsql.engine.txn.integrity.constraints import unique_conflict, was_looked_for
 from exdbsql.engine.txn.large.publication import spill_for_commit
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.monitoring.certificates import CertificateWatch
 from exdbsql.monitoring.statistics import Statistics
-from exdbsql.replication.rehearsals import rehearse_commit
+from exdbsql.replication.large.rehearsals import rehearse_commit
 from exdbsql.replication.system_keeper import SystemKeeper
 from exdbsql.schema.errors import CommitOutcomeUnknownError, IntegrityError, InterfaceError, NoQuorumError
-from exdbsql.schema.model.access import SUPERUSER
-from exdbsql.schema.model.search_path import SearchPath
+from exdbsql.schema.model.names.search_path import SearchPath
+from exdbsql.schema.model.objects.access import SUPERUSER
 from exdbsql.schema.threads.locks import new_reentrant_lock
 from exdbsql.session.databases import CLOSE_WAIT_S
 from exdbsql.session.group_commit import GroupCommit
@@ -52,7 +52,7 @@ if TYPE_CHECKING:
     from exdbsql.archive.archiver import Archiver
     from exdbsql.backup.information import ArchiveParams
     from exdbsql.dbapi.async_connection import AsyncConnection
-    from exdbsql.replication.node_storage import NodeStorage
+    from exdbsql.replication.durability.node_storage import NodeStorage
     from exdbsql.replication.replicator import Replication
     from exdbsql.streaming.slots import SessionSlots
 

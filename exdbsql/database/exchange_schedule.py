@@ -24,8 +24,8 @@ from exdbsql.monitoring.sites import report_to_hub
 from exdbsql.monitoring.status_types import ExchangeStatus
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ClusterError, ConflictError, Error, InternalError, ProgrammingError
-from exdbsql.schema.model.search_path import Names
-from exdbsql.schema.model.table import TableKind
+from exdbsql.schema.model.names.search_path import Names
+from exdbsql.schema.model.objects.table import TableKind
 from exdbsql.schema.syntax.parse import parse_expression
 from exdbsql.schema.threads.locks import new_lock
 from exdbsql.session.session import Session

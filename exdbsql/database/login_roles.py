@@ -17,7 +17,7 @@ from typing import Final
 from exdbsql.database.database import Database
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, OperationalError
-from exdbsql.schema.model.access import SUPERUSER
+from exdbsql.schema.model.objects.access import SUPERUSER
 
 REFRESH_TIMEOUT_S: Final = 1.0
 """The longest wait for the cluster's answer. A node notices silent peers only later."""

@@ -37,11 +37,11 @@ from exdbsql.schema.ddl.files import definitions_in, schema_text
 from exdbsql.schema.ddl.parser import is_ddl, parse_ddl
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.statements import StatementText, first_keywords, split_statements
-from exdbsql.schema.model.access import INITIAL_ACCESS
-from exdbsql.schema.model.admissions import NO_CLUSTER, Admission
-from exdbsql.schema.model.ddl_statements import AccessChange
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.system_tables import LARGE_OBJECTS
+from exdbsql.schema.model.objects.access import INITIAL_ACCESS
+from exdbsql.schema.model.objects.admissions import NO_CLUSTER, Admission
+from exdbsql.schema.model.objects.system_tables import LARGE_OBJECTS
+from exdbsql.schema.model.statements.ddl_statements import AccessChange
 from exdbsql.schema.versioning.overrides import Overrides, overriding, running_startup_schema
 from exdbsql.session.session import Session
 

@@ -14,8 +14,8 @@ from exdbsql.database import login_roles
 from exdbsql.database.database import Database
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, InterfaceError
-from exdbsql.schema.model.access import SUPERUSER, ObjectKey
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.objects.access import SUPERUSER, ObjectKey
 
 _CHALLENGE: Final = {"WWW-Authenticate": 'Basic realm="exdbsql", charset="UTF-8"'}
 

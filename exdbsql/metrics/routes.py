@@ -22,7 +22,7 @@ from exdbsql.monitoring.readiness import INITIALIZING
 from exdbsql.monitoring.statements import BOUNDS_S
 from exdbsql.monitoring.status import database_status
 from exdbsql.monitoring.status_types import Status
-from exdbsql.schema.model.access import SUPERUSER
+from exdbsql.schema.model.objects.access import SUPERUSER
 
 T = TypeVar("T")
 

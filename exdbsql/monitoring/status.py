@@ -36,15 +36,15 @@ from exdbsql.monitoring.status_types import (
 )
 from exdbsql.monitoring.voters import available_nodes, tolerated_failures
 from exdbsql.monitoring.warnings import certificate_warnings, cluster_warnings
-from exdbsql.replication.storage_health import has_failing_storage, storage_state
+from exdbsql.replication.durability.storage_health import has_failing_storage, storage_state
 from exdbsql.schema.lexer.stored_names import split_name
-from exdbsql.schema.model.access import SUPERUSER, Access, ObjectKey
+from exdbsql.schema.model.objects.access import SUPERUSER, Access, ObjectKey
 from exdbsql.schema.threads.supervisor import PROCESS
 
 if TYPE_CHECKING:
     from exdbsql.cluster.host.node import ClusterNode
     from exdbsql.engine.txn.transaction import Transaction
-    from exdbsql.replication.node_storage import NodeStorage
+    from exdbsql.replication.durability.node_storage import NodeStorage
     from exdbsql.replication.replicator import Replication
 
 LOCK_WAIT_S: Final = 0.5

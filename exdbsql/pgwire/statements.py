@@ -33,7 +33,7 @@ from exdbsql.schema.errors import Error, ProgrammingError, ProtocolError
 from exdbsql.schema.isolation.lock_modes import TableLocks
 from exdbsql.schema.lexer.statements import first_keywords, first_word, split_statements
 from exdbsql.schema.lexer.tokens import scan
-from exdbsql.schema.model.row_types import row_type
+from exdbsql.schema.model.objects.row_types import row_type
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.registry import TYPES

@@ -1,4 +1,6 @@
-"""The path of a commit through the replicated log, and a node's durable state.
+"""The engine as the cluster's state machine.
 
-This package may import `schema`, `engine` and `cluster`. Within `exdbsql`, it may import `common`.
+:mod:`.replicator` proposes this node's commits, and :mod:`.state_machine` applies those of all nodes. They use
+:mod:`.large` for commits that exceed one entry, :mod:`.durability` for the data directory, :mod:`.detached` for work
+apart from the cluster, :mod:`.ranges` for sequences, and :mod:`.peers` for requests outside the log.
 """

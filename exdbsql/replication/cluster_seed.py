@@ -13,20 +13,20 @@ from exdbsql.cluster.host.node import COMMAND_LIMIT
 from exdbsql.engine.compat.level_3 import level_3_access
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.seed import Seed
+from exdbsql.engine.txn.altering.resolved_ddl import ResolvedDdl, TableChange
+from exdbsql.engine.txn.certifying.write_set import write_set_of
 from exdbsql.engine.txn.commits import DefinitionChange, PreparedCommit
-from exdbsql.engine.txn.resolved_ddl import ResolvedDdl, TableChange
-from exdbsql.engine.txn.write_set import write_set_of
 from exdbsql.replication import commit_ids
 from exdbsql.replication.state_machine import transaction_command
 from exdbsql.schema import sqlstate
 from exdbsql.schema.changes.check_zones import with_all_marks
 from exdbsql.schema.changes.sealing import admitted_to, with_sealed_verifiers
 from exdbsql.schema.errors import NotSupportedError, OperationalError
-from exdbsql.schema.model.access import INITIAL_ACCESS
 from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.delta import delta_between
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import TableKind
+from exdbsql.schema.model.objects.access import INITIAL_ACCESS
+from exdbsql.schema.model.objects.table import TableKind
 
 _TOKEN: Final = bytes(commit_ids.NAME_BYTES)
 

@@ -9,8 +9,8 @@ from typing import Final, TypeVar, cast
 
 from exdbsql.cluster.state_machine import Vector
 from exdbsql.cluster.threads import fibers
-from exdbsql.engine.replication.distributed import Exchange, KeysOf, Pieces, Shipped
-from exdbsql.engine.replication.eviction import Counts, Receipts
+from exdbsql.engine.distributed.eviction import Counts, Receipts
+from exdbsql.engine.distributed.exchange import Exchange, KeysOf, Pieces, Shipped
 from exdbsql.schema.distribution.shipment import Condition
 from exdbsql.schema.errors import ClusterError, OperationalError
 from exdbsql.schema.sqlstate import OBJECT_NOT_IN_PREREQUISITE_STATE

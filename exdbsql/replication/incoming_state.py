@@ -12,8 +12,8 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.progress import INTERVAL_S, log
 from exdbsql.engine.mvcc.base.empty_stack import with_room
 from exdbsql.engine.replication.snapshot_import import SnapshotImport, is_head
-from exdbsql.replication.large_rows import Joiner
-from exdbsql.replication.stages import Stages
+from exdbsql.replication.large.large_rows import Joiner
+from exdbsql.replication.large.stages import Stages
 from exdbsql.schema.threads.decimal_context import in_own_context
 
 

@@ -23,9 +23,9 @@ from exdbsql.replication.replicator import Replication
 from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.errors import ClusterError, Error, NotSupportedError
 from exdbsql.schema.lexer.stored_names import without_prefixes
-from exdbsql.schema.model.access import INITIAL_ACCESS
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import TableKind
+from exdbsql.schema.model.objects.access import INITIAL_ACCESS
+from exdbsql.schema.model.objects.table import TableKind
 from exdbsql.schema.sqlstate import CANNOT_CONNECT
 from exdbsql.schema.types.codec import pack, unpack
 

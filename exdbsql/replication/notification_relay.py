@@ -12,9 +12,9 @@ from typing import Final
 
 from exdbsql.cluster.threads import fibers
 from exdbsql.common.notifications import QUEUE_SIZE, Sent, size_of
+from exdbsql.engine.txn.certifying.write_set import WriteSet
 from exdbsql.engine.txn.commits import PreparedCommit
-from exdbsql.engine.txn.write_set import WriteSet
-from exdbsql.replication.early_data import Sender, Sending
+from exdbsql.replication.large.early_data import Sender, Sending
 from exdbsql.replication.state_machine import ReplicatedStateMachine, transaction_command, with_notifications
 
 log = logging.getLogger("exdbsql.cluster")

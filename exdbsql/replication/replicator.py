@@ -9,7 +9,7 @@
    rows in the same step.
 5. The committing thread receives the outcome. A conflict beside a staged commit can lead back to step 2 (R17).
 
-A detached node commits everything locally (:mod:`exdbsql.replication.detachment`).
+A detached node commits everything locally (:mod:`exdbsql.replication.detached.detachment`).
 """
 
 import contextlib
@@ -51,30 +51,32 @@ from exdbsql.engine.ddl.index_problems import review_tables
 from exdbsql.engine.ddl.rehearsal import large_commit, rehearse_transaction
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.txn.commits import PreparedCommit
-from exdbsql.engine.txn.disk_faults import needs_room
 from exdbsql.engine.txn.large.publication import run_cancellable, spill_for_commit
 from exdbsql.engine.txn.serializable import SerializableTransaction
+from exdbsql.engine.txn.shared.disk_faults import needs_room
 from exdbsql.engine.txn.transaction import Transaction, goes_through_log
-from exdbsql.replication import commit_ids, early_data, large_rows
-from exdbsql.replication.detachment import Detachment, KeptTables
-from exdbsql.replication.discarded_rows import DiscardedRows, report_losses, saved_scripts
+from exdbsql.replication import commit_ids
+from exdbsql.replication.detached.detachment import Detachment, KeptTables
+from exdbsql.replication.detached.discarded_rows import DiscardedRows, report_losses, saved_scripts
+from exdbsql.replication.detached.unshipped_rows import Receivers
+from exdbsql.replication.durability.in_doubt_reads import reads_to_wire
+from exdbsql.replication.durability.in_doubt_recovery import InDoubtRecovery
+from exdbsql.replication.durability.node_local_writes import with_local_writes
+from exdbsql.replication.durability.node_storage import NodeStorage
+from exdbsql.replication.durability.quorum_space import quorum_shortage
 from exdbsql.replication.event_keys import with_event_key
-from exdbsql.replication.history_copies import HistoryCopies
-from exdbsql.replication.in_doubt_reads import reads_to_wire
-from exdbsql.replication.in_doubt_recovery import InDoubtRecovery
+from exdbsql.replication.large import early_data, large_rows
+from exdbsql.replication.large.peer_builds import BuildService
+from exdbsql.replication.large.rehearsals import Peers, rehearse_commit
+from exdbsql.replication.large.site_lag import LagService
+from exdbsql.replication.large.stage_sender import ENTRY_BYTES, StageSender
+from exdbsql.replication.large.staged_rows import OutgoingRows
 from exdbsql.replication.logged_sequences import LoggedSequences
-from exdbsql.replication.node_local_writes import with_local_writes
-from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.replication.notification_relay import NotificationRelay
-from exdbsql.replication.peer_builds import BuildService
-from exdbsql.replication.peer_sessions import PeerSessions
-from exdbsql.replication.quorum_space import quorum_shortage
+from exdbsql.replication.peers.history_copies import HistoryCopies
+from exdbsql.replication.peers.peer_sessions import PeerSessions
+from exdbsql.replication.peers.sql_addresses import SqlAddresses
 from exdbsql.replication.ranges.keeper import RangeKeeper
-from exdbsql.replication.rehearsals import Peers, rehearse_commit
-from exdbsql.replication.site_lag import LagService
-from exdbsql.replication.sql_addresses import SqlAddresses
-from exdbsql.replication.stage_sender import ENTRY_BYTES, StageSender
-from exdbsql.replication.staged_rows import OutgoingRows
 from exdbsql.replication.state_machine import (
     ReplicatedStateMachine,
     closing_command,
@@ -83,7 +85,6 @@ from exdbsql.replication.state_machine import (
     transaction_command,
     with_notifications,
 )
-from exdbsql.replication.unshipped_rows import Receivers
 from exdbsql.schema.errors import (
     ClusterError,
     CommitOutcomeUnknownError,
@@ -91,7 +92,7 @@ from exdbsql.schema.errors import (
     Error,
     NoQuorumError,
 )
-from exdbsql.schema.model.table import REPLICATED
+from exdbsql.schema.model.objects.table import REPLICATED
 from exdbsql.schema.types import codec
 
 _UNTESTED_BYTES: Final = 16 << 10
@@ -705,7 +706,7 @@ class Replication:
                 raise
 
     def _take_place(self, token: bytes) -> int:
-        """Among the commits under way that have a part on this disk alone; until `_settle`. See :mod:`exdbsql.replication.node_local_writes`."""
+        """Among the commits under way that have a part on this disk alone; until `_settle`. See :mod:`exdbsql.replication.durability.node_local_writes`."""
         try:
             place = self._free_places.pop()
         except IndexError:

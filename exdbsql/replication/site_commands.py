@@ -8,14 +8,14 @@ import msgpack
 from exdbsql.cluster.core.confinement import Confinement
 from exdbsql.cluster.replica.lock_epochs import split_epoch
 from exdbsql.engine.database import Database as Engine
+from exdbsql.replication.durability.node_local_writes import OWN_PART, command_in
 from exdbsql.replication.event_keys import split_event_key, with_event_key
-from exdbsql.replication.node_local_writes import OWN_PART, command_in
+from exdbsql.replication.large.stages import Stage
 from exdbsql.replication.ranges.grants import RANGES, RangeRequest, read_request, upcoming_of
 from exdbsql.replication.ranges.sizes import RangedSequences
-from exdbsql.replication.stages import Stage
 from exdbsql.replication.state_machine import has_verifier, without_notifications
 from exdbsql.schema.errors import ProtocolError
-from exdbsql.schema.model.admissions import Admission
+from exdbsql.schema.model.objects.admissions import Admission
 from exdbsql.schema.types import codec
 
 _MAX_INTERVALS: Final = 8

@@ -9,16 +9,16 @@ A command is the byte "T" followed by a token and a write set, or one of these m
 - ``["resolved", token, resolved DDL, write set]``: a transaction with DDL (:mod:`exdbsql.engine.ddl.ddl_commits`). Below
   feature level 2, earlier releases logged its text (:mod:`exdbsql.engine.compat.text_ddl`).
 - ``["staged", token, resolved DDL or b"", write set, outlines, stage id, number of parts]``: a transaction whose rows
-  went ahead (:mod:`exdbsql.replication.staged_rows`).
+  went ahead (:mod:`exdbsql.replication.large.staged_rows`).
 - ``["notify", database, pid, channels and payloads, command]``: a transaction that sends notifications if it commits.
 - ``["take" | "set" | "return" | "ranges", ...]``: sequence operations (:mod:`exdbsql.replication.logged_sequences`).
 - ``["assign" | "abort" | "count" | "sweep", ...]``: changes of system tables (:mod:`exdbsql.engine.txn.system.commands`).
-- ``["backup", token]``: the position of a backup (:mod:`exdbsql.replication.backup_marks`).
+- ``["backup", token]``: the position of a backup (:mod:`exdbsql.replication.peers.backup_marks`).
 - ``["close", name, node, incarnation, ended incarnations]``: closes a commit ID
   (:mod:`exdbsql.replication.commit_ids`).
 
-:mod:`exdbsql.replication.node_local_writes` adds a prefix if the commit has durable node-local writes.
-:mod:`exdbsql.replication.stages` has the commands that begin with "S".
+:mod:`exdbsql.replication.durability.node_local_writes` adds a prefix if the commit has durable node-local writes.
+:mod:`exdbsql.replication.large.stages` has the commands that begin with "S".
 :mod:`exdbsql.replication.event_keys` adds a prefix if the commit has events for the change stream.
 """
 
@@ -46,24 +46,23 @@ from exdbsql.engine.mvcc.base.empty_stack import with_room
 from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.query.dictionary import new_dictionary
 from exdbsql.engine.replication.replicated_state import export_replicated
+from exdbsql.engine.txn.altering.ddl_parts import with_parts, without_parts
+from exdbsql.engine.txn.altering.resolved_ddl import ResolvedDdl
+from exdbsql.engine.txn.certifying.history_summary import TABLE_BYTES
+from exdbsql.engine.txn.certifying.write_set import WriteSet
 from exdbsql.engine.txn.commits import PreparedCommit
-from exdbsql.engine.txn.ddl_parts import with_parts, without_parts
-from exdbsql.engine.txn.history_summary import TABLE_BYTES
-from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
 from exdbsql.engine.txn.system import commands as system_commands
-from exdbsql.engine.txn.write_set import WriteSet
-from exdbsql.replication import commit_ids, early_data, logged_sequences, rehearsals
-from exdbsql.replication.backup_marks import MARK, BackupMarks
-from exdbsql.replication.detachment import KeptTables
+from exdbsql.replication import commit_ids, logged_sequences
+from exdbsql.replication.detached.detachment import KeptTables
+from exdbsql.replication.durability.lost_rows import rewrite_damaged
+from exdbsql.replication.durability.node_local_writes import OWN_PART, LocalWriteTokens, command_in
+from exdbsql.replication.durability.node_storage import NodeStorage
 from exdbsql.replication.event_keys import EVENT_KEY, split_event_key
 from exdbsql.replication.incoming_state import IncomingState
-from exdbsql.replication.large_rows import ROW_PIECES, in_pieces
-from exdbsql.replication.lost_rows import rewrite_damaged
-from exdbsql.replication.node_local_writes import OWN_PART, LocalWriteTokens, command_in
-from exdbsql.replication.node_storage import NodeStorage
-from exdbsql.replication.ranges.grants import SEQUENCE_RANGES
-from exdbsql.replication.staged_rows import IncomingRows, OutgoingRows, add_staged_rows
-from exdbsql.replication.stages import (
+from exdbsql.replication.large import early_data, rehearsals
+from exdbsql.replication.large.large_rows import ROW_PIECES, in_pieces
+from exdbsql.replication.large.staged_rows import IncomingRows, OutgoingRows, add_staged_rows
+from exdbsql.replication.large.stages import (
     DISCARD,
     JOIN,
     PART,
@@ -73,11 +72,13 @@ from exdbsql.replication.stages import (
     discarded_conflict,
     part_has_verifier,
 )
+from exdbsql.replication.peers.backup_marks import MARK, BackupMarks
+from exdbsql.replication.ranges.grants import SEQUENCE_RANGES
 from exdbsql.schema.credentials.passwords import contains_verifier
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error, ProtocolError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.difference import Sides
+from exdbsql.schema.model.printing.difference import Sides
 from exdbsql.schema.types import codec
 
 CLOSE: Final = "close"
@@ -433,7 +434,7 @@ class ReplicatedStateMachine:
         return max(self._engine.applied_position, self._parts.position_of(key))
 
     def rehearse(self, plan: bytes, rehearsal: Rehearsal) -> None:
-        """Build what another node's commit will need (:mod:`exdbsql.replication.rehearsals`). Any thread may call."""
+        """Build what another node's commit will need (:mod:`exdbsql.replication.large.rehearsals`). Any thread may call."""
 
         def rows_of(stage_id: bytes, count: int) -> Mapping[int, Writes]:
             self._builds_by_stage[stage_id] = rehearsal.builds  # first, so that the entry finds it or ends it

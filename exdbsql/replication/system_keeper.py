@@ -15,7 +15,7 @@ from exdbsql.engine.txn.system.transaction_ids import Assignment, current_ids, l
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.replication.slot_keeper import SlotKeeper
 from exdbsql.schema.errors import ClusterError, Error
-from exdbsql.schema.model.system_tables import ASSIGNED_IDS, SLOTS, UPDATE_COUNTS
+from exdbsql.schema.model.objects.system_tables import ASSIGNED_IDS, SLOTS, UPDATE_COUNTS
 from exdbsql.schema.threads.supervisor import Task
 from exdbsql.schema.types.codec import pack
 

@@ -20,7 +20,7 @@ from exdbsql.pgwire import backend, frontend
 from exdbsql.protocol import login_messages, messages
 from exdbsql.protocol.wire_socket import notice_vanished
 from exdbsql.schema.errors import Error, ProtocolError
-from exdbsql.schema.model.access import SUPERUSER
+from exdbsql.schema.model.objects.access import SUPERUSER
 from exdbsql.schema.types.codec import ALL_FORMS, PLAIN_FORMS
 from exdbsql.server import postgresql_login
 from exdbsql.server.client_connection import ClientConnection

@@ -35,7 +35,7 @@ from exdbsql.engine.durability.schema_check import with_startup_types
 from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, InterfaceError, InvalidParameterError, OperationalError, ProtocolError
-from exdbsql.schema.model.difference import Sides
+from exdbsql.schema.model.printing.difference import Sides
 from exdbsql.server.name_lock import NameLock, holder_of
 from exdbsql.server.service import SqlService
 

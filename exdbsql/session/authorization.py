@@ -18,8 +18,8 @@ from exdbsql.schema.errors import (
     invalid_option,
 )
 from exdbsql.schema.lexer.stored_names import TEMPORARY_SCHEMA, bare_name, stored_name, temporary_name
-from exdbsql.schema.model.access import INITIAL_ACCESS, SUPERUSER, Access, ObjectKey, denied, schema_key
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.objects.access import INITIAL_ACCESS, SUPERUSER, Access, ObjectKey, denied, schema_key
 from exdbsql.schema.model.row_security import may_see_reported_rows
 from exdbsql.session.transactions.transaction_block import TransactionBlock
 

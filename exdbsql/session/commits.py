@@ -13,8 +13,8 @@ from exdbsql.engine.ddl.rebase import rebase
 from exdbsql.engine.ddl.resolution import catch_up
 from exdbsql.engine.ddl.table_locks import implied_locks, indexed_tables, is_concurrent
 from exdbsql.engine.disk.errors import DiskError
-from exdbsql.engine.txn.certification import WINDOW
-from exdbsql.engine.txn.constraints import unique_conflict, was_looked_for
+from exdbsql.engine.txn.certifying.certification import WINDOW
+from exdbsql.engine.txn.integrity.constraints import unique_conflict, was_looked_for
 from exdbsql.engine.txn.large.publication import late_run_to_await
 from exdbsql.engine.txn.system.transaction_ids import lost_id, write_outcome
 from exdbsql.engine.txn.transaction import Transaction, goes_through_log
@@ -22,9 +22,9 @@ from exdbsql.engine.txn.triggers.deferred import fire_deferred
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import ConflictError, Error, IntegrityError, OperationalError
 from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED, REPEATABLE_READ
-from exdbsql.schema.model.ddl_statements import DdlStatement
-from exdbsql.schema.model.system_tables import COUNTED_TABLES, LARGE_OBJECTS
-from exdbsql.schema.model.table import REPLICATED
+from exdbsql.schema.model.objects.system_tables import COUNTED_TABLES, LARGE_OBJECTS
+from exdbsql.schema.model.objects.table import REPLICATED
+from exdbsql.schema.model.statements.ddl_statements import DdlStatement
 from exdbsql.schema.threads.preemption import blocking, give_way
 from exdbsql.session.locking.coordination import SessionCoordination
 from exdbsql.session.statement_timer import StatementTimer

@@ -8,7 +8,7 @@ from exdbsql.commands.context import CommandSession
 from exdbsql.commands.stored_settings import check_stored_setting
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import NotSupportedError, OperationalError
-from exdbsql.schema.model.ddl_statements import AlterDatabase, CreateDatabase, DropDatabase, command_tag
+from exdbsql.schema.model.statements.ddl_statements import AlterDatabase, CreateDatabase, DropDatabase, command_tag
 from exdbsql.session.owner import SessionOwner
 
 CLOSE_WAIT_S = 5.0

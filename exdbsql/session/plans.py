@@ -1,7 +1,7 @@
 """Selects the catalog that a session plans against, looks up its plans, and checks its privileges.
 
-Most sessions use the database's catalog. A session with uncommitted DDL (:mod:`exdbsql.engine.txn.catalogs`) or
-temporary tables (:mod:`exdbsql.engine.ddl.temporary`) has a private catalog, and private plans for these objects.
+Most sessions use the database's catalog. A session with uncommitted DDL (:mod:`exdbsql.engine.txn.altering.catalogs`)
+or temporary tables (:mod:`exdbsql.engine.ddl.temporary`) has a private catalog, and private plans for these objects.
 """
 
 from collections.abc import Callable
@@ -20,7 +20,7 @@ from exdbsql.engine.ddl.snapshot_catalog import SnapshotCatalog
 from exdbsql.engine.mvcc.tables.catalog import Catalog
 from exdbsql.engine.query.binder.system.system_relations import new_source
 from exdbsql.engine.query.catalog.object_names import ObjectNames
-from exdbsql.engine.txn.catalogs import SessionCatalog
+from exdbsql.engine.txn.altering.catalogs import SessionCatalog
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import ConflictError, Error, IntegrityError, NoQuorumError, ProgrammingError
@@ -28,9 +28,9 @@ from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED, SERIALIZAB
 from exdbsql.schema.isolation.lock_modes import ACCESS_SHARE_LOCK, TableLocks
 from exdbsql.schema.lexer.identifiers import long_names, split_identifiers
 from exdbsql.schema.lexer.stored_names import bare_name, split_name, without_prefixes
-from exdbsql.schema.model.access import ObjectKey, denied
-from exdbsql.schema.model.search_path import Names, SearchPath
-from exdbsql.schema.model.table import REPLICATED, Table
+from exdbsql.schema.model.names.search_path import Names, SearchPath
+from exdbsql.schema.model.objects.access import ObjectKey, denied
+from exdbsql.schema.model.objects.table import REPLICATED, Table
 from exdbsql.schema.notices import Notice
 from exdbsql.session.authorization import Authorization, redact_values
 from exdbsql.session.owner import SessionOwner

@@ -27,10 +27,10 @@ from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.system.slots import all_slots
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, InterfaceError, OperationalError, ProgrammingError
-from exdbsql.schema.model.access import SUPERUSER, denied
-from exdbsql.schema.model.ddl_statements import AlterDatabase, CreateDatabase, DropDatabase
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.search_path import Names, SearchPath
+from exdbsql.schema.model.names.search_path import Names, SearchPath
+from exdbsql.schema.model.objects.access import SUPERUSER, denied
+from exdbsql.schema.model.statements.ddl_statements import AlterDatabase, CreateDatabase, DropDatabase
 from exdbsql.schema.notices import Notice
 from exdbsql.schema.values.array_bounds import Restriction
 from exdbsql.schema.values.date_style import DateStyle

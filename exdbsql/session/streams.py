@@ -30,7 +30,7 @@ from exdbsql.engine.txn.detached_reads import SnapshotPin, reader_of
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import OperationalError
-from exdbsql.schema.model.system_tables import LARGE_OBJECT_TABLES
+from exdbsql.schema.model.objects.system_tables import LARGE_OBJECT_TABLES
 from exdbsql.schema.threads.decimal_context import NumericContext
 from exdbsql.schema.threads.preemption import give_way, preempted
 from exdbsql.schema.types.value_size import room_behind

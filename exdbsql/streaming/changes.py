@@ -30,7 +30,7 @@ from exdbsql.engine.mvcc.tables.definition_compiler import compiler
 from exdbsql.engine.mvcc.tables.index import OUTSIDE
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import IndexDef, Table
+from exdbsql.schema.model.objects.table import IndexDef, Table
 from exdbsql.schema.structures.copies import replace
 
 SMALL_BYTES: Final = 256 * 1024

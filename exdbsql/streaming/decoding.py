@@ -20,9 +20,9 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.lexer.stored_names import split_name
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.names.search_path import Names
+from exdbsql.schema.model.objects.table import REPLICATED, Table
 from exdbsql.schema.model.published import is_publishable
-from exdbsql.schema.model.search_path import Names
-from exdbsql.schema.model.table import REPLICATED, Table
 from exdbsql.session.session import Session
 from exdbsql.streaming.changes import Constraints, LogicalMessage, ordered
 from exdbsql.streaming.events import CommitEvents

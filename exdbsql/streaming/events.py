@@ -13,8 +13,8 @@ from exdbsql.engine.txn.system.stream_events import find_table
 from exdbsql.schema.credentials.keyring import decrypt
 from exdbsql.schema.dictionary_wire import dictionary_from_wire
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.system_tables import EVENTS, NODE_EVENTS
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.objects.system_tables import EVENTS, NODE_EVENTS
+from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.types.codec import pack, unpack, unpack_tuples
 from exdbsql.streaming.changes import Constraints, Event, LogicalMessage, TransientRows
 

@@ -17,10 +17,10 @@ from exdbsql.engine.query.catalog.types import type_row
 from exdbsql.schema.errors import NotSupportedError, invalid_argument
 from exdbsql.schema.lexer.identifiers import split_identifiers
 from exdbsql.schema.lexer.stored_names import split_name
-from exdbsql.schema.model.partition_tree import subtree_of
-from exdbsql.schema.model.publications import publication_name
+from exdbsql.schema.model.objects.publications import publication_name
+from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.partitioning.partition_tree import subtree_of
 from exdbsql.schema.model.published import Published, published, replica_identity
-from exdbsql.schema.model.table import Table
 from exdbsql.schema.types.codec import is_identical
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.session.session import Session

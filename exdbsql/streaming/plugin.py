@@ -8,7 +8,7 @@ from exdbsql.engine.query.catalog.source import CatalogSource
 from exdbsql.engine.query.functions.output_forms import with_names_of_oids
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, invalid_argument
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.types.sql_types import BOOLEAN, SqlType
 from exdbsql.session.session import Session
 from exdbsql.streaming.changes import Change, Constraints

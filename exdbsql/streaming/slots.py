@@ -27,7 +27,7 @@ from exdbsql.schema.errors import (
     ProgrammingError,
     invalid_argument,
 )
-from exdbsql.schema.model.access import denied
+from exdbsql.schema.model.objects.access import denied
 from exdbsql.schema.threads.preemption import give_way
 from exdbsql.session.session import Session
 from exdbsql.streaming.decoding import CHECKED_BYTES, PLUGINS, Decoder, unreadable

@@ -13,8 +13,8 @@ from exdbsql.engine.query.catalog.types import format_type, type_row
 from exdbsql.extensions.pg_lsn.types import Lsn
 from exdbsql.schema.errors import invalid_argument
 from exdbsql.schema.lexer.stored_names import split_name
+from exdbsql.schema.model.objects.table import Column, Table
 from exdbsql.schema.model.published import is_publishable, replica_identity
-from exdbsql.schema.model.table import Column, Table
 from exdbsql.schema.types.column_decoding import EPOCH_UTC
 from exdbsql.schema.types.sql_types import TIMESTAMPTZ
 from exdbsql.session.session import Session

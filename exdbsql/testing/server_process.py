@@ -21,7 +21,7 @@ from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.memory.allocator import release_free_memory
-from exdbsql.schema.model.access import SUPERUSER
+from exdbsql.schema.model.objects.access import SUPERUSER
 from exdbsql.schema.threads.supervisor import PROCESS
 from exdbsql.server.service import SqlService
 from exdbsql.session.limits.memory_budget import MemoryBudget, row_limit

@@ -6,14 +6,14 @@ from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, bare_name
 from exdbsql.schema.model.binder import Definition
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.references import replaced
-from exdbsql.schema.model.refs import Changes
-from exdbsql.schema.model.routine_lookup import called_functions, support_calls
-from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.search_path import Names
-from exdbsql.schema.model.stored_calls import calls_in
-from exdbsql.schema.model.stored_texts import StoredText, with_texts
-from exdbsql.schema.model.table import Table, View
+from exdbsql.schema.model.entries.refs import Changes
+from exdbsql.schema.model.entries.stored_texts import StoredText, with_texts
+from exdbsql.schema.model.names.routine_lookup import called_functions, support_calls
+from exdbsql.schema.model.names.search_path import Names
+from exdbsql.schema.model.objects.routines import Routine
+from exdbsql.schema.model.objects.table import Table, View
+from exdbsql.schema.model.text.references import replaced
+from exdbsql.schema.model.text.stored_calls import calls_in
 from exdbsql.schema.structures.copies import replace
 
 

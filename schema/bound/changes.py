@@ -1,15 +1,15 @@
 """Finds what DDL has done to the objects that definitions can use."""
 
 from exdbsql.schema.lexer.stored_names import in_schema
-from exdbsql.schema.model import ddl_actions as actions
-from exdbsql.schema.model import ddl_statements as ddl
-from exdbsql.schema.model.access_actions import DropOwned
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.oids import relations_of
-from exdbsql.schema.model.parts import changed_entries, parts_of
-from exdbsql.schema.model.refs import Changes, Ref, routine_ref
-from exdbsql.schema.model.routine_lookup import find_routine
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.entries.oids import relations_of
+from exdbsql.schema.model.entries.parts import changed_entries, parts_of
+from exdbsql.schema.model.entries.refs import Changes, Ref, routine_ref
+from exdbsql.schema.model.names.routine_lookup import find_routine
+from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.statements import ddl_actions as actions
+from exdbsql.schema.model.statements import ddl_statements as ddl
+from exdbsql.schema.model.statements.access_actions import DropOwned
 
 
 def changes_of(before: Dictionary, made: Dictionary, statement: ddl.DdlStatement) -> Changes:

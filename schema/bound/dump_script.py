@@ -13,20 +13,20 @@ from exdbsql.schema.bound.edges import NORMAL, edges_of
 from exdbsql.schema.bound.refs import whole_of
 from exdbsql.schema.lexer.identifiers import quote_name, quote_text
 from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, bare_name, split_name
-from exdbsql.schema.model.access import PUBLIC, ROUTINE_KINDS, SUPERUSER, Access, Grant, ObjectKey, initial_acl
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.extensions import create_extension_sql
-from exdbsql.schema.model.large_objects import PAGE_BYTES, LargeObject
-from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS
-from exdbsql.schema.model.parts import value_of
-from exdbsql.schema.model.printer import add_foreign_key_sql
+from exdbsql.schema.model.entries.optional_parts import OPTIONAL_PARTS
+from exdbsql.schema.model.entries.parts import value_of
+from exdbsql.schema.model.entries.stored_texts import TEXT_PARTS
+from exdbsql.schema.model.names.search_path import Names, SearchPath
+from exdbsql.schema.model.objects.access import PUBLIC, ROUTINE_KINDS, SUPERUSER, Access, Grant, ObjectKey, initial_acl
+from exdbsql.schema.model.objects.extensions import create_extension_sql
+from exdbsql.schema.model.objects.large_objects import PAGE_BYTES, LargeObject
+from exdbsql.schema.model.objects.table import Check, CommentKey, Table, TableKind
+from exdbsql.schema.model.printing.printer import add_foreign_key_sql
+from exdbsql.schema.model.printing.routine_printer import quoted_body, routine_name_sql
 from exdbsql.schema.model.publication_printer import publications_sql
-from exdbsql.schema.model.routine_printer import quoted_body, routine_name_sql
 from exdbsql.schema.model.routine_script import Item, in_order, triggers_sql
 from exdbsql.schema.model.script import deepest_first, dictionary_sql, tables_in_order
-from exdbsql.schema.model.search_path import Names, SearchPath
-from exdbsql.schema.model.stored_texts import TEXT_PARTS
-from exdbsql.schema.model.table import Check, CommentKey, Table, TableKind
 from exdbsql.schema.structures.persistent_map import PersistentMap
 from exdbsql.schema.types.domain_types import Domain, DomainCheck
 from exdbsql.schema.types.nested_types import user_types

@@ -1,7 +1,8 @@
 """The dependencies of each entry of a dictionary. DROP, CASCADE, ``pg_depend`` and dumps all read them here.
 
 They are those of PostgreSQL (section 53.18 of its manual), and are derived when they are needed. The terms of
-:mod:`exdbsql.schema.model.dependencies` are their index: they find the entries that may have an edge to an object.
+:mod:`exdbsql.schema.model.entries.dependencies` are their index: they find the entries that may have an edge to an
+object.
 """
 
 from collections.abc import Iterable, Iterator
@@ -12,19 +13,19 @@ from exdbsql.schema.bound.refs import holder_of, named_schemas, spelled_objects,
 from exdbsql.schema.extensions.manifests import listing
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import bare_name, is_temporary_name, schema_of, split_name
-from exdbsql.schema.model.dependencies import Member, declared_members
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.expressions import referenced_columns
-from exdbsql.schema.model.extensions import mentioned_extensions, providers
-from exdbsql.schema.model.oids import TO_PRIMARY_KEY
-from exdbsql.schema.model.partition_members import key_columns
-from exdbsql.schema.model.partition_tree import original_of
-from exdbsql.schema.model.refs import Ref, routine_ref
-from exdbsql.schema.model.routine_lookup import difference_function, support_calls, support_functions
-from exdbsql.schema.model.routine_types import user_type_name
-from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.stored_texts import StoredText, texts_of
-from exdbsql.schema.model.table import ForeignKey, IndexDef, Table
+from exdbsql.schema.model.entries.dependencies import Member, declared_members
+from exdbsql.schema.model.entries.oids import TO_PRIMARY_KEY
+from exdbsql.schema.model.entries.refs import Ref, routine_ref
+from exdbsql.schema.model.entries.stored_texts import StoredText, texts_of
+from exdbsql.schema.model.names.routine_lookup import difference_function, support_calls, support_functions
+from exdbsql.schema.model.objects.extensions import mentioned_extensions, providers
+from exdbsql.schema.model.objects.routine_types import user_type_name
+from exdbsql.schema.model.objects.routines import Routine
+from exdbsql.schema.model.objects.table import ForeignKey, IndexDef, Table
+from exdbsql.schema.model.partitioning.partition_members import key_columns
+from exdbsql.schema.model.partitioning.partition_tree import original_of
+from exdbsql.schema.model.text.expressions import referenced_columns
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.collations import is_collation
 from exdbsql.schema.types.composite_types import Composite

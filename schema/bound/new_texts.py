@@ -6,8 +6,12 @@ The statement has not run, and may be invalid. Such a dictionary therefore has o
 from collections.abc import Callable, Iterable
 from typing import Any, cast
 
-from exdbsql.schema.model import ddl_statements as ddl
-from exdbsql.schema.model.ddl_actions import (
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.entries.stored_texts import StoredText, with_texts
+from exdbsql.schema.model.objects.policies import Policy
+from exdbsql.schema.model.objects.table import Check, IndexDef, Table, View
+from exdbsql.schema.model.statements import ddl_statements as ddl
+from exdbsql.schema.model.statements.ddl_actions import (
     AddColumn,
     AddConstraint,
     AlterAction,
@@ -16,10 +20,6 @@ from exdbsql.schema.model.ddl_actions import (
     SetExpression,
     SetType,
 )
-from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.policies import Policy
-from exdbsql.schema.model.stored_texts import StoredText, with_texts
-from exdbsql.schema.model.table import Check, IndexDef, Table, View
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.domain_types import Domain, DomainCheck
 

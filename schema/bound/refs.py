@@ -4,18 +4,18 @@ from typing import Final
 
 from exdbsql.schema.lexer.identifiers import split_identifiers
 from exdbsql.schema.lexer.stored_names import is_temporary_name, split_name, stored_schema
-from exdbsql.schema.model.access import ROUTINE_KINDS, SIGNATURE_SEPARATOR, ObjectKey
-from exdbsql.schema.model.collate_clauses import collate_clauses
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.policies import Policy
-from exdbsql.schema.model.references import Reference, cast_strings, code_references, string_elements
-from exdbsql.schema.model.refs import Ref, routine_ref
-from exdbsql.schema.model.row_types import relation_of
-from exdbsql.schema.model.search_path import STORED_PATH, Names
-from exdbsql.schema.model.stored_calls import trees
-from exdbsql.schema.model.stored_texts import StoredText
-from exdbsql.schema.model.table import Table
-from exdbsql.schema.model.triggers import Trigger
+from exdbsql.schema.model.entries.refs import Ref, routine_ref
+from exdbsql.schema.model.entries.stored_texts import StoredText
+from exdbsql.schema.model.names.search_path import STORED_PATH, Names
+from exdbsql.schema.model.objects.access import ROUTINE_KINDS, SIGNATURE_SEPARATOR, ObjectKey
+from exdbsql.schema.model.objects.policies import Policy
+from exdbsql.schema.model.objects.row_types import relation_of
+from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.objects.triggers import Trigger
+from exdbsql.schema.model.text.collate_clauses import collate_clauses
+from exdbsql.schema.model.text.references import Reference, cast_strings, code_references, string_elements
+from exdbsql.schema.model.text.stored_calls import trees
 from exdbsql.schema.syntax.nodes import Cast
 from exdbsql.schema.syntax.tree import find_all
 from exdbsql.schema.types.nested_types import is_user_defined

@@ -7,10 +7,10 @@ meets new values, and none that is added meets old ones. A statement that is val
 from collections.abc import Callable, Collection, Sequence
 
 from exdbsql.schema.errors import Error
-from exdbsql.schema.model import ddl_actions as actions
-from exdbsql.schema.model.ddl_statements import AlterTable
-from exdbsql.schema.model.expressions import referenced_columns
-from exdbsql.schema.model.table import IndexDef, UniqueKey
+from exdbsql.schema.model.objects.table import IndexDef, UniqueKey
+from exdbsql.schema.model.statements import ddl_actions as actions
+from exdbsql.schema.model.statements.ddl_statements import AlterTable
+from exdbsql.schema.model.text.expressions import referenced_columns
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.versioning.overrides import overridable
 

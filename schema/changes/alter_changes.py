@@ -25,25 +25,25 @@ from exdbsql.schema.changes.type_rules import require_types
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError, invalid_option, invalid_table
 from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.lexer.stored_names import bare_name
-from exdbsql.schema.model import ddl_actions as actions
 from exdbsql.schema.model.counters import check_new_type, fixed_counters
-from exdbsql.schema.model.ddl_statements import AlterTable
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.expressions import (
-    check_expression,
-    default_expression,
-    generated_expression,
-    referenced_columns,
-)
-from exdbsql.schema.model.object_errors import in_use
-from exdbsql.schema.model.parts import value_of, with_entries
-from exdbsql.schema.model.refs import Ref
-from exdbsql.schema.model.stored_texts import StoredText, with_texts
-from exdbsql.schema.model.table import Check, IndexDef, Table, UniqueKey
+from exdbsql.schema.model.entries.parts import value_of, with_entries
+from exdbsql.schema.model.entries.refs import Ref
+from exdbsql.schema.model.entries.stored_texts import StoredText, with_texts
+from exdbsql.schema.model.objects.object_errors import in_use
+from exdbsql.schema.model.objects.table import Check, IndexDef, Table, UniqueKey
+from exdbsql.schema.model.statements import ddl_actions as actions
+from exdbsql.schema.model.statements.ddl_statements import AlterTable
 from exdbsql.schema.model.table_rules import (
     require_new_constraint,
     require_single_primary_key,
     with_constraints,
+)
+from exdbsql.schema.model.text.expressions import (
+    check_expression,
+    default_expression,
+    generated_expression,
+    referenced_columns,
 )
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.versioning.overrides import overridable

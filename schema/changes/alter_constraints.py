@@ -4,10 +4,10 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.changes.foreign_key_rules import complete_foreign_keys
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.identifiers import did_you_mean
-from exdbsql.schema.model.ddl_actions import AddConstraint, AlterConstraint, UseIndex
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.object_errors import wrong_kind
-from exdbsql.schema.model.table import CommentKey, IndexDef, Table, UniqueKey
+from exdbsql.schema.model.objects.object_errors import wrong_kind
+from exdbsql.schema.model.objects.table import CommentKey, IndexDef, Table, UniqueKey
+from exdbsql.schema.model.statements.ddl_actions import AddConstraint, AlterConstraint, UseIndex
 from exdbsql.schema.model.table_rules import with_constraints
 from exdbsql.schema.structures.copies import replace
 

@@ -3,10 +3,10 @@
 from exdbsql.schema.changes.alter_rules import column_error, column_of, with_column
 from exdbsql.schema.changes.table_changes import added_sequence, with_own_sequence
 from exdbsql.schema.errors import invalid_option
-from exdbsql.schema.model.ddl_actions import AddIdentity, DropIdentity, SetIdentity
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.sequences import SequenceOptions, altered_sequence
-from exdbsql.schema.model.table import Sequence, Table
+from exdbsql.schema.model.objects.sequences import SequenceOptions, altered_sequence
+from exdbsql.schema.model.objects.table import Sequence, Table
+from exdbsql.schema.model.statements.ddl_actions import AddIdentity, DropIdentity, SetIdentity
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.versioning.overrides import overridable
 

@@ -35,9 +35,9 @@ from exdbsql.schema.changes.table_changes import create_table
 from exdbsql.schema.changes.type_rules import require_independent_domain
 from exdbsql.schema.changes.virtual_columns import check_virtual_columns
 from exdbsql.schema.errors import NotSupportedError
-from exdbsql.schema.model import ddl_statements as ddl
-from exdbsql.schema.model.access_actions import DropOwned
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.statements import ddl_statements as ddl
+from exdbsql.schema.model.statements.access_actions import DropOwned
 from exdbsql.schema.versioning.overrides import overridable
 
 _CHANGES: Final[dict[type[ddl.DdlStatement], Callable[[Dictionary, Any], Dictionary]]] = {

@@ -5,12 +5,12 @@ other checks keep their stored form. The checks of DISTRIBUTED tables compute in
 rows are tested again on other nodes.
 """
 
-from exdbsql.schema.model import ddl_statements as ddl
-from exdbsql.schema.model.ddl_actions import AddColumn, AddConstraint, DropColumn, DropConstraint, SetType
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.domains import as_table
-from exdbsql.schema.model.expressions import referenced_columns
-from exdbsql.schema.model.table import Check, TableKind
+from exdbsql.schema.model.objects.domains import as_table
+from exdbsql.schema.model.objects.table import Check, TableKind
+from exdbsql.schema.model.statements import ddl_statements as ddl
+from exdbsql.schema.model.statements.ddl_actions import AddColumn, AddConstraint, DropColumn, DropConstraint, SetType
+from exdbsql.schema.model.text.expressions import referenced_columns
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.domain_types import Domain
 

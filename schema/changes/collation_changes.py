@@ -5,13 +5,21 @@ from exdbsql.schema.changes.composite_changes import refreshed
 from exdbsql.schema.changes.dependents import with_changes_followed
 from exdbsql.schema.changes.uses import entries_with
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError, invalid_object
-from exdbsql.schema.model.collate_clauses import collate_clauses, declared_collations, with_declared
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.expressions import referenced_columns
-from exdbsql.schema.model.parts import changed_entries, parts_of, with_entries
-from exdbsql.schema.model.refs import Changes, Ref
-from exdbsql.schema.model.schema_objects import Collation
-from exdbsql.schema.model.table import ORDERED_METHODS, PADDING_RULE, Column, IndexColumn, IndexDef, Table, TableKind
+from exdbsql.schema.model.entries.parts import changed_entries, parts_of, with_entries
+from exdbsql.schema.model.entries.refs import Changes, Ref
+from exdbsql.schema.model.objects.schema_objects import Collation
+from exdbsql.schema.model.objects.table import (
+    ORDERED_METHODS,
+    PADDING_RULE,
+    Column,
+    IndexColumn,
+    IndexDef,
+    Table,
+    TableKind,
+)
+from exdbsql.schema.model.text.collate_clauses import collate_clauses, declared_collations, with_declared
+from exdbsql.schema.model.text.expressions import referenced_columns
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.collations import (
     ICU_SUFFIX,

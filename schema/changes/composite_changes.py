@@ -17,15 +17,15 @@ from exdbsql.schema.changes.type_rules import check_composite
 from exdbsql.schema.changes.uses import described, entries_with
 from exdbsql.schema.errors import Error, NotSupportedError, invalid_table
 from exdbsql.schema.lexer.stored_names import bare_name
-from exdbsql.schema.model import ddl_statements as ddl
-from exdbsql.schema.model.ddl_actions import DropColumn
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.object_errors import duplicate_column, undefined_column, wrong_kind
-from exdbsql.schema.model.parts import value_of
-from exdbsql.schema.model.row_types import relation_of, row_type_name
-from exdbsql.schema.model.search_path import find_type
-from exdbsql.schema.model.stored_texts import texts_of
-from exdbsql.schema.model.table import Column, CommentKey
+from exdbsql.schema.model.entries.parts import value_of
+from exdbsql.schema.model.entries.stored_texts import texts_of
+from exdbsql.schema.model.names.search_path import find_type
+from exdbsql.schema.model.objects.object_errors import duplicate_column, undefined_column, wrong_kind
+from exdbsql.schema.model.objects.row_types import relation_of, row_type_name
+from exdbsql.schema.model.objects.table import Column, CommentKey
+from exdbsql.schema.model.statements import ddl_statements as ddl
+from exdbsql.schema.model.statements.ddl_actions import DropColumn
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.composite_types import Attribute, Composite
 from exdbsql.schema.types.domain_types import base_and_domain

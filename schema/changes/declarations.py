@@ -8,11 +8,11 @@ from exdbsql.schema.changes.composite_changes import refreshed
 from exdbsql.schema.changes.entries import with_routines
 from exdbsql.schema.changes.uses import entries_with, terms_for
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.parts import Entry, value_of, with_entries
-from exdbsql.schema.model.refs import Changes, Ref
-from exdbsql.schema.model.routine_lookup import difference_function, support_functions
-from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.triggers import Trigger
+from exdbsql.schema.model.entries.parts import Entry, value_of, with_entries
+from exdbsql.schema.model.entries.refs import Changes, Ref
+from exdbsql.schema.model.names.routine_lookup import difference_function, support_functions
+from exdbsql.schema.model.objects.routines import Routine
+from exdbsql.schema.model.objects.triggers import Trigger
 from exdbsql.schema.types.range_types import RangeType
 
 _ATTACHED: Final = ("triggers", "policies", "published_tables", "replica_identities")

@@ -25,12 +25,12 @@ from exdbsql.schema.changes.drops import Cascade, removed
 from exdbsql.schema.changes.uses import Uses, described, entry_of, readers_of, terms_for
 from exdbsql.schema.errors import Error, NotSupportedError
 from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, bare_name, stored_name
-from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.binder import Definition
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.parts import Entry, value_of, with_entries
-from exdbsql.schema.model.refs import Changes, Ref, routine_ref
-from exdbsql.schema.model.stored_texts import TEXT_PARTS, StoredText, texts_of, with_texts
+from exdbsql.schema.model.entries.parts import Entry, value_of, with_entries
+from exdbsql.schema.model.entries.refs import Changes, Ref, routine_ref
+from exdbsql.schema.model.entries.stored_texts import TEXT_PARTS, StoredText, texts_of, with_texts
+from exdbsql.schema.model.statements import ddl_statements as ddl
 from exdbsql.schema.versioning.overrides import overridable
 
 _USED_BY: Final = {

@@ -11,15 +11,15 @@ from exdbsql.schema.bound.edges import INTERNAL, KINDS, NORMAL, Edge
 from exdbsql.schema.bound.refs import owned_ref, whole_of
 from exdbsql.schema.changes.alter_rules import with_table
 from exdbsql.schema.changes.uses import Uses, described, entry_of
-from exdbsql.schema.model.access import ObjectKey
-from exdbsql.schema.model.conflict_policy import NO_POLICY
 from exdbsql.schema.model.counters import fixed_counters
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.object_errors import in_use, required_by
-from exdbsql.schema.model.parts import Entry, value_of, with_entries
-from exdbsql.schema.model.policies import NO_ROW_SECURITY
-from exdbsql.schema.model.refs import Ref, routine_ref
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.entries.parts import Entry, value_of, with_entries
+from exdbsql.schema.model.entries.refs import Ref, routine_ref
+from exdbsql.schema.model.objects.access import ObjectKey
+from exdbsql.schema.model.objects.conflict_policy import NO_POLICY
+from exdbsql.schema.model.objects.object_errors import in_use, required_by
+from exdbsql.schema.model.objects.policies import NO_ROW_SECURITY
+from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.model.table_rules import with_constraints
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.domain_types import Domain

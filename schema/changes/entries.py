@@ -5,12 +5,12 @@ from typing import Any
 
 from exdbsql.schema.lexer.stored_names import bare_name, split_name
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.parts import Entry, value_of, with_entries
-from exdbsql.schema.model.policies import NO_ROW_SECURITY, Policy, RowSecurity
-from exdbsql.schema.model.publications import MEMBER_PARTS, PublicationMember
+from exdbsql.schema.model.entries.parts import Entry, value_of, with_entries
+from exdbsql.schema.model.objects.policies import NO_ROW_SECURITY, Policy, RowSecurity
+from exdbsql.schema.model.objects.publications import MEMBER_PARTS, PublicationMember
+from exdbsql.schema.model.objects.routines import Routine
+from exdbsql.schema.model.objects.triggers import Trigger
 from exdbsql.schema.model.published import members_of
-from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.triggers import Trigger
 from exdbsql.schema.structures.copies import replace
 
 

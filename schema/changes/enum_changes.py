@@ -7,11 +7,11 @@ from exdbsql.schema.changes.moves import with_new_names
 from exdbsql.schema.changes.type_rules import require_domain, require_new_type, type_names
 from exdbsql.schema.errors import ConflictError, ProgrammingError, invalid_option
 from exdbsql.schema.lexer.identifiers import did_you_mean, quote_text
-from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.object_errors import undefined_type, wrong_kind
-from exdbsql.schema.model.search_path import find_type
-from exdbsql.schema.model.table import Column, Table
+from exdbsql.schema.model.names.search_path import find_type
+from exdbsql.schema.model.objects.object_errors import undefined_type, wrong_kind
+from exdbsql.schema.model.objects.table import Column, Table
+from exdbsql.schema.model.statements import ddl_statements as ddl
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.enum_types import check_labels
 from exdbsql.schema.types.sql_types import SqlType, array_of, enum_type

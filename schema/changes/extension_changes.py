@@ -9,11 +9,11 @@ from exdbsql.schema.changes.type_rules import require_no_such_type
 from exdbsql.schema.errors import ProgrammingError, invalid_argument
 from exdbsql.schema.extensions.manifests import Manifest, extensions
 from exdbsql.schema.lexer.stored_names import bare_name, split_name, stored_name
-from exdbsql.schema.model import ddl_statements as ddl
-from exdbsql.schema.model.access import SUPERUSER, ObjectKey, database_key, denied, initial_acl
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.extensions import Extension
-from exdbsql.schema.model.refs import Ref
+from exdbsql.schema.model.entries.refs import Ref
+from exdbsql.schema.model.objects.access import SUPERUSER, ObjectKey, database_key, denied, initial_acl
+from exdbsql.schema.model.objects.extensions import Extension
+from exdbsql.schema.model.statements import ddl_statements as ddl
 
 
 def create(dictionary: Dictionary, statement: ddl.CreateExtension) -> Dictionary:

@@ -9,11 +9,11 @@ from exdbsql.schema.bound.edges import is_in_same_database
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.extensions.manifests import extensions, install_hint, listing
 from exdbsql.schema.lexer.stored_names import bare_name, is_temporary_name, schema_of, split_name, stored_schema
-from exdbsql.schema.model.dependencies import declared_members
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.parts import changed_entries, parts_of
-from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.stored_texts import texts_of
+from exdbsql.schema.model.entries.dependencies import declared_members
+from exdbsql.schema.model.entries.parts import changed_entries, parts_of
+from exdbsql.schema.model.entries.stored_texts import texts_of
+from exdbsql.schema.model.objects.routines import Routine
 from exdbsql.schema.structures.copies import replace
 
 

@@ -6,8 +6,8 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DatabaseError, NotSupportedError, ProgrammingError, invalid_table
 from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.object_errors import undefined_relation
-from exdbsql.schema.model.table import ForeignKey, IndexDef, Table
+from exdbsql.schema.model.objects.object_errors import undefined_relation
+from exdbsql.schema.model.objects.table import ForeignKey, IndexDef, Table
 from exdbsql.schema.model.table_rules import has_unique_key
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.sql_types import SqlType

@@ -5,10 +5,10 @@ from exdbsql.schema.changes.entries import with_entry
 from exdbsql.schema.changes.renames import rename_index
 from exdbsql.schema.changes.type_rules import require_no_composite
 from exdbsql.schema.errors import DdlNotSupportedError
-from exdbsql.schema.model.ddl_statements import AlterIndex, CreateIndex
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.objects.table import IndexDef, Table, TableKind
 from exdbsql.schema.model.relation_names import TakenNames
-from exdbsql.schema.model.table import IndexDef, Table, TableKind
+from exdbsql.schema.model.statements.ddl_statements import AlterIndex, CreateIndex
 from exdbsql.schema.model.table_rules import complete_index, require_new_constraint
 from exdbsql.schema.structures.copies import replace
 

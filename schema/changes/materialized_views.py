@@ -5,12 +5,12 @@ from exdbsql.schema.changes.alter_rules import with_table
 from exdbsql.schema.changes.object_changes import create_view
 from exdbsql.schema.changes.relation_changes import drop_relations
 from exdbsql.schema.changes.table_changes import create_table
-from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.changed_objects import changed_tables
-from exdbsql.schema.model.ddl_actions import RenameColumn, RenameTable, SetReplicaIdentity, StorageSetting
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.object_errors import wrong_kind
-from exdbsql.schema.model.table import View
+from exdbsql.schema.model.objects.object_errors import wrong_kind
+from exdbsql.schema.model.objects.table import View
+from exdbsql.schema.model.statements import ddl_statements as ddl
+from exdbsql.schema.model.statements.ddl_actions import RenameColumn, RenameTable, SetReplicaIdentity, StorageSetting
 from exdbsql.schema.structures.copies import replace
 
 

@@ -4,13 +4,13 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from exdbsql.schema.lexer.stored_names import sibling_name, split_name
-from exdbsql.schema.model.access import language_key
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.entry_wire import key_to_wire
-from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS
-from exdbsql.schema.model.parts import Entry, value_of, with_entries
-from exdbsql.schema.model.row_types import relation_of, row_type_name
-from exdbsql.schema.model.table import Column, CommentKey, IndexDef, Sequence, Table, View
+from exdbsql.schema.model.entries.entry_wire import key_to_wire
+from exdbsql.schema.model.entries.optional_parts import OPTIONAL_PARTS
+from exdbsql.schema.model.entries.parts import Entry, value_of, with_entries
+from exdbsql.schema.model.objects.access import language_key
+from exdbsql.schema.model.objects.row_types import relation_of, row_type_name
+from exdbsql.schema.model.objects.table import Column, CommentKey, IndexDef, Sequence, Table, View
 from exdbsql.schema.model.table_rules import with_constraint_names
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.structures.persistent_map import PersistentMap

@@ -21,13 +21,21 @@ from exdbsql.schema.lexer.stored_names import (
     split_name,
     stored_schema,
 )
-from exdbsql.schema.model import ddl_statements as ddl
-from exdbsql.schema.model.access import SUPERUSER, Access, ObjectKey, database_key, denied, initial_acl, schema_key
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.object_errors import undefined_relation, undefined_type, wrong_kind
-from exdbsql.schema.model.oids import RESERVED_DATABASES
-from exdbsql.schema.model.refs import Changes, Ref, routine_ref
+from exdbsql.schema.model.entries.oids import RESERVED_DATABASES
+from exdbsql.schema.model.entries.refs import Changes, Ref, routine_ref
+from exdbsql.schema.model.objects.access import (
+    SUPERUSER,
+    Access,
+    ObjectKey,
+    database_key,
+    denied,
+    initial_acl,
+    schema_key,
+)
+from exdbsql.schema.model.objects.object_errors import undefined_relation, undefined_type, wrong_kind
 from exdbsql.schema.model.relation_names import TakenNames
+from exdbsql.schema.model.statements import ddl_statements as ddl
 from exdbsql.schema.model.table_rules import require_new_relation
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.sql_types import SqlType

@@ -17,20 +17,20 @@ from exdbsql.schema.changes.type_rules import (
 )
 from exdbsql.schema.changes.uses import views_reading
 from exdbsql.schema.errors import ProgrammingError
-from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.object_errors import (
+from exdbsql.schema.model.entries.refs import Ref
+from exdbsql.schema.model.objects.object_errors import (
     required_by,
     undefined_column,
     undefined_relation,
     undefined_type,
     wrong_kind,
 )
-from exdbsql.schema.model.queries import read_relations
-from exdbsql.schema.model.refs import Ref
-from exdbsql.schema.model.sequences import altered_sequence, made_sequence
-from exdbsql.schema.model.table import CommentKey, Sequence
+from exdbsql.schema.model.objects.sequences import altered_sequence, made_sequence
+from exdbsql.schema.model.objects.table import CommentKey, Sequence
+from exdbsql.schema.model.statements import ddl_statements as ddl
 from exdbsql.schema.model.table_rules import require_new_relation
+from exdbsql.schema.model.text.queries import read_relations
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.range_types import RangeType
 

@@ -1,4 +1,4 @@
-"""Maintains `Dictionary.oids` after a DDL statement (:mod:`exdbsql.schema.model.oids`).
+"""Maintains `Dictionary.oids` after a DDL statement (:mod:`exdbsql.schema.model.entries.oids`).
 
 1. A statement that removes names of one kind and adds others has renamed or moved their objects. These keep their seeds.
 2. A new object gets another seed if its name would give it the OID of an existing one.
@@ -15,18 +15,18 @@ from typing import Any, Final
 
 from exdbsql.schema.bound.edges import creation_rank, matching_keys
 from exdbsql.schema.lexer.stored_names import bare_name, split_name
-from exdbsql.schema.model.ddl_statements import (
+from exdbsql.schema.model.delta import sharing_oid
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.entries.oids import LABEL_RENAMES, TO_PRIMARY_KEY, Oids, SeedKey, relations_of, seed_term
+from exdbsql.schema.model.entries.parts import changed_entries, parts_of
+from exdbsql.schema.model.partitioning.partition_members import table_of_index
+from exdbsql.schema.model.statements.ddl_statements import (
     AlterTable,
     CreatePartition,
     CreateTable,
     DdlStatement,
     added_foreign_keys,
 )
-from exdbsql.schema.model.delta import sharing_oid
-from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.oids import LABEL_RENAMES, TO_PRIMARY_KEY, Oids, SeedKey, relations_of, seed_term
-from exdbsql.schema.model.partition_members import table_of_index
-from exdbsql.schema.model.parts import changed_entries, parts_of
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.domain_types import Domain
 

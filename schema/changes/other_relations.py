@@ -1,9 +1,9 @@
 """ALTER TABLE on a sequence, an index or a view, and ALTER INDEX on other relations, which PostgreSQL allows."""
 
-from exdbsql.schema.model import ddl_statements as ddl
-from exdbsql.schema.model.ddl_actions import RenameColumn, RenameTable, SetDefault, StorageSetting
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.sequences import SequenceOptions
+from exdbsql.schema.model.objects.sequences import SequenceOptions
+from exdbsql.schema.model.statements import ddl_statements as ddl
+from exdbsql.schema.model.statements.ddl_actions import RenameColumn, RenameTable, SetDefault, StorageSetting
 
 
 def for_actual_kind(dictionary: Dictionary, statement: ddl.DdlStatement) -> ddl.DdlStatement:

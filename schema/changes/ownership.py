@@ -9,9 +9,10 @@ from collections.abc import Iterable, Iterator
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.lexer.stored_names import SYSTEM_SCHEMAS, bare_name, schema_of, split_name, stored_schema
-from exdbsql.schema.model import ddl_actions as actions
-from exdbsql.schema.model import ddl_statements as ddl
-from exdbsql.schema.model.access import (
+from exdbsql.schema.model.changed_objects import changed_sequences, changed_tables
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.names.search_path import missing_schema
+from exdbsql.schema.model.objects.access import (
     DATABASE,
     INITIAL_ACCESS,
     VIEW_OPTIONS,
@@ -22,11 +23,10 @@ from exdbsql.schema.model.access import (
     denied,
     schema_key,
 )
-from exdbsql.schema.model.changed_objects import changed_sequences, changed_tables
-from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.queries import read_relations
-from exdbsql.schema.model.search_path import missing_schema
-from exdbsql.schema.model.table import IndexDef, UniqueKey
+from exdbsql.schema.model.objects.table import IndexDef, UniqueKey
+from exdbsql.schema.model.statements import ddl_actions as actions
+from exdbsql.schema.model.statements import ddl_statements as ddl
+from exdbsql.schema.model.text.queries import read_relations
 from exdbsql.schema.structures.copies import replace
 
 

@@ -2,11 +2,11 @@
 
 from typing import TYPE_CHECKING
 
-from exdbsql.schema.model import ddl_statements as ddl
-from exdbsql.schema.model.ddl_actions import AttachPartition, DetachPartition
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.partition_changes import has_partitioned_tables
-from exdbsql.schema.model.partition_members import table_of_index
+from exdbsql.schema.model.partitioning.partition_changes import has_partitioned_tables
+from exdbsql.schema.model.partitioning.partition_members import table_of_index
+from exdbsql.schema.model.statements import ddl_statements as ddl
+from exdbsql.schema.model.statements.ddl_actions import AttachPartition, DetachPartition
 
 if TYPE_CHECKING:
     from exdbsql.schema.changes.partitions.steps import Steps

@@ -5,16 +5,16 @@ from exdbsql.schema.bound.binder import checked_definition
 from exdbsql.schema.changes.entries import find_policy, security_of, with_policy, with_security
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import bare_name, is_temporary_name
-from exdbsql.schema.model import ddl_statements as ddl
-from exdbsql.schema.model.access import PUBLIC, schema_key
-from exdbsql.schema.model.ddl_actions import SetRowSecurity
-from exdbsql.schema.model.dependencies import textual_terms
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.object_errors import wrong_kind
-from exdbsql.schema.model.policies import Policy, RoleKeyword, RowSecurity, policy_query
-from exdbsql.schema.model.queries import read_relations
-from exdbsql.schema.model.stored_texts import StoredText
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.entries.dependencies import textual_terms
+from exdbsql.schema.model.entries.stored_texts import StoredText
+from exdbsql.schema.model.objects.access import PUBLIC, schema_key
+from exdbsql.schema.model.objects.object_errors import wrong_kind
+from exdbsql.schema.model.objects.policies import Policy, RoleKeyword, RowSecurity, policy_query
+from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.statements import ddl_statements as ddl
+from exdbsql.schema.model.statements.ddl_actions import SetRowSecurity
+from exdbsql.schema.model.text.queries import read_relations
 from exdbsql.schema.structures.copies import replace
 
 

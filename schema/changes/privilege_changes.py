@@ -21,8 +21,9 @@ from exdbsql.schema.lexer.stored_names import (
     split_name,
     stored_schema,
 )
-from exdbsql.schema.model import access_actions as actions
-from exdbsql.schema.model.access import (
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.names.routine_lookup import find_routine, matching
+from exdbsql.schema.model.objects.access import (
     DATABASE,
     INITIAL_ACCESS,
     LARGE_OBJECT,
@@ -40,15 +41,14 @@ from exdbsql.schema.model.access import (
     language_key,
     schema_key,
 )
-from exdbsql.schema.model.admissions import Admission
-from exdbsql.schema.model.ddl_statements import (
+from exdbsql.schema.model.objects.admissions import Admission
+from exdbsql.schema.model.objects.large_objects import missing_object
+from exdbsql.schema.model.objects.object_errors import undefined_column, undefined_relation, undefined_type
+from exdbsql.schema.model.objects.schema_objects import PARTS
+from exdbsql.schema.model.statements import access_actions as actions
+from exdbsql.schema.model.statements.ddl_statements import (
     AccessChange,
 )
-from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.large_objects import missing_object
-from exdbsql.schema.model.object_errors import undefined_column, undefined_relation, undefined_type
-from exdbsql.schema.model.routine_lookup import find_routine, matching
-from exdbsql.schema.model.schema_objects import PARTS
 from exdbsql.schema.notices import Notice
 from exdbsql.schema.structures.copies import replace
 

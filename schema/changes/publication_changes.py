@@ -9,12 +9,12 @@ from exdbsql.schema.changes.entries import with_member
 from exdbsql.schema.changes.ownership import require_schema
 from exdbsql.schema.errors import ProgrammingError, invalid_option
 from exdbsql.schema.lexer.stored_names import SYSTEM_SCHEMAS, bare_name, is_temporary_name
-from exdbsql.schema.model import ddl_statements as ddl
-from exdbsql.schema.model.access import ObjectKey, denied, schema_key
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.publications import MEMBER_PARTS, Publication, PublicationMember
+from exdbsql.schema.model.objects.access import ObjectKey, denied, schema_key
+from exdbsql.schema.model.objects.publications import MEMBER_PARTS, Publication, PublicationMember
+from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.model.published import find_publication, is_publishable, members_of
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.statements import ddl_statements as ddl
 from exdbsql.schema.structures.copies import replace
 
 

@@ -15,9 +15,9 @@ from exdbsql.schema.errors import ProgrammingError, invalid_object
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import bare_name, schema_of, sibling_name
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.routine_lookup import difference_function
-from exdbsql.schema.model.routine_types import user_type_text
-from exdbsql.schema.model.routines import Argument, Routine
+from exdbsql.schema.model.names.routine_lookup import difference_function
+from exdbsql.schema.model.objects.routine_types import user_type_text
+from exdbsql.schema.model.objects.routines import Argument, Routine
 from exdbsql.schema.types.range_types import RangeType
 
 

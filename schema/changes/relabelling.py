@@ -10,7 +10,7 @@ from itertools import zip_longest
 from typing import Any
 
 from exdbsql.schema.errors import DataError
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.sql_types import SqlType
 

@@ -8,10 +8,10 @@ from exdbsql.schema.catalogs.read_only import refuse_system_relation
 from exdbsql.schema.changes.drops import without_objects
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.identifiers import did_you_mean
-from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.object_errors import wrong_kind
-from exdbsql.schema.model.refs import Ref
+from exdbsql.schema.model.entries.refs import Ref
+from exdbsql.schema.model.objects.object_errors import wrong_kind
+from exdbsql.schema.model.statements import ddl_statements as ddl
 
 _PARTS: Final = {"table": "tables", "view": "views", "sequence": "sequences", "index": "indexes"}
 

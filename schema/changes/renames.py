@@ -11,17 +11,17 @@ from exdbsql.schema.changes.type_rules import require_no_such_type
 from exdbsql.schema.changes.uses import entries_with
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.identifiers import check_name
-from exdbsql.schema.model import ddl_statements as ddl
-from exdbsql.schema.model.access import ObjectKey
-from exdbsql.schema.model.ddl_actions import RenameColumn, RenameConstraint
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.expressions import with_renamed_column
-from exdbsql.schema.model.object_errors import duplicate_column
-from exdbsql.schema.model.partition_members import table_of_index
-from exdbsql.schema.model.parts import Entry, with_entries
-from exdbsql.schema.model.stored_texts import StoredText, with_texts
-from exdbsql.schema.model.table import Check, CommentKey, ForeignKey, Table, UniqueKey
+from exdbsql.schema.model.entries.parts import Entry, with_entries
+from exdbsql.schema.model.entries.stored_texts import StoredText, with_texts
+from exdbsql.schema.model.objects.access import ObjectKey
+from exdbsql.schema.model.objects.object_errors import duplicate_column
+from exdbsql.schema.model.objects.table import Check, CommentKey, ForeignKey, Table, UniqueKey
+from exdbsql.schema.model.partitioning.partition_members import table_of_index
+from exdbsql.schema.model.statements import ddl_statements as ddl
+from exdbsql.schema.model.statements.ddl_actions import RenameColumn, RenameConstraint
 from exdbsql.schema.model.table_rules import require_new_constraint, require_new_relation, with_constraints
+from exdbsql.schema.model.text.expressions import with_renamed_column
 from exdbsql.schema.structures.copies import replace
 
 

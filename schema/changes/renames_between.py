@@ -15,10 +15,10 @@ from exdbsql.schema.changes.dependents import Place, place_of, reprinted
 from exdbsql.schema.changes.uses import views_reading
 from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.parts import changed_entries, parts_of, value_of
-from exdbsql.schema.model.refs import Changes, Ref, routine_ref
-from exdbsql.schema.model.stored_texts import StoredText
-from exdbsql.schema.model.table import Table, View
+from exdbsql.schema.model.entries.parts import changed_entries, parts_of, value_of
+from exdbsql.schema.model.entries.refs import Changes, Ref, routine_ref
+from exdbsql.schema.model.entries.stored_texts import StoredText
+from exdbsql.schema.model.objects.table import Table, View
 
 
 def renames_between(before: Dictionary, after: Dictionary, ignored: Container[str]) -> Changes:

@@ -10,12 +10,12 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.changes.entries import with_entry
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError, invalid_table
 from exdbsql.schema.lexer.stored_names import split_name
-from exdbsql.schema.model.ddl_actions import SetReplicaIdentity
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.object_errors import wrong_kind
-from exdbsql.schema.model.publications import DEFAULT_IDENTITY, ReplicaIdentity
+from exdbsql.schema.model.objects.object_errors import wrong_kind
+from exdbsql.schema.model.objects.publications import DEFAULT_IDENTITY, ReplicaIdentity
+from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.model.published import replica_identity
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.statements.ddl_actions import SetReplicaIdentity
 
 
 def set_replica_identity(dictionary: Dictionary, table: Table, action: SetReplicaIdentity) -> Dictionary:

@@ -6,7 +6,8 @@ from itertools import product
 from exdbsql.schema import sqlstate
 from exdbsql.schema.changes.entries import policies_naming, with_policy_roles
 from exdbsql.schema.errors import OperationalError, ProgrammingError, invalid_object
-from exdbsql.schema.model.access import (
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.objects.access import (
     ATTRIBUTES,
     DATABASE_OWNER,
     PREDEFINED_ROLES,
@@ -17,9 +18,8 @@ from exdbsql.schema.model.access import (
     Role,
     denied,
 )
-from exdbsql.schema.model.access_actions import ConfigureRole, DefineRole, DropRoles, GrantRoles, RenameRole
-from exdbsql.schema.model.admissions import SAME_LOGINS, Admission
-from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.objects.admissions import SAME_LOGINS, Admission
+from exdbsql.schema.model.statements.access_actions import ConfigureRole, DefineRole, DropRoles, GrantRoles, RenameRole
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.structures.persistent_map import PersistentMap
 

@@ -12,15 +12,15 @@ from exdbsql.schema.changes.ownership import new_acl, require_schema
 from exdbsql.schema.changes.routine_rules import check_replacement, completed
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError, invalid_option
 from exdbsql.schema.lexer.stored_names import TEMPORARY_SCHEMA, bare_name, in_schema, schema_of, split_name
-from exdbsql.schema.model import ddl_statements as ddl
-from exdbsql.schema.model.access import INITIAL_ACCESS, denied, schema_key
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.refs import Changes, routine_ref
-from exdbsql.schema.model.routine_lookup import find_routine, matching, support_calls, support_functions
-from exdbsql.schema.model.routine_types import shown_type
-from exdbsql.schema.model.routines import INVALID_DEFINITION, Routine, RoutineName
-from exdbsql.schema.model.stored_calls import calls_in
-from exdbsql.schema.model.stored_texts import StoredText, with_texts
+from exdbsql.schema.model.entries.refs import Changes, routine_ref
+from exdbsql.schema.model.entries.stored_texts import StoredText, with_texts
+from exdbsql.schema.model.names.routine_lookup import find_routine, matching, support_calls, support_functions
+from exdbsql.schema.model.objects.access import INITIAL_ACCESS, denied, schema_key
+from exdbsql.schema.model.objects.routine_types import shown_type
+from exdbsql.schema.model.objects.routines import INVALID_DEFINITION, Routine, RoutineName
+from exdbsql.schema.model.statements import ddl_statements as ddl
+from exdbsql.schema.model.text.stored_calls import calls_in
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.versioning.overrides import overridable
 

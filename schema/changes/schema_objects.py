@@ -10,12 +10,12 @@ from exdbsql.schema.changes.ownership import require_schema
 from exdbsql.schema.changes.statistics_changes import check_statistics
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import bare_name, is_temporary_name, schema_of, split_name, stored_name
-from exdbsql.schema.model import ddl_statements as ddl
-from exdbsql.schema.model.access import SUPERUSER, ObjectKey, database_key, initial_acl, schema_key
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.parts import value_of, with_entries
-from exdbsql.schema.model.refs import Ref
-from exdbsql.schema.model.schema_objects import PARTS, Collation, ExtendedStatistics
+from exdbsql.schema.model.entries.parts import value_of, with_entries
+from exdbsql.schema.model.entries.refs import Ref
+from exdbsql.schema.model.objects.access import SUPERUSER, ObjectKey, database_key, initial_acl, schema_key
+from exdbsql.schema.model.objects.schema_objects import PARTS, Collation, ExtendedStatistics
+from exdbsql.schema.model.statements import ddl_statements as ddl
 from exdbsql.schema.types.collations import is_collation
 
 

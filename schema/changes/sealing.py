@@ -12,9 +12,9 @@ from collections.abc import Callable
 from exdbsql.schema import sqlstate
 from exdbsql.schema.credentials.keyring import Keyring, key_id, parse_sealed
 from exdbsql.schema.errors import OperationalError
-from exdbsql.schema.model.access import Access, Role
-from exdbsql.schema.model.admissions import NO_CLUSTER, Admission
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.objects.access import Access, Role
+from exdbsql.schema.model.objects.admissions import NO_CLUSTER, Admission
 from exdbsql.schema.structures.copies import replace
 
 

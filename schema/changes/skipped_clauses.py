@@ -3,8 +3,15 @@
 These are REPLICA IDENTITY, a key's INCLUDE, a domain's COLLATE "C" and the comment on public.
 """
 
-from exdbsql.schema.model.ddl_actions import AddConstraint, AlterAction, SetReplicaIdentity, StorageSetting, UseIndex
-from exdbsql.schema.model.ddl_statements import (
+from exdbsql.schema.model.objects.table import UniqueKey
+from exdbsql.schema.model.statements.ddl_actions import (
+    AddConstraint,
+    AlterAction,
+    SetReplicaIdentity,
+    StorageSetting,
+    UseIndex,
+)
+from exdbsql.schema.model.statements.ddl_statements import (
     AlterTable,
     CommentOn,
     CreateDomain,
@@ -13,7 +20,6 @@ from exdbsql.schema.model.ddl_statements import (
     DdlStatement,
     NoEffect,
 )
-from exdbsql.schema.model.table import UniqueKey
 from exdbsql.schema.model.table_rules import without_includes
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.domain_types import Domain

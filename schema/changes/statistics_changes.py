@@ -6,13 +6,13 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.bound.binder import checked_definition
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError, invalid_object
 from exdbsql.schema.lexer.stored_names import is_temporary_name
-from exdbsql.schema.model.access import ObjectKey
-from exdbsql.schema.model.collate_clauses import collate_clauses
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.expressions import check_expression
-from exdbsql.schema.model.references import code_references
-from exdbsql.schema.model.schema_objects import ExtendedStatistics
-from exdbsql.schema.model.stored_texts import StoredText
+from exdbsql.schema.model.entries.stored_texts import StoredText
+from exdbsql.schema.model.objects.access import ObjectKey
+from exdbsql.schema.model.objects.schema_objects import ExtendedStatistics
+from exdbsql.schema.model.text.collate_clauses import collate_clauses
+from exdbsql.schema.model.text.expressions import check_expression
+from exdbsql.schema.model.text.references import code_references
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.parse import parse_expression
 

@@ -8,11 +8,11 @@ from exdbsql.schema.changes.foreign_key_rules import complete_foreign_keys
 from exdbsql.schema.changes.index_changes import add_exclusion
 from exdbsql.schema.changes.type_rules import require_no_such_type, require_types
 from exdbsql.schema.lexer.identifiers import combined_name, quote_name, quote_text
-from exdbsql.schema.model.ddl_statements import CreateTable
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.objects.sequences import SequenceOptions, made_sequence
+from exdbsql.schema.model.objects.table import Sequence, Table
 from exdbsql.schema.model.relation_names import TakenNames
-from exdbsql.schema.model.sequences import SequenceOptions, made_sequence
-from exdbsql.schema.model.table import Sequence, Table
+from exdbsql.schema.model.statements.ddl_statements import CreateTable
 from exdbsql.schema.model.table_rules import complete_table, require_new_relation
 from exdbsql.schema.structures.copies import replace
 

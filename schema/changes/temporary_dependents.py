@@ -16,11 +16,11 @@ from exdbsql.schema.changes.temporary_objects import merged_dictionary
 from exdbsql.schema.changes.uses import terms_for, views_reading
 from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import bare_name
-from exdbsql.schema.model.ddl_statements import DdlStatement, DropDatabase, DropView
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.parts import Entry, changed_entries, parts_of, value_of, with_entries
-from exdbsql.schema.model.refs import Changes, Ref
-from exdbsql.schema.model.stored_texts import TEXT_PARTS
+from exdbsql.schema.model.entries.parts import Entry, changed_entries, parts_of, value_of, with_entries
+from exdbsql.schema.model.entries.refs import Changes, Ref
+from exdbsql.schema.model.entries.stored_texts import TEXT_PARTS
+from exdbsql.schema.model.statements.ddl_statements import DdlStatement, DropDatabase, DropView
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 

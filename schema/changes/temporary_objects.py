@@ -5,14 +5,14 @@ from typing import Any, Final
 
 from exdbsql.schema.changes.role_changes import with_roles_renamed
 from exdbsql.schema.lexer.stored_names import stored_schema
-from exdbsql.schema.model.access import Access
-from exdbsql.schema.model.ddl_actions import SetType
-from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement
-from exdbsql.schema.model.dependencies import expression_terms
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.named_routines import named_objects
-from exdbsql.schema.model.optional_parts import BORROWED_PARTS, SESSION_PARTS
-from exdbsql.schema.model.stored_calls import calls_in
+from exdbsql.schema.model.entries.dependencies import expression_terms
+from exdbsql.schema.model.entries.optional_parts import BORROWED_PARTS, SESSION_PARTS
+from exdbsql.schema.model.names.named_routines import named_objects
+from exdbsql.schema.model.objects.access import Access
+from exdbsql.schema.model.statements.ddl_actions import SetType
+from exdbsql.schema.model.statements.ddl_statements import AlterTable, DdlStatement
+from exdbsql.schema.model.text.stored_calls import calls_in
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.structures.persistent_map import EMPTY_MAP
 

@@ -4,16 +4,16 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.changes.entries import with_entry, with_triggers
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError, invalid_object
 from exdbsql.schema.lexer.stored_names import bare_name
-from exdbsql.schema.model import ddl_statements as ddl
-from exdbsql.schema.model.access import SYSTEM_COLUMNS, ObjectKey, schema_key
-from exdbsql.schema.model.ddl_actions import SetFiring
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.expressions import row_references
-from exdbsql.schema.model.object_errors import required_by, undefined_column
-from exdbsql.schema.model.routine_lookup import find_routine, written_name
-from exdbsql.schema.model.routines import RoutineName
-from exdbsql.schema.model.table import Table
-from exdbsql.schema.model.triggers import BUILT_IN_TRIGGER_FUNCTIONS, Trigger
+from exdbsql.schema.model.names.routine_lookup import find_routine, written_name
+from exdbsql.schema.model.objects.access import SYSTEM_COLUMNS, ObjectKey, schema_key
+from exdbsql.schema.model.objects.object_errors import required_by, undefined_column
+from exdbsql.schema.model.objects.routines import RoutineName
+from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.objects.triggers import BUILT_IN_TRIGGER_FUNCTIONS, Trigger
+from exdbsql.schema.model.statements import ddl_statements as ddl
+from exdbsql.schema.model.statements.ddl_actions import SetFiring
+from exdbsql.schema.model.text.expressions import row_references
 from exdbsql.schema.structures.copies import replace
 
 

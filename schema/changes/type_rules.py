@@ -6,14 +6,14 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ConflictError, NotSupportedError, ProgrammingError, invalid_table
 from exdbsql.schema.lexer.identifiers import check_name
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.object_errors import undefined_type, wrong_kind
-from exdbsql.schema.model.references import referenced_relations, referenced_types
+from exdbsql.schema.model.entries.stored_texts import texts_of
+from exdbsql.schema.model.names.search_path import find_type
+from exdbsql.schema.model.objects.object_errors import undefined_type, wrong_kind
+from exdbsql.schema.model.objects.row_types import relation_of
+from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.model.relation_names import TakenNames
-from exdbsql.schema.model.row_types import relation_of
-from exdbsql.schema.model.search_path import find_type
-from exdbsql.schema.model.stored_texts import texts_of
-from exdbsql.schema.model.table import Table
 from exdbsql.schema.model.table_rules import MAX_COLUMNS
+from exdbsql.schema.model.text.references import referenced_relations, referenced_types
 from exdbsql.schema.types.collations import CODE_POINT_COLLATIONS
 from exdbsql.schema.types.composite_types import MAX_NESTING, Composite
 from exdbsql.schema.types.domain_types import Domain

@@ -8,15 +8,15 @@ from exdbsql.schema.bound.edges import INTERNAL, KINDS, Edge, edges_of
 from exdbsql.schema.bound.refs import whole_of
 from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import bare_name
-from exdbsql.schema.model.dependencies import SCHEMA_CONSTANTS, routine_constant_term
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.entry_wire import key_to_wire
-from exdbsql.schema.model.lookups import Term
-from exdbsql.schema.model.partition_members import table_of_index
-from exdbsql.schema.model.partition_tree import ancestors_of
-from exdbsql.schema.model.parts import Entry, value_of
-from exdbsql.schema.model.refs import Ref
-from exdbsql.schema.model.stored_texts import TEXT_PARTS
+from exdbsql.schema.model.entries.dependencies import SCHEMA_CONSTANTS, routine_constant_term
+from exdbsql.schema.model.entries.entry_wire import key_to_wire
+from exdbsql.schema.model.entries.lookups import Term
+from exdbsql.schema.model.entries.parts import Entry, value_of
+from exdbsql.schema.model.entries.refs import Ref
+from exdbsql.schema.model.entries.stored_texts import TEXT_PARTS
+from exdbsql.schema.model.partitioning.partition_members import table_of_index
+from exdbsql.schema.model.partitioning.partition_tree import ancestors_of
 from exdbsql.schema.types.nested_types import is_user_defined
 from exdbsql.schema.versioning.overrides import overridable
 

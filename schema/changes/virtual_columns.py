@@ -8,11 +8,11 @@ from collections.abc import Iterator
 
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model.changed_objects import changed_tables
-from exdbsql.schema.model.dependencies import user_type
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.expressions import referenced_columns
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.entries.dependencies import user_type
+from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.model.table_rules import index_expressions
+from exdbsql.schema.model.text.expressions import referenced_columns
 
 
 def check_virtual_columns(before: Dictionary, made: Dictionary) -> None:

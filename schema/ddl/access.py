@@ -21,11 +21,11 @@ from exdbsql.schema.ddl.resolving_reader import ResolvingReader
 from exdbsql.schema.ddl.routine_names import ROUTINE_KINDS, read_routine_name
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.tokens import TokenKind
-from exdbsql.schema.model import access_actions as actions
-from exdbsql.schema.model.access import ATTRIBUTES, LARGE_OBJECT, access_from_wire
-from exdbsql.schema.model.ddl_statements import AccessChange
-from exdbsql.schema.model.routines import RoutineName
-from exdbsql.schema.model.schema_objects import PARTS
+from exdbsql.schema.model.objects.access import ATTRIBUTES, LARGE_OBJECT, access_from_wire
+from exdbsql.schema.model.objects.routines import RoutineName
+from exdbsql.schema.model.objects.schema_objects import PARTS
+from exdbsql.schema.model.statements import access_actions as actions
+from exdbsql.schema.model.statements.ddl_statements import AccessChange
 from exdbsql.schema.syntax.reader import END
 from exdbsql.schema.types.sql_types import OID, TIMESTAMPTZ
 from exdbsql.schema.types.utility_reader import REPEATED_OPTION, UtilityReader

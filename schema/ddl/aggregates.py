@@ -14,7 +14,7 @@ from exdbsql.schema.ddl.routine_names import (
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.tokens import TokenKind
-from exdbsql.schema.model.routines import INVALID_DEFINITION, Aggregation, Argument, Routine
+from exdbsql.schema.model.objects.routines import INVALID_DEFINITION, Aggregation, Argument, Routine
 from exdbsql.schema.types.sql_types import BOOLEAN
 from exdbsql.schema.types.utility_reader import UtilityReader
 

@@ -21,10 +21,10 @@ from exdbsql.schema.ddl.storage import accept_column_setting, read_collation, re
 from exdbsql.schema.ddl.table import constraints_of, read_column
 from exdbsql.schema.ddl.triggers import read_firing
 from exdbsql.schema.lexer.identifiers import quote_name
-from exdbsql.schema.model import ddl_actions as actions
-from exdbsql.schema.model.ddl_statements import AlterTable
-from exdbsql.schema.model.expressions import check_expression, default_expression, generated_expression
-from exdbsql.schema.model.table import Check, IndexDef, UniqueKey
+from exdbsql.schema.model.objects.table import Check, IndexDef, UniqueKey
+from exdbsql.schema.model.statements import ddl_actions as actions
+from exdbsql.schema.model.statements.ddl_statements import AlterTable
+from exdbsql.schema.model.text.expressions import check_expression, default_expression, generated_expression
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.type_names import read_declared_type
 from exdbsql.schema.types.utility_reader import UtilityReader

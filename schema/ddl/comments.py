@@ -4,8 +4,8 @@ from exdbsql.schema.ddl.names import read_relation_name
 from exdbsql.schema.ddl.routine_names import ROUTINE_KINDS, read_routine_name
 from exdbsql.schema.ddl.triggers import read_trigger_name
 from exdbsql.schema.ddl.unsupported import unsupported_object
-from exdbsql.schema.model.ddl_statements import CommentOn, CommentOnRoutine, CommentOnTrigger, DdlStatement
-from exdbsql.schema.model.table import CommentKey
+from exdbsql.schema.model.objects.table import CommentKey
+from exdbsql.schema.model.statements.ddl_statements import CommentOn, CommentOnRoutine, CommentOnTrigger, DdlStatement
 from exdbsql.schema.syntax.reader import END
 from exdbsql.schema.types.utility_reader import UtilityReader
 

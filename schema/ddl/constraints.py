@@ -18,10 +18,10 @@ from exdbsql.schema.ddl.storage import (
     read_parameters,
 )
 from exdbsql.schema.lexer.tokens import Token, TokenKind
-from exdbsql.schema.model.expressions import default_expression
-from exdbsql.schema.model.sequences import SequenceOptions
-from exdbsql.schema.model.table import Column, ForeignKey, Identity, IndexDef, UniqueKey
+from exdbsql.schema.model.objects.sequences import SequenceOptions
+from exdbsql.schema.model.objects.table import Column, ForeignKey, Identity, IndexDef, UniqueKey
 from exdbsql.schema.model.table_rules import require_new_constraint, require_single_primary_key
+from exdbsql.schema.model.text.expressions import default_expression
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax.reader import END
 from exdbsql.schema.types.utility_reader import UtilityReader

@@ -11,13 +11,13 @@ from exdbsql.schema.ddl.storage import read_collation
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.identifiers import MAX_NAME_BYTES
 from exdbsql.schema.lexer.stored_names import bare_name
-from exdbsql.schema.model.ddl_statements import AlterDomain, AlterType, CreateDomain, RenameType
-from exdbsql.schema.model.domains import VALUE
-from exdbsql.schema.model.expressions import (
+from exdbsql.schema.model.objects.domains import VALUE
+from exdbsql.schema.model.objects.object_errors import undefined_type
+from exdbsql.schema.model.statements.ddl_statements import AlterDomain, AlterType, CreateDomain, RenameType
+from exdbsql.schema.model.text.expressions import (
     check_expression,
     default_expression,
 )
-from exdbsql.schema.model.object_errors import undefined_type
 from exdbsql.schema.syntax.reader import END
 from exdbsql.schema.types.domain_types import Domain, DomainCheck, base_and_domain
 from exdbsql.schema.types.type_names import is_built_in, read_declared_type

@@ -6,8 +6,8 @@ from exdbsql.schema.ddl.indexes import read_index_column, read_index_method
 from exdbsql.schema.ddl.names import read_column_names
 from exdbsql.schema.ddl.storage import accept_tablespace, read_parameters
 from exdbsql.schema.lexer.tokens import TokenKind
-from exdbsql.schema.model.expressions import check_expression
-from exdbsql.schema.model.table import Exclusion, IndexColumn, IndexDef
+from exdbsql.schema.model.objects.table import Exclusion, IndexColumn, IndexDef
+from exdbsql.schema.model.text.expressions import check_expression
 from exdbsql.schema.types.utility_reader import UtilityReader
 
 

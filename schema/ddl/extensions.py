@@ -11,7 +11,7 @@ from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.extensions.manifests import extensions
 from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, bare_name, sibling_name
 from exdbsql.schema.lexer.tokens import TokenKind
-from exdbsql.schema.model import ddl_statements as ddl
+from exdbsql.schema.model.statements import ddl_statements as ddl
 from exdbsql.schema.syntax.reader import STRING
 from exdbsql.schema.types.utility_reader import REPEATED_OPTION, UtilityReader
 

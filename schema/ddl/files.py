@@ -11,8 +11,14 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.ddl.parser import located_ddl, parse_ddl
 from exdbsql.schema.errors import Error, NotSupportedError, OperationalError, ProgrammingError, invalid_table
 from exdbsql.schema.files.encodings import BYTE_ORDER_MARK, decode_file, python_encoding
-from exdbsql.schema.model.ddl_statements import CreateRoutine, CreateSequence, CreateTable, CreateView, DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.statements.ddl_statements import (
+    CreateRoutine,
+    CreateSequence,
+    CreateTable,
+    CreateView,
+    DdlStatement,
+)
 
 _CLIENT_ENCODING: Final = re.compile(rb"(?i)\bSET\s+client_encoding\s*(?:=|TO)\s*'?([\w-]+)")
 

@@ -2,7 +2,7 @@
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.ddl.names import read_column_names, read_relation_name
-from exdbsql.schema.model.table import ForeignKey, ReferentialAction
+from exdbsql.schema.model.objects.table import ForeignKey, ReferentialAction
 from exdbsql.schema.types.utility_reader import UtilityReader
 
 

@@ -21,11 +21,11 @@ from exdbsql.schema.ddl.storage import (
 from exdbsql.schema.ddl.unsupported import unsupported_action
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import bare_name
-from exdbsql.schema.model import ddl_statements as ddl
-from exdbsql.schema.model.expressions import check_expression
-from exdbsql.schema.model.printer import options_sql
-from exdbsql.schema.model.table import BUILT_IN_METHODS, IndexColumn, IndexDef
+from exdbsql.schema.model.objects.table import BUILT_IN_METHODS, IndexColumn, IndexDef
+from exdbsql.schema.model.printing.printer import options_sql
+from exdbsql.schema.model.statements import ddl_statements as ddl
 from exdbsql.schema.model.table_rules import require_key_column
+from exdbsql.schema.model.text.expressions import check_expression
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.syntax.reader import END
 from exdbsql.schema.types.collations import is_collation

@@ -9,9 +9,9 @@ from dataclasses import replace
 from exdbsql.schema.changes.alter_identity import identity_sequence
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import bare_name, sibling_name
-from exdbsql.schema.model.ddl_statements import CreateTableLike, LikeClause
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.printer import (
+from exdbsql.schema.model.objects.table import CommentKey, Table
+from exdbsql.schema.model.printing.printer import (
     check_sql,
     column_sql,
     comment_sql,
@@ -19,7 +19,7 @@ from exdbsql.schema.model.printer import (
     index_columns_sql,
     unique_key_sql,
 )
-from exdbsql.schema.model.table import CommentKey, Table
+from exdbsql.schema.model.statements.ddl_statements import CreateTableLike, LikeClause
 
 
 def plain_statements(

@@ -9,11 +9,11 @@ from dataclasses import replace
 from exdbsql.schema.ddl.alter import read_alter_table
 from exdbsql.schema.ddl.names import read_dropped, read_relation_name
 from exdbsql.schema.ddl.storage import accept_view_parameters, read_collation
-from exdbsql.schema.model import ddl_statements as ddl
-from exdbsql.schema.model.ddl_actions import StorageSetting
-from exdbsql.schema.model.queries import canonical_query
-from exdbsql.schema.model.table import Column, Table, TableKind
+from exdbsql.schema.model.objects.table import Column, Table, TableKind
+from exdbsql.schema.model.statements import ddl_statements as ddl
+from exdbsql.schema.model.statements.ddl_actions import StorageSetting
 from exdbsql.schema.model.table_rules import require_new_column
+from exdbsql.schema.model.text.queries import canonical_query
 from exdbsql.schema.syntax.reader import END
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.type_names import read_declared_type

@@ -3,8 +3,8 @@
 from typing import Any
 
 from exdbsql.schema.lexer.stored_names import sibling_name
-from exdbsql.schema.model import ddl_actions as actions
-from exdbsql.schema.model import ddl_statements as ddl
+from exdbsql.schema.model.statements import ddl_actions as actions
+from exdbsql.schema.model.statements import ddl_statements as ddl
 from exdbsql.schema.model.table_rules import with_constraint_names
 from exdbsql.schema.structures.copies import replace
 

@@ -5,7 +5,7 @@ from typing import Final
 from exdbsql.schema.ddl.names import read_dropped, read_if_exists, read_if_not_exists, read_table_name
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import sibling_name
-from exdbsql.schema.model import ddl_statements as ddl
+from exdbsql.schema.model.statements import ddl_statements as ddl
 from exdbsql.schema.syntax.reader import END
 from exdbsql.schema.types.utility_reader import UtilityReader
 

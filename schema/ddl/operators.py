@@ -16,8 +16,8 @@ from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import is_temporary_name
 from exdbsql.schema.lexer.tokens import TokenKind, tokenize
-from exdbsql.schema.model.ddl_statements import AlterRoutine
-from exdbsql.schema.model.routines import ESTIMATORS, INVALID_DEFINITION, Argument, Operation, Routine
+from exdbsql.schema.model.objects.routines import ESTIMATORS, INVALID_DEFINITION, Argument, Operation, Routine
+from exdbsql.schema.model.statements.ddl_statements import AlterRoutine
 from exdbsql.schema.types.sql_types import BOOLEAN
 from exdbsql.schema.types.utility_reader import UtilityReader
 

@@ -33,7 +33,7 @@ from exdbsql.schema.ddl.unsupported import unsupported_object
 from exdbsql.schema.ddl.views import read_view_statement
 from exdbsql.schema.lexer.statements import split_tokens
 from exdbsql.schema.lexer.tokens import tokenize
-from exdbsql.schema.model.ddl_statements import DdlStatement, DropTable
+from exdbsql.schema.model.statements.ddl_statements import DdlStatement, DropTable
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.utility_reader import UtilityReader
 from exdbsql.schema.versioning.overrides import overridable

@@ -9,11 +9,11 @@ from exdbsql.schema.ddl.names import read_relation_name
 from exdbsql.schema.ddl.storage import read_collation, read_qualified_name
 from exdbsql.schema.errors import ProgrammingError, invalid_object, invalid_option
 from exdbsql.schema.lexer.stored_names import bare_name, is_temporary_name
-from exdbsql.schema.model.ddl_actions import AttachPartition, DetachPartition
-from exdbsql.schema.model.expressions import check_expression, referenced_columns
-from exdbsql.schema.model.partitions import Bound, KeyPart, PartitionKey, Strategy, Unbounded
-from exdbsql.schema.model.table import PATTERN_CLASSES
+from exdbsql.schema.model.objects.partitions import Bound, KeyPart, PartitionKey, Strategy, Unbounded
+from exdbsql.schema.model.objects.table import PATTERN_CLASSES
+from exdbsql.schema.model.statements.ddl_actions import AttachPartition, DetachPartition
 from exdbsql.schema.model.table_rules import MAX_KEY_COLUMNS
+from exdbsql.schema.model.text.expressions import check_expression, referenced_columns
 from exdbsql.schema.syntax.nodes import ColumnRef
 from exdbsql.schema.syntax.parse import parse_expression
 from exdbsql.schema.types.utility_reader import UtilityReader

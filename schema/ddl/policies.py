@@ -6,10 +6,10 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.ddl.comments import read_comment_text
 from exdbsql.schema.ddl.names import read_if_exists, read_relation_name
 from exdbsql.schema.errors import ProgrammingError
-from exdbsql.schema.model import ddl_statements as ddl
-from exdbsql.schema.model.ddl_actions import SetRowSecurity
-from exdbsql.schema.model.expressions import policy_expression
-from exdbsql.schema.model.policies import Command, PolicyClauses, RoleKeyword
+from exdbsql.schema.model.objects.policies import Command, PolicyClauses, RoleKeyword
+from exdbsql.schema.model.statements import ddl_statements as ddl
+from exdbsql.schema.model.statements.ddl_actions import SetRowSecurity
+from exdbsql.schema.model.text.expressions import policy_expression
 from exdbsql.schema.types.utility_reader import UtilityReader
 
 _SWITCHES: Final = {

@@ -8,10 +8,16 @@ from exdbsql.schema.ddl.names import read_column_names, read_dropped, read_table
 from exdbsql.schema.ddl.storage import read_parameter
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.stored_names import bare_name, split_name
-from exdbsql.schema.model import ddl_statements as ddl
-from exdbsql.schema.model.ddl_actions import AlterAction, SetReplicaIdentity
-from exdbsql.schema.model.expressions import check_expression, policy_expression
-from exdbsql.schema.model.publications import ACTIONS, IDENTITY_KINDS, Members, PublicationMember, publication_name
+from exdbsql.schema.model.objects.publications import (
+    ACTIONS,
+    IDENTITY_KINDS,
+    Members,
+    PublicationMember,
+    publication_name,
+)
+from exdbsql.schema.model.statements import ddl_statements as ddl
+from exdbsql.schema.model.statements.ddl_actions import AlterAction, SetReplicaIdentity
+from exdbsql.schema.model.text.expressions import check_expression, policy_expression
 from exdbsql.schema.types.utility_reader import REPEATED_OPTION, UtilityReader
 
 

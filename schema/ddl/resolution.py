@@ -14,16 +14,16 @@ from exdbsql.schema.lexer.identifiers import MAX_NAME_BYTES, quote_name
 from exdbsql.schema.lexer.statements import split_tokens
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.lexer.tokens import Token, TokenKind, closing_token, scan, tokenize
-from exdbsql.schema.model.collate_clauses import collate_clauses
-from exdbsql.schema.model.ddl_statements import DdlStatement
-from exdbsql.schema.model.references import (
+from exdbsql.schema.model.names.search_path import Names
+from exdbsql.schema.model.statements.ddl_statements import DdlStatement
+from exdbsql.schema.model.text.collate_clauses import collate_clauses
+from exdbsql.schema.model.text.references import (
     array_constructors,
     implied_casts,
     references_in,
     replaced,
 )
-from exdbsql.schema.model.search_path import Names
-from exdbsql.schema.model.stored_calls import Call, calls_in, implied_label, trees
+from exdbsql.schema.model.text.stored_calls import Call, calls_in, implied_label, trees
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.tree import walk
 from exdbsql.schema.types.type_names import user_array_element

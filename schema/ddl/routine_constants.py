@@ -5,11 +5,11 @@ from exdbsql.schema.ddl.routine_names import read_routine_name
 from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.identifiers import quote_name, quote_text
 from exdbsql.schema.lexer.tokens import tokenize
-from exdbsql.schema.model.references import Reference
-from exdbsql.schema.model.routine_lookup import find_routine
-from exdbsql.schema.model.routine_types import user_type_name
-from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.model.names.routine_lookup import find_routine
+from exdbsql.schema.model.names.search_path import Names
+from exdbsql.schema.model.objects.routine_types import user_type_name
+from exdbsql.schema.model.objects.routines import Routine
+from exdbsql.schema.model.text.references import Reference
 
 
 def named_routine(constant: Reference, names: Names) -> Routine | None:

@@ -23,10 +23,16 @@ from exdbsql.schema.ddl.routine_names import (
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError, invalid_option
 from exdbsql.schema.lexer.stored_names import sibling_name
 from exdbsql.schema.lexer.tokens import TokenKind
-from exdbsql.schema.model.canonical import canonical_text
-from exdbsql.schema.model.ddl_statements import AlterRoutine, CreateRoutine, DdlStatement, DropRoutine, SettingChange
-from exdbsql.schema.model.routines import INVALID_DEFINITION, Argument, Routine
-from exdbsql.schema.model.stored_calls import STATEMENT_WORDS
+from exdbsql.schema.model.objects.routines import INVALID_DEFINITION, Argument, Routine
+from exdbsql.schema.model.statements.ddl_statements import (
+    AlterRoutine,
+    CreateRoutine,
+    DdlStatement,
+    DropRoutine,
+    SettingChange,
+)
+from exdbsql.schema.model.text.canonical import canonical_text
+from exdbsql.schema.model.text.stored_calls import STATEMENT_WORDS
 from exdbsql.schema.syntax.parse import parse_expression, parse_statement
 from exdbsql.schema.syntax.reader import STRING
 from exdbsql.schema.types.utility_reader import REPEATED_OPTION, UtilityReader

@@ -12,9 +12,9 @@ from exdbsql.schema.errors import ProgrammingError, invalid_object, invalid_opti
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import in_schema, sibling_name
 from exdbsql.schema.lexer.tokens import TokenKind
-from exdbsql.schema.model import ddl_statements as ddl
-from exdbsql.schema.model.canonical import canonical_text
-from exdbsql.schema.model.schema_objects import PARTS, STATISTICS_KINDS, Collation, ExtendedStatistics
+from exdbsql.schema.model.objects.schema_objects import PARTS, STATISTICS_KINDS, Collation, ExtendedStatistics
+from exdbsql.schema.model.statements import ddl_statements as ddl
+from exdbsql.schema.model.text.canonical import canonical_text
 from exdbsql.schema.syntax.reader import END
 from exdbsql.schema.types.collations import is_libc_locale
 from exdbsql.schema.types.sql_types import BOOLEAN

@@ -6,8 +6,8 @@ from contextlib import suppress
 from exdbsql.schema.changes.enum_changes import altered_type
 from exdbsql.schema.changes.namespace_changes import moved_types
 from exdbsql.schema.errors import ProgrammingError
-from exdbsql.schema.model import ddl_statements as ddl
-from exdbsql.schema.model.row_types import relation_of, row_type
+from exdbsql.schema.model.objects.row_types import relation_of, row_type
+from exdbsql.schema.model.statements import ddl_statements as ddl
 from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.sql_types import SqlType
 

@@ -9,9 +9,9 @@ from exdbsql.schema.ddl.names import (
     read_relation_name,
     read_temporary,
 )
-from exdbsql.schema.model import ddl_statements as ddl
-from exdbsql.schema.model.sequences import SequenceOptions
-from exdbsql.schema.model.table import Identity
+from exdbsql.schema.model.objects.sequences import SequenceOptions
+from exdbsql.schema.model.objects.table import Identity
+from exdbsql.schema.model.statements import ddl_statements as ddl
 from exdbsql.schema.types.type_names import read_type
 from exdbsql.schema.types.utility_reader import REPEATED_OPTION, UtilityReader
 

@@ -10,10 +10,10 @@ from typing import Any, Final, get_args
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import invalid_option
 from exdbsql.schema.lexer.identifiers import did_you_mean
-from exdbsql.schema.model.conflict_policy import NO_POLICY, not_distributed, parse_policy
 from exdbsql.schema.model.counters import parse_counters
-from exdbsql.schema.model.ddl_actions import StorageSetting
-from exdbsql.schema.model.table import ErrorAction, StorageOption
+from exdbsql.schema.model.objects.conflict_policy import NO_POLICY, not_distributed, parse_policy
+from exdbsql.schema.model.objects.table import ErrorAction, StorageOption
+from exdbsql.schema.model.statements.ddl_actions import StorageSetting
 from exdbsql.schema.types.collations import is_collation
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.utility_reader import UtilityReader

@@ -20,17 +20,23 @@ from exdbsql.schema.ddl.storage import TableParameters, accept_table_parameters,
 from exdbsql.schema.errors import invalid_table
 from exdbsql.schema.lexer.stored_names import is_temporary_name, temporary_name
 from exdbsql.schema.lexer.tokens import Token
-from exdbsql.schema.model.ddl_actions import AddConstraint, AlterAction, SetDefault, SetNotNull, StorageSetting
-from exdbsql.schema.model.ddl_statements import CreatePartition, CreateTable, CreateTableLike, LikeClause
-from exdbsql.schema.model.expressions import check_expression, default_expression, generated_expression
-from exdbsql.schema.model.object_errors import undefined_column
-from exdbsql.schema.model.sequences import SequenceOptions
-from exdbsql.schema.model.table import Check, Column, OnCommit, Table, TableKind
+from exdbsql.schema.model.objects.object_errors import undefined_column
+from exdbsql.schema.model.objects.sequences import SequenceOptions
+from exdbsql.schema.model.objects.table import Check, Column, OnCommit, Table, TableKind
+from exdbsql.schema.model.statements.ddl_actions import (
+    AddConstraint,
+    AlterAction,
+    SetDefault,
+    SetNotNull,
+    StorageSetting,
+)
+from exdbsql.schema.model.statements.ddl_statements import CreatePartition, CreateTable, CreateTableLike, LikeClause
 from exdbsql.schema.model.table_rules import (
     require_key_column,
     require_new_column,
     require_order,
 )
+from exdbsql.schema.model.text.expressions import check_expression, default_expression, generated_expression
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.sql_types import BIGINT, INTEGER, SMALLINT, TEXT, SqlType
 from exdbsql.schema.types.type_names import read_declared_type

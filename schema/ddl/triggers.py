@@ -6,11 +6,11 @@ from exdbsql.schema.ddl.foreign_keys import read_timing
 from exdbsql.schema.ddl.names import read_constant, read_if_exists, read_relation_name
 from exdbsql.schema.ddl.routine_names import read_function_parts, stored_routine
 from exdbsql.schema.errors import NotSupportedError, invalid_object
-from exdbsql.schema.model.ddl_actions import SetFiring
-from exdbsql.schema.model.ddl_statements import AlterTrigger, CreateTrigger, DdlStatement, DropTrigger
-from exdbsql.schema.model.expressions import trigger_condition
-from exdbsql.schema.model.routines import RoutineName
-from exdbsql.schema.model.triggers import BUILT_IN_TRIGGER_FUNCTIONS, EVENTS, Event, Firing, Timing, Trigger
+from exdbsql.schema.model.objects.routines import RoutineName
+from exdbsql.schema.model.objects.triggers import BUILT_IN_TRIGGER_FUNCTIONS, EVENTS, Event, Firing, Timing, Trigger
+from exdbsql.schema.model.statements.ddl_actions import SetFiring
+from exdbsql.schema.model.statements.ddl_statements import AlterTrigger, CreateTrigger, DdlStatement, DropTrigger
+from exdbsql.schema.model.text.expressions import trigger_condition
 from exdbsql.schema.types.utility_reader import UtilityReader
 
 

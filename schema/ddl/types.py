@@ -7,7 +7,7 @@ from exdbsql.schema.ddl.domains import read_alter_domain, read_create_domain
 from exdbsql.schema.ddl.names import read_cascade, read_dropped, read_if_exists, read_if_not_exists, read_relation_name
 from exdbsql.schema.ddl.ranges import read_range
 from exdbsql.schema.ddl.storage import read_collation
-from exdbsql.schema.model import ddl_statements as ddl
+from exdbsql.schema.model.statements import ddl_statements as ddl
 from exdbsql.schema.sqlstate import DUPLICATE_COLUMN, INVALID_TABLE_DEFINITION
 from exdbsql.schema.types.collations import CODE_POINT_COLLATIONS
 from exdbsql.schema.types.composite_types import Attribute, composite_type

@@ -19,12 +19,12 @@ from exdbsql.schema.ddl.unsupported import unsupported_action
 from exdbsql.schema.errors import invalid_option
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import bare_name
-from exdbsql.schema.model import ddl_statements as ddl
-from exdbsql.schema.model.access import VIEW_OPTIONS
-from exdbsql.schema.model.expressions import default_expression
-from exdbsql.schema.model.queries import canonical_query
-from exdbsql.schema.model.table import View
+from exdbsql.schema.model.objects.access import VIEW_OPTIONS
+from exdbsql.schema.model.objects.table import View
+from exdbsql.schema.model.statements import ddl_statements as ddl
 from exdbsql.schema.model.table_rules import require_new_column
+from exdbsql.schema.model.text.expressions import default_expression
+from exdbsql.schema.model.text.queries import canonical_query
 from exdbsql.schema.syntax.reader import END
 from exdbsql.schema.types.sql_types import BOOLEAN
 from exdbsql.schema.types.utility_reader import UtilityReader

@@ -76,7 +76,7 @@ class Knowledge(Mapping[int, int]):
         filtered: by the text of a row filter, the dots that it has received if their rows match. The last used is last.
         evicted: a received row that this vector covers may be absent although nobody has deleted it.
         bookmarks: by the ID of the sender. A shipment has only the one that its receiver is to keep.
-        due: by a row filter, "" or WITHDRAWN, the dots that must come again (engine/replication/due_changes.py).
+        due: by a row filter, "" or WITHDRAWN, the dots that must come again (engine/distributed/due_changes.py).
     """
 
     bound: Mapping[int, int] = field(default_factory=dict)

@@ -5,10 +5,10 @@ from typing import Any, Generic, NamedTuple, Protocol, TypeVar
 
 from exdbsql.schema.errors import Error
 from exdbsql.schema.extensions.manifests import Manifest
-from exdbsql.schema.model.refs import Changes, Ref
-from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.stored_texts import StoredText
-from exdbsql.schema.model.table import Check, Table, View
+from exdbsql.schema.model.entries.refs import Changes, Ref
+from exdbsql.schema.model.entries.stored_texts import StoredText
+from exdbsql.schema.model.objects.routines import Routine
+from exdbsql.schema.model.objects.table import Check, Table, View
 from exdbsql.schema.types.sql_types import SqlType
 
 D = TypeVar("D")

@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from typing import TypeVar
 
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import Sequence, Table
+from exdbsql.schema.model.objects.table import Sequence, Table
 from exdbsql.schema.structures.persistent_map import PersistentMap
 
 Numbered = TypeVar("Numbered", Table, Sequence)

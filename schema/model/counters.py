@@ -6,10 +6,10 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError, invalid_option, invalid_table
 from exdbsql.schema.lexer.identifiers import did_you_mean, quote_name
 from exdbsql.schema.lexer.tokens import TokenKind, scan
-from exdbsql.schema.model.conflict_policy import not_distributed
-from exdbsql.schema.model.ddl_actions import SetType
-from exdbsql.schema.model.expressions import referenced_columns
-from exdbsql.schema.model.table import Column, Table, TableKind
+from exdbsql.schema.model.objects.conflict_policy import not_distributed
+from exdbsql.schema.model.objects.table import Column, Table, TableKind
+from exdbsql.schema.model.statements.ddl_actions import SetType
+from exdbsql.schema.model.text.expressions import referenced_columns
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.parse import parse_expression
 from exdbsql.schema.types.type_names import parse_declared_type

@@ -11,15 +11,15 @@ from functools import cache
 from typing import Any, NamedTuple
 
 from exdbsql.schema.errors import ConflictError, ProgrammingError, ProtocolError
-from exdbsql.schema.model.access import ObjectKey
-from exdbsql.schema.model.dependencies import user_type
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.entry_wire import key_from_wire, key_to_wire, value_from_wire, value_to_wire
-from exdbsql.schema.model.lookups import Term
-from exdbsql.schema.model.oids import relations_of
-from exdbsql.schema.model.parts import Entry, changed_entries, parts_of, with_entries
+from exdbsql.schema.model.entries.dependencies import user_type
+from exdbsql.schema.model.entries.entry_wire import key_from_wire, key_to_wire, value_from_wire, value_to_wire
+from exdbsql.schema.model.entries.lookups import Term
+from exdbsql.schema.model.entries.oids import relations_of
+from exdbsql.schema.model.entries.parts import Entry, changed_entries, parts_of, with_entries
+from exdbsql.schema.model.entries.wire import type_from_wire, type_to_wire
+from exdbsql.schema.model.objects.access import ObjectKey
 from exdbsql.schema.model.preconditions import NUMBERED_PARTS, Preconditions, preconditions_of
-from exdbsql.schema.model.wire import type_from_wire, type_to_wire
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 

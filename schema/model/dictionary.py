@@ -20,25 +20,21 @@ from dataclasses import dataclass, field
 from typing import Any, Final, Self
 
 from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, without_prefixes
-from exdbsql.schema.model.access import INITIAL_ACCESS, Access
 from exdbsql.schema.model.binder import Binder
-from exdbsql.schema.model.ddl_statements import (
-    DdlStatement,
-)
-from exdbsql.schema.model.dependencies import structural_terms, textual_terms
-from exdbsql.schema.model.difference import SIDES, Definitions, Sides, differences
-from exdbsql.schema.model.extensions import Extension
-from exdbsql.schema.model.layouts import NO_LAYOUTS, Layouts
-from exdbsql.schema.model.lookups import Lookup, Term
-from exdbsql.schema.model.object_errors import undefined_relation
-from exdbsql.schema.model.oids import Oids, SeedKey
-from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS, described_entry
-from exdbsql.schema.model.parts import Entry, changed_entries, changed_optional_entries, parts_of
-from exdbsql.schema.model.policies import RowSecurity
-from exdbsql.schema.model.publications import Members, Publication, ReplicaIdentity
-from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.schema_objects import Collation, ExtendedStatistics
-from exdbsql.schema.model.table import (
+from exdbsql.schema.model.entries.dependencies import structural_terms, textual_terms
+from exdbsql.schema.model.entries.layouts import NO_LAYOUTS, Layouts
+from exdbsql.schema.model.entries.lookups import Lookup, Term
+from exdbsql.schema.model.entries.oids import Oids, SeedKey
+from exdbsql.schema.model.entries.optional_parts import OPTIONAL_PARTS, described_entry
+from exdbsql.schema.model.entries.parts import Entry, changed_entries, changed_optional_entries, parts_of
+from exdbsql.schema.model.objects.access import INITIAL_ACCESS, Access
+from exdbsql.schema.model.objects.extensions import Extension
+from exdbsql.schema.model.objects.object_errors import undefined_relation
+from exdbsql.schema.model.objects.policies import RowSecurity
+from exdbsql.schema.model.objects.publications import Members, Publication, ReplicaIdentity
+from exdbsql.schema.model.objects.routines import Routine
+from exdbsql.schema.model.objects.schema_objects import Collation, ExtendedStatistics
+from exdbsql.schema.model.objects.table import (
     CommentKey,
     ForeignKey,
     IndexDef,
@@ -46,7 +42,11 @@ from exdbsql.schema.model.table import (
     Table,
     View,
 )
-from exdbsql.schema.model.triggers import Trigger
+from exdbsql.schema.model.objects.triggers import Trigger
+from exdbsql.schema.model.printing.difference import SIDES, Definitions, Sides, differences
+from exdbsql.schema.model.statements.ddl_statements import (
+    DdlStatement,
+)
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.structures.persistent_map import EMPTY_MAP, PersistentMap, persistent
 from exdbsql.schema.types.sql_types import SqlType
@@ -78,7 +78,8 @@ class Dictionary(ABC):
         extensions: the installed ones of all databases, by name.
         oids: the seeds of the objects whose OIDs do not derive from their names.
         collations, statistics: the user-defined collations and the statistics objects, by name.
-        policies: the row-level security of each table that has any (:mod:`exdbsql.schema.model.optional_parts`).
+        policies: the row-level security of each table that has any
+        (:mod:`exdbsql.schema.model.entries.optional_parts`).
         publications: by name. `published_tables` and `published_schemas` have their members.
         replica_identities: by table, except the default. They count in a start-up schema, in `to_sql` and in
             `difference` only beside a publication.
@@ -134,7 +135,7 @@ class Dictionary(ABC):
 
     @property
     def structure(self) -> Lookup:
-        """The entries by the terms that their fields give (:mod:`exdbsql.schema.model.dependencies`)."""
+        """The entries by the terms that their fields give (:mod:`exdbsql.schema.model.entries.dependencies`)."""
         if "_structure" not in self._current:
             self._update("_structure", EMPTY_MAP)
         return self._structure

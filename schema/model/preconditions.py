@@ -1,7 +1,7 @@
 """The preconditions of a delta: the facts of the origin's dictionary that must still hold where it is applied (R14).
 
 1. Each entry that the delta writes is unchanged. That includes the absence of the names that it takes.
-2. Whatever these entries depend on (:mod:`exdbsql.schema.model.dependencies`) is unchanged.
+2. Whatever these entries depend on (:mod:`exdbsql.schema.model.entries.dependencies`) is unchanged.
 3. Whatever the delta drops or changes has no new or changed dependent.
 4. No routine or type changes beside a new index or partition key that calls a routine, because a body may use any of them.
 5. The roles that ran the statements have lost no right to the objects.
@@ -21,20 +21,20 @@ from typing import Any, Final
 
 from exdbsql.schema.errors import ConflictError
 from exdbsql.schema.lexer.stored_names import without_prefixes
-from exdbsql.schema.model.access import ROUTINE_KINDS, SUPERUSER, ObjectKey, database_key, schema_key
-from exdbsql.schema.model.dependencies import key_term
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.entry_wire import key_from_wire, key_to_wire, value_to_wire
-from exdbsql.schema.model.lookups import Term
-from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS
-from exdbsql.schema.model.partition_changes import PARTITIONED, referenced_trees, relied_on_tables
-from exdbsql.schema.model.partition_tree import partitions_of
-from exdbsql.schema.model.parts import value_of
-from exdbsql.schema.model.publications import MEMBER_PARTS
+from exdbsql.schema.model.entries.dependencies import key_term
+from exdbsql.schema.model.entries.entry_wire import key_from_wire, key_to_wire, value_to_wire
+from exdbsql.schema.model.entries.lookups import Term
+from exdbsql.schema.model.entries.optional_parts import OPTIONAL_PARTS
+from exdbsql.schema.model.entries.parts import value_of
+from exdbsql.schema.model.entries.wire import column_to_wire
+from exdbsql.schema.model.objects.access import ROUTINE_KINDS, SUPERUSER, ObjectKey, database_key, schema_key
+from exdbsql.schema.model.objects.publications import MEMBER_PARTS
+from exdbsql.schema.model.objects.routines import Routine
+from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.partitioning.partition_changes import PARTITIONED, referenced_trees, relied_on_tables
+from exdbsql.schema.model.partitioning.partition_tree import partitions_of
 from exdbsql.schema.model.published import members_of
-from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.table import Table
-from exdbsql.schema.model.wire import column_to_wire
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 NUMBERED_PARTS: Final = ("tables", "sequences", "roles")

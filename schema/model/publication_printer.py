@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 from exdbsql.schema.lexer.identifiers import quote_name, quote_names, quote_text
 from exdbsql.schema.lexer.stored_names import bare_name, split_name, stored_schema
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.publications import IDENTITY_KINDS
+from exdbsql.schema.model.objects.publications import IDENTITY_KINDS
 from exdbsql.schema.model.published import members_of
 
 

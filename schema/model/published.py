@@ -7,16 +7,16 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import bare_name, schema_of, split_name
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.expressions import referenced_columns
-from exdbsql.schema.model.partition_tree import ancestors_of
-from exdbsql.schema.model.publications import (
+from exdbsql.schema.model.objects.publications import (
     DEFAULT_IDENTITY,
     Members,
     Publication,
     PublicationMember,
     publication_name,
 )
-from exdbsql.schema.model.table import Column, Table
+from exdbsql.schema.model.objects.table import Column, Table
+from exdbsql.schema.model.partitioning.partition_tree import ancestors_of
+from exdbsql.schema.model.text.expressions import referenced_columns
 
 
 class Published(NamedTuple):

@@ -9,19 +9,19 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from exdbsql.schema.lexer.stored_names import sibling_name
-from exdbsql.schema.model.dependencies import routine_constant_term, structural_terms, textual_terms
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.lookups import Term
-from exdbsql.schema.model.partition_members import row_triggers
-from exdbsql.schema.model.policy_printer import row_security_sql
-from exdbsql.schema.model.references import references_in
-from exdbsql.schema.model.routine_printer import (
+from exdbsql.schema.model.entries.dependencies import routine_constant_term, structural_terms, textual_terms
+from exdbsql.schema.model.entries.lookups import Term
+from exdbsql.schema.model.objects.routines import Routine
+from exdbsql.schema.model.partitioning.partition_members import row_triggers
+from exdbsql.schema.model.printing.policy_printer import row_security_sql
+from exdbsql.schema.model.printing.routine_printer import (
     create_routine_sql,
     routine_comment_sql,
     trigger_sql,
     unenforced_references_sql,
 )
-from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.text.references import references_in
 from exdbsql.schema.types.range_types import RangeType
 
 

@@ -2,11 +2,11 @@
 
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.stored_names import bare_name
-from exdbsql.schema.model.access import PUBLIC, ObjectKey, database_key, denied, schema_key
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.partition_tree import ancestors_of
-from exdbsql.schema.model.policies import Policy
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.objects.access import PUBLIC, ObjectKey, database_key, denied, schema_key
+from exdbsql.schema.model.objects.policies import Policy
+from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.partitioning.partition_tree import ancestors_of
 
 
 def is_restricted(dictionary: Dictionary, table: str, role: str) -> bool:

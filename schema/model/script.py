@@ -13,9 +13,12 @@ from dataclasses import replace
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, stored_schema
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.extensions import create_extension_sql
-from exdbsql.schema.model.partition_tree import ancestors_of
-from exdbsql.schema.model.printer import (
+from exdbsql.schema.model.objects.extensions import create_extension_sql
+from exdbsql.schema.model.objects.row_types import relation_of
+from exdbsql.schema.model.objects.schema_objects import object_sql
+from exdbsql.schema.model.objects.table import ForeignKey, Table, View
+from exdbsql.schema.model.partitioning.partition_tree import ancestors_of
+from exdbsql.schema.model.printing.printer import (
     add_foreign_key_sql,
     attachment_sql,
     comment_sql,
@@ -26,11 +29,8 @@ from exdbsql.schema.model.printer import (
     sequence_owner_sql,
 )
 from exdbsql.schema.model.publication_printer import publications_sql
-from exdbsql.schema.model.queries import read_relations
 from exdbsql.schema.model.routine_script import Item, triggers_sql, with_routines_sql
-from exdbsql.schema.model.row_types import relation_of
-from exdbsql.schema.model.schema_objects import object_sql
-from exdbsql.schema.model.table import ForeignKey, Table, View
+from exdbsql.schema.model.text.queries import read_relations
 from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.nested_types import user_types
 from exdbsql.schema.types.range_types import RangeType

@@ -11,14 +11,10 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.identifiers import check_name, combined_name, did_you_mean
 from exdbsql.schema.lexer.stored_names import OVERLOAD_ID, SEPARATOR, bare_name, sibling_name
-from exdbsql.schema.model.canonical import called_function
-from exdbsql.schema.model.conflict_policy import NO_POLICY, not_distributed
 from exdbsql.schema.model.counters import check_counters, refuse_counters
-from exdbsql.schema.model.expressions import check_expression, referenced_columns
-from exdbsql.schema.model.extensions import is_member_call
-from exdbsql.schema.model.relation_names import TakenNames
-from exdbsql.schema.model.stored_calls import trees
-from exdbsql.schema.model.table import (
+from exdbsql.schema.model.objects.conflict_policy import NO_POLICY, not_distributed
+from exdbsql.schema.model.objects.extensions import is_member_call
+from exdbsql.schema.model.objects.table import (
     ORDERED_METHODS,
     Check,
     ForeignKey,
@@ -28,6 +24,10 @@ from exdbsql.schema.model.table import (
     TableKind,
     UniqueKey,
 )
+from exdbsql.schema.model.relation_names import TakenNames
+from exdbsql.schema.model.text.canonical import called_function
+from exdbsql.schema.model.text.expressions import check_expression, referenced_columns
+from exdbsql.schema.model.text.stored_calls import trees
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.types.collations import CODE_POINT_COLLATIONS

@@ -31,7 +31,7 @@ from exdbsql.common.address import (
 )
 from exdbsql.schema.errors import InterfaceError
 from exdbsql.schema.files.local_paths import refuse_url
-from exdbsql.schema.model.access import SUPERUSER
+from exdbsql.schema.model.objects.access import SUPERUSER
 from exdbsql.shell.connection.database import Connection
 from exdbsql.shell.connection.link import Link
 

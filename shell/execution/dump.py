@@ -18,8 +18,8 @@ from exdbsql.engine.query.binder.catalog_source import BoundSource
 from exdbsql.engine.query.catalog.object_names import ObjectNames
 from exdbsql.schema.bound.dump_script import DumpScript, large_object_script
 from exdbsql.schema.lexer.identifiers import quote_names
-from exdbsql.schema.model.system_tables import LARGE_OBJECT_PAGES, LARGE_OBJECTS
-from exdbsql.schema.model.table import Table, TableKind
+from exdbsql.schema.model.objects.system_tables import LARGE_OBJECT_PAGES, LARGE_OBJECTS
+from exdbsql.schema.model.objects.table import Table, TableKind
 from exdbsql.schema.types.codec import pack, unpack_tuples
 
 COPY_BYTES: Final = 4 << 20

@@ -8,7 +8,7 @@ from exdbsql.cluster.state_machine import Origin
 from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.distribution.shipment import Change, Inventory, TableShipment
 from exdbsql.schema.errors import ConflictError, IntegrityError, ProgrammingError
-from exdbsql.schema.model.difference import Sides
+from exdbsql.schema.model.printing.difference import Sides
 
 
 class KeyValueMachine:

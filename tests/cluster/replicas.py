@@ -8,7 +8,7 @@ from exdbsql.cluster.core.quorum import QuorumCallback
 from exdbsql.cluster.core.ready import Event, Marker
 from exdbsql.cluster.replica.replica import Replica, ReplicaConfig
 from exdbsql.cluster.state_machine import Origin
-from exdbsql.schema.model.difference import Sides
+from exdbsql.schema.model.printing.difference import Sides
 
 
 class Ledger:

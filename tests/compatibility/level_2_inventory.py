@@ -10,8 +10,6 @@ from itertools import chain
 from pathlib import Path
 
 import exdbsql
-from exdbsql.schema.model.access import PRIVILEGES
-from exdbsql.schema.model.parts import PARTS
 
 HERE = Path(__file__).resolve().parent
 MODULES = "syntax.nodes model.table model.routines model.triggers model.access types.domain_types types.composite_types"
@@ -56,6 +54,9 @@ def columns_of(connection, *statements):
 
 
 def sections(types, relations):
+    from exdbsql.schema.model.access import PRIVILEGES  # its path in the release
+    from exdbsql.schema.model.parts import PARTS  # its path in the release
+
     """This runs in the release, which cannot list all its types and relations. It tries those of this version."""
     from exdbsql.schema.base.manifests import extensions  # its path in the release
 

@@ -13,7 +13,8 @@ from exdbsql.engine.query.functions.information_functions import SIGNATURES
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.extensions.system_views import functions as system_views
-from exdbsql.schema.model import access, access_actions, ddl_actions, ddl_statements, table
+from exdbsql.schema.model.objects import access, table
+from exdbsql.schema.model.statements import access_actions, ddl_actions, ddl_statements
 from exdbsql.schema.syntax import nodes
 
 SOURCES = {
@@ -38,7 +39,7 @@ def test_few_modules_ask_for_overrides_or_set_them():
         "engine/ddl/altered_rows.py",
         "engine/query/binder/scalars/casts.py",
         "engine/query/binder/definitions.py",
-        "engine/txn/rebuilds.py",
+        "engine/txn/altering/rebuilds.py",
         "exdbsql/database/startup_schema.py",
         "schema/versioning/overrides.py",
         "schema/model/dictionary.py",

@@ -2,7 +2,7 @@
 
 from exdbsql.engine.database import Database
 from exdbsql.engine.query.dictionary import Dictionary
-from exdbsql.schema.model.access import ObjectKey
+from exdbsql.schema.model.objects.access import ObjectKey
 from logged_ddl import replay_text
 
 

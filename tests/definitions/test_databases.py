@@ -14,7 +14,7 @@ from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.ddl.resolution import resolved_ddl
 from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.lexer.stored_names import stored_name
-from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.model.names.search_path import Names
 from exdbsql.schema.types import codec
 from exdbsql.session import databases
 

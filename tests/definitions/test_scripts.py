@@ -14,7 +14,7 @@ from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.model.table import TableKind
+from exdbsql.schema.model.objects.table import TableKind
 
 HERE = Path(__file__).parent
 

@@ -7,7 +7,7 @@ from crash_workload import DICTIONARY
 
 import exdbsql
 from exdbsql.engine.log.records import framed
-from exdbsql.replication.node_storage import NodeStorage
+from exdbsql.replication.durability.node_storage import NodeStorage
 from exdbsql.schema.types.codec import pack
 from exdbsql.schema.types.column_batches import BY_COLUMN, pack_batches
 

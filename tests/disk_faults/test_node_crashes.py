@@ -18,8 +18,8 @@ from exdbsql.cluster.core.settings import ReplicaConfig
 from exdbsql.cluster.replica.membership_file import MembershipFile
 from exdbsql.engine.log.io_errors import io_error
 from exdbsql.engine.log.wal import CheckpointFile, LogReader, WriteAheadLog
-from exdbsql.replication.discarded_rows import write_script
-from exdbsql.replication.node_storage import NodeStorage
+from exdbsql.replication.detached.discarded_rows import write_script
+from exdbsql.replication.durability.node_storage import NodeStorage
 from waiting import eventually
 
 from ..exdbsql.real_nodes import nodes
@@ -33,7 +33,7 @@ OWN_ROW = 100
 @pytest.fixture(autouse=True)
 def small_limits(monkeypatch):
     """A few rows make a staged SCATTER, and a few entries a snapshot."""
-    monkeypatch.setattr("exdbsql.engine.replication.pieces.PIECE_ROWS", 2)
+    monkeypatch.setattr("exdbsql.engine.distributed.pieces.PIECE_ROWS", 2)
     monkeypatch.setattr("exdbsql.cluster.host.runtime.ReplicaConfig", partial(ReplicaConfig, compact_entries=4))
 
 

@@ -14,9 +14,9 @@ import pytest
 
 from exdbsql.engine.database import Database
 from exdbsql.engine.query.dictionary import Dictionary
+from exdbsql.engine.txn.certifying.write_set import WriteSet
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.engine.txn.write_set import WriteSet
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ConflictError, IntegrityError
 from tests.row_writes import writing

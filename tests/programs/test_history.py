@@ -17,7 +17,7 @@ from exdbsql.engine.history.records import read_commits
 from exdbsql.engine.history.segments import SegmentFiles
 from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.query.dictionary import Dictionary
-from exdbsql.schema.model.system_tables import LARGE_OBJECT_TABLES
+from exdbsql.schema.model.objects.system_tables import LARGE_OBJECT_TABLES
 
 from . import servers
 from .runner import Comparison

@@ -4,7 +4,7 @@ import pytest
 
 from exdbsim.durable_machine import DurableMachine
 from exdbsim.runs import SeedFailure, run_kind
-from exdbsql.replication.node_storage import NodeStorage
+from exdbsql.replication.durability.node_storage import NodeStorage
 
 
 def run_checked(seed, monkeypatch):

@@ -4,7 +4,7 @@ import pytest
 
 from exdbsim.engine_machine import SCHEMA, EngineMachine
 from exdbsim.runs import first_failure, run_seed
-from exdbsql.replication.backup_marks import MARK, BackupMarks
+from exdbsql.replication.peers.backup_marks import MARK, BackupMarks
 from exdbsql.schema.types.codec import pack, unpack
 
 

@@ -70,8 +70,8 @@ def test_rows_for_the_former_shape_of_a_table_are_found() -> None:
 
 def test_children_without_parents_are_found(monkeypatch: pytest.MonkeyPatch) -> None:
     """R1: a parent is deleted on one node while a child is inserted on another, and nobody looks when both are certified."""
-    monkeypatch.setattr("exdbsql.engine.txn.certification.reference_violation", lambda *arguments: None)
-    monkeypatch.setattr("exdbsql.engine.txn.certification.certify_reads", lambda *arguments: None)
+    monkeypatch.setattr("exdbsql.engine.txn.certifying.certification.reference_violation", lambda *arguments: None)
+    monkeypatch.setattr("exdbsql.engine.txn.certifying.certification.certify_reads", lambda *arguments: None)
     failures = []
     for seed in range(60):
         try:

@@ -6,7 +6,7 @@ from exdbsim.runs import SeedFailure, run_kind
 from exdbsql.engine.mvcc.builds import slices
 from exdbsql.engine.mvcc.builds.journal import Journal
 from exdbsql.engine.mvcc.builds.table_build import TableBuild
-from exdbsql.replication import rehearsals
+from exdbsql.replication.large import rehearsals
 
 
 @pytest.fixture(autouse=True)

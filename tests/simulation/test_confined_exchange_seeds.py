@@ -6,12 +6,12 @@ from exdbsim.chain import Chain
 from exdbsim.chain_deletes import ChainDeletes
 from exdbsim.checks import Violation
 from exdbsim.runs import counts_of
-from exdbsql.engine.replication import counter_merge, quarantine
-from exdbsql.engine.replication.rejections import Rejections
-from exdbsql.engine.replication.sites import submissions
-from exdbsql.engine.replication.sites.deliveries import Delivery
-from exdbsql.engine.replication.sites.rights import Right
-from exdbsql.engine.replication.sites.submissions import Submission
+from exdbsql.engine.distributed import counter_merge, quarantine
+from exdbsql.engine.distributed.rejections import Rejections
+from exdbsql.engine.distributed.sites import submissions
+from exdbsql.engine.distributed.sites.deliveries import Delivery
+from exdbsql.engine.distributed.sites.rights import Right
+from exdbsql.engine.distributed.sites.submissions import Submission
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ import pytest
 
 from exdbsim.engine_machine import OPENING, SCHEMA, EngineMachine
 from exdbsim.runs import first_failure, run_seed
-from exdbsql.engine.txn.foreign_keys import NO_LINKS
+from exdbsql.engine.txn.integrity.foreign_keys import NO_LINKS
 from exdbsql.schema.ddl.parser import parse_ddl
 from logged_ddl import text_entry
 
@@ -75,7 +75,7 @@ def test_verdicts_are_equal_and_constraints_hold(seeds):
 @pytest.mark.parametrize(
     ("rule", "result", "says"),
     [
-        ("engine.txn.certification.reference_violation", None, "a new orphan"),
+        ("engine.txn.certifying.certification.reference_violation", None, "a new orphan"),
         ("engine.ddl.ddl_commits.links_to_recheck", NO_LINKS, "a new orphan"),
         ("engine.compat.text_changes.validate_rows", None, "validated key"),
     ],

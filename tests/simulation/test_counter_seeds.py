@@ -5,8 +5,8 @@ import pytest
 from exdbsim.checks import Violation
 from exdbsim.counting import Counting
 from exdbsim.runs import counts_of
+from exdbsql.engine.distributed.counter_merge import CounterMerge
 from exdbsql.engine.mvcc.dots.tallies import Counters, Tally, Total
-from exdbsql.engine.replication.counter_merge import CounterMerge
 
 
 @pytest.mark.parametrize(

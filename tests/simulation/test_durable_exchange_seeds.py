@@ -9,8 +9,8 @@ from exdbsim.folder_disk import FolderDisk
 from exdbsim.runs import first_broken, run_kind
 from exdbsql.cluster.replica import long_log
 from exdbsql.engine.placement import settings
-from exdbsql.replication import record_queue
-from exdbsql.replication.node_storage import NodeStorage
+from exdbsql.replication.durability import record_queue
+from exdbsql.replication.durability.node_storage import NodeStorage
 
 SEEDS = 12
 SPAN = 30

@@ -20,9 +20,9 @@ from exdbsql.engine.ddl import reference_checks
 from exdbsql.engine.ddl.resolution import resolve
 from exdbsql.engine.txn.large.proofs import Proof
 from exdbsql.engine.txn.large.removals import Removal
-from exdbsql.replication import rehearsals
-from exdbsql.replication.large_rows import ROW_PIECES
-from exdbsql.replication.rehearsals import staged_plan_of
+from exdbsql.replication.large import rehearsals
+from exdbsql.replication.large.large_rows import ROW_PIECES
+from exdbsql.replication.large.rehearsals import staged_plan_of
 from exdbsql.schema.errors import Error
 from logged_ddl import execute_ddl
 

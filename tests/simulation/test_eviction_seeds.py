@@ -6,9 +6,9 @@ from exdbsim.checks import Violation
 from exdbsim.evictions import CascadeWorld, EvictionWorld
 from exdbsim.runs import counts_of
 from exdbsql.cluster.exchange.evict import Evict
-from exdbsql.engine.replication import eviction
-from exdbsql.engine.replication.causality import Causality
-from exdbsql.engine.replication.clearances import Clearances
+from exdbsql.engine.distributed import eviction
+from exdbsql.engine.distributed.causality import Causality
+from exdbsql.engine.distributed.clearances import Clearances
 from exdbsql.schema.distribution.dot_set import DotSet
 from exdbsql.schema.distribution.knowledge import Knowledge
 

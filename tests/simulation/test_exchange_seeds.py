@@ -71,7 +71,7 @@ def test_a_dot_that_is_used_twice_or_lost_is_found(broken: str, first: int, says
 @pytest.mark.parametrize(
     ("what", "instead", "first", "says"),
     [
-        ("exdbsql.engine.replication.shipments.form_of", lambda *_: "", 10, "wrong number of columns for table"),
+        ("exdbsql.engine.distributed.shipments.form_of", lambda *_: "", 10, "wrong number of columns for table"),
         ("exdbsql.engine.ddl.definitions._move_what_is_set_aside", lambda *arguments: None, 14, "was taken on node"),
         (
             "exdbsql.engine.ddl.definitions._move_what_is_set_aside",

@@ -128,9 +128,9 @@ def test_overlapping_ranges_have_one_holder(seeds):
 @pytest.mark.parametrize(
     ("rule", "machine"),
     [
-        ("txn.table_code.newest_clash", Bookings),
-        ("txn.constraints.newest_violation", Bookings),
-        ("txn.exclusions.mutual_clash", Bookings),
+        ("txn.integrity.table_code.newest_clash", Bookings),
+        ("txn.integrity.constraints.newest_violation", Bookings),
+        ("txn.integrity.exclusions.mutual_clash", Bookings),
         ("mvcc.tables.exclusion_index.SearchedEntries.first_clash", Migrations),
     ],
     ids=["generated proof", "certification", "rows of one commit", "validation by DDL"],

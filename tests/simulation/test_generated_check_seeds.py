@@ -4,7 +4,7 @@ import pytest
 
 from exdbsim.definition_machine import DefinitionMachine
 from exdbsim.runs import SeedFailure, run_seed
-from exdbsql.engine.txn import table_code
+from exdbsql.engine.txn.integrity import table_code
 
 
 def test_a_check_that_ignores_foreign_keys_is_found(monkeypatch):

@@ -6,7 +6,7 @@ import pytest
 
 from exdbsim.engine_machine import EngineMachine
 from exdbsim.runs import first_failure, run_seed
-from exdbsql.engine.txn import idle_snapshots
+from exdbsql.engine.txn.shared import idle_snapshots
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.errors import ConflictError
 from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
@@ -41,7 +41,7 @@ class IdleMachine(EngineMachine):
 def release_always(monkeypatch):
     monkeypatch.setattr(idle_snapshots, "LEAST_CHANGES", 0)
     monkeypatch.setattr(idle_snapshots, "CHANGES_PER_SNAPSHOT", 0)
-    monkeypatch.setattr("exdbsql.engine.txn.state._PRUNE_EVERY", 1)
+    monkeypatch.setattr("exdbsql.engine.txn.shared.state._PRUNE_EVERY", 1)
 
 
 @pytest.mark.parametrize("seeds", SEEDS, ids=["few", "many"])

@@ -7,8 +7,8 @@ from exdbsim.runs import first_failure, run_seed
 from exdbsim.world import World
 from exdbsql.cluster.core.phases import IN_CLUSTER
 from exdbsql.engine.compat.index_rules import _BY_LEVEL as RULES
-from exdbsql.engine.txn.certification import CertificationHistory
-from exdbsql.engine.txn.write_set import WriteSet
+from exdbsql.engine.txn.certifying.certification import CertificationHistory
+from exdbsql.engine.txn.certifying.write_set import WriteSet
 from exdbsql.replication.commit_ids import NAME_BYTES
 from exdbsql.schema.errors import ConflictError
 from logged_ddl import text_entry

@@ -11,11 +11,11 @@ from random import Random
 import pytest
 
 import exdbsql
+from exdbsql.engine.distributed.exchange import Exchange
 from exdbsql.engine.mvcc.dots import version_vectors
 from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.placement import settings
-from exdbsql.engine.replication.distributed import Exchange
 from exdbsql.engine.txn.large import late_dots
 from exdbsql.schema.distribution.dot_set import DotSet
 from exdbsql.schema.distribution.knowledge import Knowledge

@@ -6,7 +6,7 @@ import pytest
 
 from exdbsim.partial_replicas import PartialReplicas
 from exdbsim.replica_network import ReplicaNetwork
-from exdbsql.engine.replication import row_merge
+from exdbsql.engine.distributed import row_merge
 from exdbsql.schema.distribution.dot_set import NO_DOTS
 
 

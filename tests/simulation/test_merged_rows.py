@@ -6,7 +6,7 @@ import pytest
 
 from exdbsim.partial_replicas import PartialReplicas
 from exdbsim.replica_network import ReplicaNetwork
-from exdbsql.engine.replication import pieces
+from exdbsql.engine.distributed import pieces
 from exdbsql.schema.errors import ConflictError
 
 

@@ -6,7 +6,7 @@ from exdbsim.engine_machine import EngineMachine
 from exdbsim.migration_machine import CheckMachine, MigrationMachine, ReferenceMachine
 from exdbsim.runs import first_failure, run_seed
 from exdbsql.engine.ddl.resolution import _catch_up
-from exdbsql.engine.txn import certification
+from exdbsql.engine.txn.certifying import certification
 from exdbsql.schema.model.delta import apply_delta
 
 

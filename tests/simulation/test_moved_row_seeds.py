@@ -4,8 +4,8 @@ import pytest
 
 from exdbsim.engine_machine import OPENING, SCHEMA, EngineMachine
 from exdbsim.runs import first_failure, run_seed
-from exdbsql.engine.txn.moved_rows import moved_keys
-from exdbsql.engine.txn.write_set import TableWrites
+from exdbsql.engine.txn.certifying.moved_rows import moved_keys
+from exdbsql.engine.txn.certifying.write_set import TableWrites
 from exdbsql.schema.errors import ConflictError
 
 
@@ -66,7 +66,7 @@ def test_each_node_follows_each_row(seeds, machine):
         run_seed(seed, machine=machine, disks=seed % 2 == 1)
 
 
-@pytest.mark.parametrize("module", ["transaction", "moved_rows"], ids=["not written", "not read"])
+@pytest.mark.parametrize("module", ["transaction", "certifying.moved_rows"], ids=["not written", "not read"])
 def test_a_missing_mark_of_unrecorded_origins_is_found(monkeypatch, module):
     monkeypatch.setattr(f"exdbsql.engine.txn.{module}.UNRECORDED", -1000)
     assert first_failure(range(30), lambda replica: None, BulkMoves, says="was lost") is not None

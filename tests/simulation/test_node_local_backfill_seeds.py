@@ -20,7 +20,7 @@ from exdbsql.cluster.core.phases import NORMAL
 from exdbsql.engine.ddl.rehearsal import large_commit, rehearse_transaction
 from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.txn.large.spilling import spill_table
-from exdbsql.replication.large_rows import ROW_PIECES
+from exdbsql.replication.large.large_rows import ROW_PIECES
 from exdbsql.replication.state_machine import transaction_command
 from exdbsql.schema.errors import ConflictError
 from logged_ddl import execute_ddl
@@ -199,7 +199,7 @@ def test_a_new_table_that_omits_the_written_rows_is_found(monkeypatch, storage):
     ("storage", "target"),
     [
         ("disk", "mvcc.spill.spilled_entries.SpilledEntries.write_difference"),
-        ("memory", "txn.constraints.check_reservations"),
+        ("memory", "txn.integrity.constraints.check_reservations"),
     ],
 )
 def test_an_omitted_step_is_found(monkeypatch, storage, target):

@@ -8,7 +8,7 @@ import pytest
 from exdbsim.engine_machine import SCHEMA, EngineMachine
 from exdbsim.runs import first_failure, run_seed
 from exdbsql.cluster.features import ENTRY_INDEX_KEYS
-from exdbsql.engine.txn import constraints
+from exdbsql.engine.txn.integrity import constraints
 from exdbsql.schema.values import time_zones
 from exdbsql.schema.versioning import outside_data
 from logged_ddl import execute_ddl
@@ -104,8 +104,11 @@ def test_nodes_agree_and_their_indexes_have_their_own_keys(seeds):
 @pytest.mark.parametrize(
     ("rule", "broken"),
     [
-        ("engine.txn.claims.Claims.violation", lambda _, store, rows, *keys: constraints.newest_violation(store, rows)),
-        ("engine.txn.claims.Claims.remember", lambda *_: None),
+        (
+            "engine.txn.certifying.claims.Claims.violation",
+            lambda _, store, rows, *keys: constraints.newest_violation(store, rows),
+        ),
+        ("engine.txn.certifying.claims.Claims.remember", lambda *_: None),
         ("engine.ddl.ddl_commits._check_unchanged", lambda *_: None),
         ("schema.versioning.outside_data.matches", lambda stamp: True),
     ],

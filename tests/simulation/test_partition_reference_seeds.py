@@ -65,8 +65,8 @@ def test_every_child_keeps_its_parent(seeds):
 @pytest.mark.parametrize(
     ("rule", "result"),
     [
-        ("txn.foreign_key_checks.new_orphans", ()),
-        ("txn.foreign_key_checks._gone", {}),
+        ("txn.integrity.foreign_key_checks.new_orphans", ()),
+        ("txn.integrity.foreign_key_checks._gone", {}),
         pytest.param("ddl.schema_change.shrunk_references", (), marks=pytest.mark.soak),
     ],
 )

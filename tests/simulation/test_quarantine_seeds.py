@@ -5,8 +5,8 @@ import pytest
 from exdbsim.checks import Violation
 from exdbsim.quarantining import Quarantining
 from exdbsim.runs import counts_of
+from exdbsql.engine.distributed.row_merge import RowMerge
 from exdbsql.engine.mvcc.dots.quarantine import Quarantine
-from exdbsql.engine.replication.row_merge import RowMerge
 from exdbsql.schema.distribution.knowledge import Knowledge
 
 

@@ -61,7 +61,7 @@ def test_a_restart_keeps_the_totals(tmp_path, seed):
 
 @pytest.mark.slow
 def test_new_dots_for_a_recovered_entry_are_found(tmp_path, monkeypatch):
-    monkeypatch.setattr("exdbsql.engine.txn.state.as_logged", lambda made, _: made)
+    monkeypatch.setattr("exdbsql.engine.txn.shared.state.as_logged", lambda made, _: made)
     with pytest.raises(AssertionError):
         for seed in range(5):
             (folder := tmp_path / f"{seed}").mkdir()

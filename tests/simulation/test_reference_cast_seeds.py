@@ -64,8 +64,8 @@ def test_every_child_keeps_its_parent(seeds):
     [
         ("replication.replicator.Replication._has_level", True),
         ("replication.replicator.Replication._has_level", False),
-        ("engine.txn.foreign_keys.Reference._cast_children", []),
-        ("engine.txn.foreign_key_checks._keeps_padding", False),
+        ("engine.txn.integrity.foreign_keys.Reference._cast_children", []),
+        ("engine.txn.integrity.foreign_key_checks._keeps_padding", False),
     ],
 )
 def test_a_broken_rule_is_found(monkeypatch, rule, result):

@@ -9,7 +9,7 @@ from long_runs import soak_after
 
 import exdbsql as exdb
 from exdbsql.engine.durability.checkpoints import Checkpoints
-from exdbsql.engine.txn.state import EngineState
+from exdbsql.engine.txn.shared.state import EngineState
 from tests.exdbsql.real_nodes import nodes
 from tests.exdbsql.replication.held_saves import hold_saves, lose_power, saved_scripts
 from waiting import eventually

@@ -8,7 +8,7 @@ from exdbsim.engine_machine import SCHEMA, EngineMachine, dictionary_of
 from exdbsim.runs import first_failure, run_seed
 from exdbsql.database.startup_schema import load_startup_schema, split_seed
 from exdbsql.engine.database import Database
-from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
+from exdbsql.engine.txn.altering.resolved_ddl import ResolvedDdl
 from exdbsql.replication.cluster_seed import ClusterSeed
 
 

@@ -15,7 +15,7 @@ from exdbsql.engine.history.recorder import History
 from exdbsql.engine.replication import snapshot_import
 from exdbsql.engine.txn.system import commands
 from exdbsql.engine.txn.system.slots import Slot, all_slots, changing
-from exdbsql.schema.model.system_tables import SLOTS
+from exdbsql.schema.model.objects.system_tables import SLOTS
 from exdbsql.schema.types.codec import pack, unpack
 
 pytestmark = pytest.mark.slow

@@ -20,12 +20,12 @@ from exdbsql.engine.disk.key_space import KeySpace
 from exdbsql.engine.mvcc import staged_batch
 from exdbsql.engine.mvcc.memory.staged_rows import StagedRows
 from exdbsql.engine.placement.settings import StorageSettings
-from exdbsql.engine.txn import history_summary
+from exdbsql.engine.txn.certifying import history_summary
 from exdbsql.engine.txn.large.spilling import spill_table
-from exdbsql.replication import large_rows, staged_rows
-from exdbsql.replication.rehearsals import staged_plan_of
-from exdbsql.replication.stage_sender import slices_of
-from exdbsql.replication.stages import DISCARD, JOIN, PART, STAGING, staging_command
+from exdbsql.replication.large import large_rows, staged_rows
+from exdbsql.replication.large.rehearsals import staged_plan_of
+from exdbsql.replication.large.stage_sender import slices_of
+from exdbsql.replication.large.stages import DISCARD, JOIN, PART, STAGING, staging_command
 from exdbsql.replication.state_machine import staged_command, transaction_command
 from exdbsql.schema.errors import Error
 from logged_ddl import execute_ddl
@@ -384,7 +384,7 @@ def test_moved_stages_and_excluding_claims_change_no_outcome(seeds):
 
 @pytest.mark.soak
 def test_a_search_that_misses_an_excluding_claim_is_found(monkeypatch):
-    monkeypatch.setattr("exdbsql.engine.txn.claims.candidates", lambda *_: ())
+    monkeypatch.setattr("exdbsql.engine.txn.certifying.claims.candidates", lambda *_: ())
     assert first_failure(range(20), lambda replica: None, **rehearsing(OverflowingMachine)) is not None
 
 
@@ -416,9 +416,9 @@ def test_a_reader_that_skips_pieces_is_found(monkeypatch):
 @pytest.mark.parametrize(
     ("target", "broken"),
     [
-        ("certification.CertificationHistory.unlisted_since", lambda *_: []),
-        ("history_summary.HistorySummary.from_wire", lambda _: history_summary.HistorySummary()),
-        ("claims.Claims.summarize", lambda *_: None),
+        ("certifying.certification.CertificationHistory.unlisted_since", lambda *_: []),
+        ("certifying.history_summary.HistorySummary.from_wire", lambda _: history_summary.HistorySummary()),
+        ("certifying.claims.Claims.summarize", lambda *_: None),
     ],
 )
 def test_a_broken_summary_is_found(monkeypatch, target, broken):
@@ -430,13 +430,13 @@ def test_a_broken_summary_is_found(monkeypatch, target, broken):
 @pytest.mark.parametrize(
     ("target", "broken"),
     [
-        ("replication.stages.Stages.chunks", lambda *_, is_local: iter(())),
-        ("replication.stages.Stages.take", lambda stages, stage_id, count: stages.by_id.pop(stage_id, None)),
-        ("replication.staged_rows.add_hashes", lambda *_: None),
-        ("replication.staged_rows._claims_in", lambda *_: ()),
-        ("engine.txn.history_summary.HistorySummary.add_range", lambda *_: None),
-        ("engine.txn.certification._is_undisturbed", lambda *_: True),
-        ("engine.txn.claims.Claims.note_new_keys", lambda *_: None),
+        ("replication.large.stages.Stages.chunks", lambda *_, is_local: iter(())),
+        ("replication.large.stages.Stages.take", lambda stages, stage_id, count: stages.by_id.pop(stage_id, None)),
+        ("replication.large.staged_rows.add_hashes", lambda *_: None),
+        ("replication.large.staged_rows._claims_in", lambda *_: ()),
+        ("engine.txn.certifying.history_summary.HistorySummary.add_range", lambda *_: None),
+        ("engine.txn.certifying.certification._is_undisturbed", lambda *_: True),
+        ("engine.txn.certifying.claims.Claims.note_new_keys", lambda *_: None),
     ],
 )
 def test_a_broken_stage_is_found(monkeypatch, target, broken):

@@ -17,9 +17,9 @@ from exdbsql.engine.history.recorder import History
 from exdbsql.engine.history.records import read_commits
 from exdbsql.engine.replication.snapshot_import import SnapshotImport
 from exdbsql.engine.txn.system.slots import Slot
-from exdbsql.replication import staged_rows
 from exdbsql.replication.event_keys import split_event_key, with_event_key
-from exdbsql.replication.stages import STAGING, Stage
+from exdbsql.replication.large import staged_rows
+from exdbsql.replication.large.stages import STAGING, Stage
 from exdbsql.streaming.changes import Constraints, ordered
 from exdbsql.streaming.events import CommitEvents
 

@@ -10,11 +10,11 @@ import pytest
 from exdbsim.engine_machine import SCHEMA, EngineMachine
 from exdbsim.runs import first_failure, run_seed
 from exdbsql.cluster.features import SYSTEM_ROWS
-from exdbsql.engine.txn.certification import CertificationHistory
-from exdbsql.engine.txn.state import EngineState
+from exdbsql.engine.txn.certifying.certification import CertificationHistory
+from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.engine.txn.system import commands, update_counts
 from exdbsql.engine.txn.system.transaction_ids import FIRST_ID, current_ids, write_outcome
-from exdbsql.schema.model.system_tables import OUTCOMES, SYSTEM_TABLES
+from exdbsql.schema.model.objects.system_tables import OUTCOMES, SYSTEM_TABLES
 from exdbsql.schema.types.codec import pack, unpack
 
 

@@ -10,8 +10,8 @@ from exdbsim.engine_machine import SCHEMA, EngineMachine
 from exdbsim.runs import first_failure, run_seed
 from exdbsql.cluster.features import LEVEL_3_DDL
 from exdbsql.engine.ddl.truncation import replace_by_empty
-from exdbsql.engine.txn.certification import CertificationHistory
-from exdbsql.schema.model.access import SUPERUSER
+from exdbsql.engine.txn.certifying.certification import CertificationHistory
+from exdbsql.schema.model.objects.access import SUPERUSER
 from logged_ddl import execute_ddl
 
 

@@ -6,9 +6,9 @@ import pytest
 
 from exdbsim.engine_machine import OPENING, SCHEMA, EngineMachine
 from exdbsim.runs import first_failure, run_seed
-from exdbsql.engine.txn import certification
+from exdbsql.engine.txn.certifying import certification
+from exdbsql.engine.txn.certifying.write_set import WriteSet
 from exdbsql.engine.txn.session_sequences import SessionValues
-from exdbsql.engine.txn.write_set import WriteSet
 from exdbsql.schema.ddl.parser import parse_ddl
 
 

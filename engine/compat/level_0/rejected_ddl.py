@@ -9,8 +9,10 @@ from exdbsql.engine.compat.level_1.renames import type_references
 from exdbsql.schema.changes.alter_changes import alter_table
 from exdbsql.schema.errors import Error
 from exdbsql.schema.lexer.tokens import Token, TokenKind, tokenize
-from exdbsql.schema.model.ddl_actions import DropColumn, SetType
-from exdbsql.schema.model.ddl_statements import (
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.statements.ddl_actions import DropColumn, SetType
+from exdbsql.schema.model.statements.ddl_statements import (
     AlterTable,
     AlterType,
     CommentOn,
@@ -20,8 +22,6 @@ from exdbsql.schema.model.ddl_statements import (
     DdlStatement,
     RenameType,
 )
-from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import Table
 from exdbsql.schema.model.table_rules import has_unique_key, index_expressions
 
 _EXPRESSIONS: Final = {

@@ -14,14 +14,14 @@ from exdbsql.schema.changes.dependents import without_lost
 from exdbsql.schema.changes.drops import Cascade, removed, without_owned
 from exdbsql.schema.changes.ownership import members_of
 from exdbsql.schema.changes.uses import Uses
-from exdbsql.schema.model import ddl_statements as ddl
-from exdbsql.schema.model.access import ObjectKey
-from exdbsql.schema.model.dependencies import user_type
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.queries import read_relations
-from exdbsql.schema.model.references import referenced_relations, referenced_types
-from exdbsql.schema.model.refs import Changes, Ref
-from exdbsql.schema.model.table import Column
+from exdbsql.schema.model.entries.dependencies import user_type
+from exdbsql.schema.model.entries.refs import Changes, Ref
+from exdbsql.schema.model.objects.access import ObjectKey
+from exdbsql.schema.model.objects.table import Column
+from exdbsql.schema.model.statements import ddl_statements as ddl
+from exdbsql.schema.model.text.queries import read_relations
+from exdbsql.schema.model.text.references import referenced_relations, referenced_types
 from exdbsql.schema.structures.copies import replace
 
 

@@ -9,18 +9,18 @@ from exdbsql.engine.ddl import alterations, altered_rows
 from exdbsql.engine.ddl.new_columns import volatile_column
 from exdbsql.engine.query.definitions import expression_checks
 from exdbsql.engine.query.ir.expressions import Expr
-from exdbsql.engine.txn import foreign_key_checks
-from exdbsql.engine.txn.rebuilds import same_key
+from exdbsql.engine.txn.altering.rebuilds import same_key
+from exdbsql.engine.txn.integrity import foreign_key_checks
 from exdbsql.engine.txn.sequences import SequenceValues
 from exdbsql.schema.changes import action_order, alter_changes, alter_identity, apply, ownership
 from exdbsql.schema.changes.other_relations import for_actual_kind
-from exdbsql.schema.model import sequences
-from exdbsql.schema.model.access import SUPERUSER
-from exdbsql.schema.model.ddl_actions import AlterAction
-from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement, DropTable
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.expressions import check_default_literal
-from exdbsql.schema.model.table import Sequence
+from exdbsql.schema.model.objects import sequences
+from exdbsql.schema.model.objects.access import SUPERUSER
+from exdbsql.schema.model.objects.table import Sequence
+from exdbsql.schema.model.statements.ddl_actions import AlterAction
+from exdbsql.schema.model.statements.ddl_statements import AlterTable, DdlStatement, DropTable
+from exdbsql.schema.model.text.expressions import check_default_literal
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.date_style import ISO_ONLY, DateStyle
 

@@ -11,9 +11,9 @@ from exdbsql.schema.changes.skipped_clauses import without_skipped_clauses
 from exdbsql.schema.ddl import alter, constraints, parser
 from exdbsql.schema.lexer.tokens import Token, TokenKind, tokenize
 from exdbsql.schema.model import table_rules
-from exdbsql.schema.model.canonical import canonical_text
-from exdbsql.schema.model.ddl_actions import AddColumn, AddConstraint, SetType
-from exdbsql.schema.model.ddl_statements import (
+from exdbsql.schema.model.objects.table import BUILT_IN_METHODS, IndexDef
+from exdbsql.schema.model.statements.ddl_actions import AddColumn, AddConstraint, SetType
+from exdbsql.schema.model.statements.ddl_statements import (
     AccessChange,
     AlterIndex,
     AlterTable,
@@ -24,7 +24,7 @@ from exdbsql.schema.model.ddl_statements import (
     DdlStatement,
     NoEffect,
 )
-from exdbsql.schema.model.table import BUILT_IN_METHODS, IndexDef
+from exdbsql.schema.model.text.canonical import canonical_text
 from exdbsql.schema.types import type_names
 from exdbsql.schema.types.nested_types import user_types
 from exdbsql.schema.types.registry import TYPES

@@ -19,13 +19,13 @@ from exdbsql.schema.changes.dependents import (
 from exdbsql.schema.changes.uses import entries_with
 from exdbsql.schema.lexer.identifiers import quote_name, quote_text, split_identifiers
 from exdbsql.schema.lexer.tokens import Token, TokenKind, tokenize
-from exdbsql.schema.model.canonical import KEYWORDS, canonical_tokens
-from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.queries import mentioned_names, parse_stored_query, read_relations
-from exdbsql.schema.model.references import replaced
-from exdbsql.schema.model.refs import Changes
-from exdbsql.schema.model.stored_texts import StoredText, texts_of
+from exdbsql.schema.model.entries.refs import Changes
+from exdbsql.schema.model.entries.stored_texts import StoredText, texts_of
+from exdbsql.schema.model.statements.ddl_statements import DdlStatement
+from exdbsql.schema.model.text.canonical import KEYWORDS, canonical_tokens
+from exdbsql.schema.model.text.queries import mentioned_names, parse_stored_query, read_relations
+from exdbsql.schema.model.text.references import replaced
 
 _TYPES_BEFORE_STRINGS: Final = frozenset(["date", "time", "timestamp", "interval", "timestamptz"])
 

@@ -7,11 +7,11 @@ from exdbsql.engine.compat.level_2.gate import value_forms
 from exdbsql.engine.compat.level_2.inventory import unknown_fields
 from exdbsql.schema.dictionary_wire import visible_parts_to_wire
 from exdbsql.schema.extensions.manifests import listing
-from exdbsql.schema.model.conflict_policy import NO_POLICY
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import IndexDef, Table
+from exdbsql.schema.model.entries.wire import index_to_wire, table_to_wire, type_to_wire
+from exdbsql.schema.model.objects.conflict_policy import NO_POLICY
+from exdbsql.schema.model.objects.table import IndexDef, Table
 from exdbsql.schema.model.table_rules import without_includes
-from exdbsql.schema.model.wire import index_to_wire, table_to_wire, type_to_wire
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.structures.persistent_map import persistent
 from exdbsql.schema.types.domain_types import SESSION_ZONE, Domain, base_and_domain

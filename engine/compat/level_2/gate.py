@@ -14,10 +14,10 @@ from exdbsql.schema.catalogs.declarations import stored_system_relation
 from exdbsql.schema.changes.type_rules import other_types
 from exdbsql.schema.lexer.stored_names import bare_name, without_prefixes
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.optional_parts import described_entry
-from exdbsql.schema.model.parts import changed_entries, parts_of
-from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.stored_texts import texts_of
+from exdbsql.schema.model.entries.optional_parts import described_entry
+from exdbsql.schema.model.entries.parts import changed_entries, parts_of
+from exdbsql.schema.model.entries.stored_texts import texts_of
+from exdbsql.schema.model.objects.routines import Routine
 from exdbsql.schema.types.domain_types import Domain, base_and_domain
 from exdbsql.schema.types.nested_types import is_plain_domain, user_types
 from exdbsql.schema.types.sql_types import SqlType

@@ -27,11 +27,11 @@ from exdbsql.schema.errors import Error
 from exdbsql.schema.extensions.manifests import listing
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.named_routines import own_path
-from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.search_path import Names
-from exdbsql.schema.model.stored_calls import trees
-from exdbsql.schema.model.stored_texts import StoredText
+from exdbsql.schema.model.entries.stored_texts import StoredText
+from exdbsql.schema.model.names.named_routines import own_path
+from exdbsql.schema.model.names.search_path import Names
+from exdbsql.schema.model.objects.routines import Routine
+from exdbsql.schema.model.text.stored_calls import trees
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.tree import find_all, walk
 from exdbsql.schema.types.registry import TYPES

@@ -15,7 +15,7 @@ from exdbsql.engine.mvcc.base.generated_code import define_cached
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.memory.size_limits import OBJECT_BYTES, POINTER_BYTES
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.sqlstate import OUT_OF_MEMORY
 from exdbsql.schema.types.value_size import TEXT_BYTES, document_size, documents_size, text_size
 

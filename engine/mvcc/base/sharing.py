@@ -24,7 +24,7 @@ from exdbsql.engine.mvcc.base.gc_tuning import untrack, untrack_each
 from exdbsql.engine.mvcc.base.generated_code import define_cached, indented
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.schema.memory.gc_untracking import untrack_source
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.types.column_batches import Column, plain_objects, unpack_batch
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.array import Array

@@ -9,7 +9,7 @@ from collections.abc import Callable, Sequence
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.tables.index import Index
-from exdbsql.schema.model.domains import expanded
+from exdbsql.schema.model.objects.domains import expanded
 from exdbsql.schema.types.column_decoding import EPOCH
 
 _EPOCH_DAY: Final = EPOCH.toordinal()

@@ -20,7 +20,7 @@ import msgpack
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.errors import DataError, ProtocolError
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.sqlstate import NUMERIC_VALUE_OUT_OF_RANGE
 from exdbsql.schema.threads.decimal_context import EXACT
 from exdbsql.schema.types.codec import is_identical

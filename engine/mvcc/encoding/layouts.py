@@ -13,7 +13,7 @@ from typing import Any, Final, NamedTuple
 from exdbsql.engine.mvcc.base.projection import Projection
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.schema.model.domains import expanded
+from exdbsql.schema.model.objects.domains import expanded
 from exdbsql.schema.types.row_encoding import ColumnDecoder, RowCodec, stored_rows
 
 Item = tuple[Key, Row]

@@ -7,7 +7,7 @@ import unicodedata
 
 from exdbsql.engine.mvcc.tables.computed_index import ComputedIndex
 from exdbsql.engine.mvcc.tables.index import Index
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.versioning.outside_data import Stamp, matches, stamp
 

@@ -4,9 +4,9 @@ from collections.abc import Sequence
 from itertools import chain
 from typing import Final
 
-from exdbsql.schema.model.expressions import referenced_columns
-from exdbsql.schema.model.table import IndexDef, Table
+from exdbsql.schema.model.objects.table import IndexDef, Table
 from exdbsql.schema.model.table_rules import index_expressions
+from exdbsql.schema.model.text.expressions import referenced_columns
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.parse import parse_expression
 from exdbsql.schema.syntax.tree import walk

@@ -12,7 +12,7 @@ from exdbsql.engine.mvcc.indexing.operator_classes import OperatorClass
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.extensions.manifests import Manifest, manifests
-from exdbsql.schema.model.table import BUILT_IN_METHODS, ORDERED_METHODS, IndexDef
+from exdbsql.schema.model.objects.table import BUILT_IN_METHODS, ORDERED_METHODS, IndexDef
 from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.sql_types import SqlType
 

@@ -21,7 +21,7 @@ from exdbsql.engine.mvcc.tables.storage import AFTER_ALL
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.errors import Error
 from exdbsql.schema.memory.disposal import Footprint
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.objects.table import Table
 
 
 class BorrowedTable(StoredTable):

@@ -78,12 +78,12 @@ class SpilledWrites(LargeWrites):
         deleted, deletions: the deleted keys and their number.
         widest: the bytes of the largest row that was ever stored.
         changes: counts the calls that have changed it.
-        origins: see :mod:`exdbsql.engine.txn.moved_rows`.
+        origins: see :mod:`exdbsql.engine.txn.certifying.moved_rows`.
         originals: the same writes as Python objects, in the order for their table, if they were spilled only for the commit.
         staged: the `StagedBatch` that a rehearsal has prepared for the commit, or None.
         proofs: the checks of the commit that it has made, by subject, and the batch for a table in memory.
         edits: `DotRun.edits`, valid while ``is_proven(Counters)``.
-        claim_hashes: by the name of an index; see :mod:`exdbsql.engine.txn.claims`.
+        claim_hashes: by the name of an index; see :mod:`exdbsql.engine.txn.certifying.claims`.
         rejected: for each check that has failed on the origin, the rows that the origin examines first.
         open_generation: the first step of their application, once their commit has decided on it.
     """

@@ -1,8 +1,8 @@
 """The catalog interface: the definitions and tables against which a statement is planned.
 
 The database is a catalog. A transaction that has executed DDL has a private one until it commits
-(:mod:`exdbsql.engine.txn.catalogs`). Both replace `dictionary` and `tables` as whole values, so a plan can identify its
-definitions.
+(:mod:`exdbsql.engine.txn.altering.catalogs`). Both replace `dictionary` and `tables` as whole values, so a plan can
+identify its definitions.
 
 A statement is planned against a single `Definitions` value, and planned again if that value is no longer current. DDL
 updates a database's attributes and indexes in several steps, and a plan that mixed old and new ones would misread rows.

@@ -6,7 +6,7 @@ excludes. That value is never hashed, ordered or checked for uniqueness.
 A *functional* index does more than compare columns and constants, so its values can depend on outside data
 (:mod:`exdbsql.schema.versioning.outside_data`). Its entries always have this process's values, which queries need. Rows
 that were accepted under other data can therefore share a unique value. A *costly* index is a functional one whose
-values are computed before the commit lock is taken (:mod:`exdbsql.engine.txn.index_keys`).
+values are computed before the commit lock is taken (:mod:`exdbsql.engine.txn.certifying.index_keys`).
 
 An expression may fail (``1 / n``). `verify` raises the error at the end of a statement and before a commit. Publication
 must not fail, so `value_of` returns `OUTSIDE` instead. An index that thus lacks a committed row is not *usable* for
@@ -32,7 +32,7 @@ from exdbsql.engine.mvcc.tables.index import OUTSIDE, Index
 from exdbsql.schema.errors import DataError, Error
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import REPLICATED, IndexDef, UniqueKey
+from exdbsql.schema.model.objects.table import REPLICATED, IndexDef, UniqueKey
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.value_size import memory_size
 
@@ -71,7 +71,7 @@ class ComputedIndex(Index):
         bound: the planner's cache of its bound expressions.
         compile: compiles its definition again, with the overrides that are active then.
         recipe: equal for indexes that give all rows the same entries.
-        variants: the state that :class:`~exdbsql.engine.txn.certification.IndexRules` keep for it.
+        variants: the state that :class:`~exdbsql.engine.txn.certifying.certification.IndexRules` keep for it.
         is_constraint: whether it is unique or belongs to an EXCLUDE constraint.
         known: the values that running commits have computed for a costly index.
         created_at: the log position from which every origin has had the index, as far as this node knows.

@@ -16,8 +16,8 @@ if TYPE_CHECKING:
     from exdbsql.engine.mvcc.tables.computed_index import IndexFunction
     from exdbsql.schema.distribution.shipment import RowFilter
     from exdbsql.schema.model.dictionary import Dictionary
-    from exdbsql.schema.model.search_path import SearchPath
-    from exdbsql.schema.model.table import Check, IndexDef, Table, View
+    from exdbsql.schema.model.names.search_path import SearchPath
+    from exdbsql.schema.model.objects.table import Check, IndexDef, Table, View
     from exdbsql.schema.types.sql_types import SqlType
 
 

@@ -27,7 +27,7 @@ from exdbsql.engine.mvcc.indexing.entries import ColumnEntries, keys_of_bucket, 
 from exdbsql.engine.mvcc.indexing.grouped_entries import GroupedEntries
 from exdbsql.schema.errors import InternalError
 from exdbsql.schema.memory.disposal import Disposal
-from exdbsql.schema.model.table import IndexColumn, Table, UniqueKey
+from exdbsql.schema.model.objects.table import IndexColumn, Table, UniqueKey
 
 if TYPE_CHECKING:
     from exdbsql.engine.mvcc.tables.table import StoredTable

@@ -23,7 +23,7 @@ from exdbsql.engine.mvcc.tables.index import OUTSIDE, Gone, Index, Moves
 from exdbsql.schema.errors import InternalError
 from exdbsql.schema.memory.disposal import Disposal
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import BUILT_IN_METHODS, ORDERED_METHODS, IndexDef, Table
+from exdbsql.schema.model.objects.table import BUILT_IN_METHODS, ORDERED_METHODS, IndexDef, Table
 from exdbsql.schema.types.sql_types import SqlType
 
 if TYPE_CHECKING:

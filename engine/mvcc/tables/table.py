@@ -29,8 +29,8 @@ from exdbsql.engine.mvcc.tables.row_counts import RowCounts
 from exdbsql.engine.mvcc.tables.storage import PLACES, Inheritance, Storage, Writes
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.memory.disposal import Disposal, Footprint
-from exdbsql.schema.model.domains import expanded
-from exdbsql.schema.model.table import Table, TableKind, UniqueKey
+from exdbsql.schema.model.objects.domains import expanded
+from exdbsql.schema.model.objects.table import Table, TableKind, UniqueKey
 from exdbsql.schema.types.nested_types import structure_to_wire
 from exdbsql.schema.types.sql_types import SqlType
 
@@ -82,7 +82,7 @@ class StoredTable:
         reserved: what prepared commits have reserved.
         touched: replicated tables: (log position, origin node) of each key's last change, within certification history.
         moves: the recent commits that have changed primary keys, each with its version and the new key of each old one.
-        distributed: DISTRIBUTED tables: dots and vector (:mod:`exdbsql.engine.replication.distributed`); else None.
+        distributed: DISTRIBUTED tables: dots and vector (:mod:`exdbsql.engine.distributed.exchange`); else None.
     """
 
     __slots__ = (

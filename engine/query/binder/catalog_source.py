@@ -23,14 +23,14 @@ from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.statements import split_statements
 from exdbsql.schema.lexer.stored_names import bare_name, split_name
 from exdbsql.schema.lexer.tokens import tokenize, top_level
-from exdbsql.schema.model.access import PUBLIC, SUPERUSER
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.domains import VALUE, as_table
-from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.row_types import system_columns
-from exdbsql.schema.model.search_path import Names, SearchPath
-from exdbsql.schema.model.stored_texts import StoredText
-from exdbsql.schema.model.table import Column, Table, TableKind
+from exdbsql.schema.model.entries.stored_texts import StoredText
+from exdbsql.schema.model.names.search_path import Names, SearchPath
+from exdbsql.schema.model.objects.access import PUBLIC, SUPERUSER
+from exdbsql.schema.model.objects.domains import VALUE, as_table
+from exdbsql.schema.model.objects.routines import Routine
+from exdbsql.schema.model.objects.row_types import system_columns
+from exdbsql.schema.model.objects.table import Column, Table, TableKind
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import Placeholders, parse_statement
 from exdbsql.schema.types.domain_types import base_and_domain

@@ -8,7 +8,7 @@ from exdbsql.engine.query.semantics.collation_derivation import stored_collation
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
-from exdbsql.schema.model.search_path import Names, find_type
+from exdbsql.schema.model.names.search_path import Names, find_type
 from exdbsql.schema.syntax.parse import Placeholders, read_whole
 from exdbsql.schema.syntax.reader import Reader
 from exdbsql.schema.syntax.type_names import read_type_name

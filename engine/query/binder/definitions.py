@@ -23,8 +23,8 @@ from exdbsql.engine.query.semantics.scope import table_source
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError, invalid_table
 from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.domains import InheritedCheck, expanded_column
-from exdbsql.schema.model.table import Check, IndexDef, Table, View
+from exdbsql.schema.model.objects.domains import InheritedCheck, expanded_column
+from exdbsql.schema.model.objects.table import Check, IndexDef, Table, View
 from exdbsql.schema.model.table_rules import index_expressions
 from exdbsql.schema.sqlstate import DUPLICATE_COLUMN, INVALID_TABLE_DEFINITION, UNDEFINED_COLUMN
 from exdbsql.schema.structures.copies import replace

@@ -17,10 +17,10 @@ from exdbsql.engine.query.semantics.single_evaluation import evaluated_once
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import IntegrityError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.domains import InheritedCheck, as_table
-from exdbsql.schema.model.named_routines import reached_by_definitions
-from exdbsql.schema.model.search_path import ALL_NAMES, note_names
-from exdbsql.schema.model.table import Check
+from exdbsql.schema.model.names.named_routines import reached_by_definitions
+from exdbsql.schema.model.names.search_path import ALL_NAMES, note_names
+from exdbsql.schema.model.objects.domains import InheritedCheck, as_table
+from exdbsql.schema.model.objects.table import Check
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.collations import CODE_POINT_COLLATIONS
 from exdbsql.schema.types.domain_types import Domain

@@ -53,7 +53,7 @@ from exdbsql.engine.query.semantics.padding_keys import padded_definition, unpad
 from exdbsql.engine.query.semantics.scope import table_source
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import IndexColumn, IndexDef, Table
+from exdbsql.schema.model.objects.table import IndexColumn, IndexDef, Table
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax.parse import parse_statement
 from exdbsql.schema.types.sql_types import BOOLEAN

@@ -3,9 +3,9 @@
 from exdbsql.engine.query.ir.plan import Plan, output_columns
 from exdbsql.engine.query.semantics.collation_keys import result_collations
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.row_types import relation_of, row_type_name
-from exdbsql.schema.model.search_path import STORED_PATH, Names
-from exdbsql.schema.model.table import View
+from exdbsql.schema.model.names.search_path import STORED_PATH, Names
+from exdbsql.schema.model.objects.row_types import relation_of, row_type_name
+from exdbsql.schema.model.objects.table import View
 from exdbsql.schema.types.composite_types import Attribute, Composite, composite_type
 from exdbsql.schema.types.pseudo_types import parse_routine_type
 from exdbsql.schema.types.sql_types import TEXT, SqlType, array_of

@@ -23,14 +23,14 @@ from exdbsql.engine.query.semantics.variables import VariableUses
 from exdbsql.schema.lexer.statements import split_statements
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.domains import VALUE, as_table
-from exdbsql.schema.model.named_routines import own_path
-from exdbsql.schema.model.references import replaced
-from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.row_types import row_type
-from exdbsql.schema.model.search_path import STORED_PATH, Names
-from exdbsql.schema.model.stored_texts import StoredText
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.entries.stored_texts import StoredText
+from exdbsql.schema.model.names.named_routines import own_path
+from exdbsql.schema.model.names.search_path import STORED_PATH, Names
+from exdbsql.schema.model.objects.domains import VALUE, as_table
+from exdbsql.schema.model.objects.routines import Routine
+from exdbsql.schema.model.objects.row_types import row_type
+from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.text.references import replaced
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import ParsedStatement, parse_statement
 from exdbsql.schema.types.domain_types import base_and_domain

@@ -14,10 +14,10 @@ from exdbsql.schema.lexer.identifiers import quote_name, quote_text, split_ident
 from exdbsql.schema.lexer.stored_names import bare_name, stored_schema
 from exdbsql.schema.lexer.tokens import scan, top_level
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.references import Edits, string_elements
-from exdbsql.schema.model.refs import Changes, Ref
-from exdbsql.schema.model.row_types import relation_of
-from exdbsql.schema.model.search_path import Names, SearchPath
+from exdbsql.schema.model.entries.refs import Changes, Ref
+from exdbsql.schema.model.names.search_path import Names, SearchPath
+from exdbsql.schema.model.objects.row_types import relation_of
+from exdbsql.schema.model.text.references import Edits, string_elements
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.nested_types import user_types, with_element

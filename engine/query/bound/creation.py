@@ -23,15 +23,15 @@ from exdbsql.schema.ddl.resolving_reader import ResolvingReader
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.lexer.tokens import tokenize
-from exdbsql.schema.model.canonical import canonical_text
-from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.expressions import policy_expression
-from exdbsql.schema.model.references import Edits
-from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.search_path import Names
-from exdbsql.schema.model.stored_calls import calls_in
-from exdbsql.schema.model.stored_texts import StoredText
+from exdbsql.schema.model.entries.stored_texts import StoredText
+from exdbsql.schema.model.names.search_path import Names
+from exdbsql.schema.model.objects.routines import Routine
+from exdbsql.schema.model.statements.ddl_statements import DdlStatement
+from exdbsql.schema.model.text.canonical import canonical_text
+from exdbsql.schema.model.text.expressions import policy_expression
+from exdbsql.schema.model.text.references import Edits
+from exdbsql.schema.model.text.stored_calls import calls_in
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.operators import OTHER

@@ -15,17 +15,17 @@ from exdbsql.schema.ddl.routine_constants import named_routine
 from exdbsql.schema.errors import Error, OperationalError
 from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, sibling_name
 from exdbsql.schema.lexer.tokens import Token, TokenKind, scan, top_level
-from exdbsql.schema.model.access import SYSTEM_COLUMNS
-from exdbsql.schema.model.canonical import canonical_text
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.references import Edits, Reference, references_in, replaced
-from exdbsql.schema.model.refs import Changes, Ref, routine_ref
-from exdbsql.schema.model.routine_types import user_type_name
-from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.row_types import relation_of
-from exdbsql.schema.model.search_path import STORED_PATH, Names, SearchPath
-from exdbsql.schema.model.stored_calls import Call, calls_in
-from exdbsql.schema.model.stored_texts import StoredText
+from exdbsql.schema.model.entries.refs import Changes, Ref, routine_ref
+from exdbsql.schema.model.entries.stored_texts import StoredText
+from exdbsql.schema.model.names.search_path import STORED_PATH, Names, SearchPath
+from exdbsql.schema.model.objects.access import SYSTEM_COLUMNS
+from exdbsql.schema.model.objects.routine_types import user_type_name
+from exdbsql.schema.model.objects.routines import Routine
+from exdbsql.schema.model.objects.row_types import relation_of
+from exdbsql.schema.model.text.canonical import canonical_text
+from exdbsql.schema.model.text.references import Edits, Reference, references_in, replaced
+from exdbsql.schema.model.text.stored_calls import Call, calls_in
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import ParsedStatement
 from exdbsql.schema.syntax.tree import walk

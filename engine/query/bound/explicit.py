@@ -11,12 +11,12 @@ from exdbsql.engine.query.semantics.overloads import arrangement
 from exdbsql.schema.lexer.identifiers import quote_name, quote_names
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.lexer.tokens import scan
-from exdbsql.schema.model.canonical import canonical_text
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.references import Edits
-from exdbsql.schema.model.refs import Changes
-from exdbsql.schema.model.routine_types import PSEUDO_TYPES
-from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.entries.refs import Changes
+from exdbsql.schema.model.objects.routine_types import PSEUDO_TYPES
+from exdbsql.schema.model.objects.routines import Routine
+from exdbsql.schema.model.text.canonical import canonical_text
+from exdbsql.schema.model.text.references import Edits
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.spans import Span, operand_spans, operand_start, operator_site
 from exdbsql.schema.syntax.tree import find_all, walk

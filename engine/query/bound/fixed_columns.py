@@ -10,7 +10,7 @@ from typing import Final
 
 from exdbsql.engine.query.semantics.scope import Source
 from exdbsql.schema.lexer.identifiers import quote_name, quote_names
-from exdbsql.schema.model.references import Edits
+from exdbsql.schema.model.text.references import Edits
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.spans import table_span
 

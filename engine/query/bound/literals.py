@@ -21,12 +21,12 @@ from exdbsql.schema.errors import DataError, Error
 from exdbsql.schema.lexer.identifiers import MAX_NAME_BYTES, quote_text, split_identifiers
 from exdbsql.schema.lexer.tokens import TokenKind, scan
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.references import Edits
-from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.search_path import STORED_PATH, Names
-from exdbsql.schema.model.stored_texts import StoredText
-from exdbsql.schema.model.table import Table
-from exdbsql.schema.model.triggers import Trigger
+from exdbsql.schema.model.entries.stored_texts import StoredText
+from exdbsql.schema.model.names.search_path import STORED_PATH, Names
+from exdbsql.schema.model.objects.routines import Routine
+from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.objects.triggers import Trigger
+from exdbsql.schema.model.text.references import Edits
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.spans import Span
 from exdbsql.schema.types.domain_types import Domain

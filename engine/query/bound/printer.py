@@ -17,11 +17,11 @@ from exdbsql.schema.bound.refs import spelled_objects
 from exdbsql.schema.lexer.identifiers import combined_name, quote_name, quote_names
 from exdbsql.schema.lexer.stored_names import bare_name, overload_id, split_name
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.queries import mentioned_names
-from exdbsql.schema.model.references import Edits
-from exdbsql.schema.model.refs import Changes, Ref, routine_ref
-from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.stored_calls import calls_in, function_table_end
+from exdbsql.schema.model.entries.refs import Changes, Ref, routine_ref
+from exdbsql.schema.model.objects.routines import Routine
+from exdbsql.schema.model.text.queries import mentioned_names
+from exdbsql.schema.model.text.references import Edits
+from exdbsql.schema.model.text.stored_calls import calls_in, function_table_end
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.spans import table_span
 from exdbsql.schema.syntax.tree import walk

@@ -22,11 +22,11 @@ from exdbsql.engine.query.functions.conversions import convert
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.semantics.scope import table_source
 from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
-from exdbsql.schema.model.canonical import canonical_text
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.expressions import referenced_columns
-from exdbsql.schema.model.stored_texts import StoredText
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.entries.stored_texts import StoredText
+from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.text.canonical import canonical_text
+from exdbsql.schema.model.text.expressions import referenced_columns
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.tree import children, find_all, walk
 from exdbsql.schema.syntax.unparse import unparse

@@ -26,8 +26,8 @@ from exdbsql.schema.extensions.manifests import Manifest
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.binder import Binder
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.objects.routines import Routine
+from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import Placeholders, parse_expression
 from exdbsql.schema.types.type_names import stored_type_sql

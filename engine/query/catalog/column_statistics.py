@@ -8,8 +8,8 @@ from exdbsql.engine.query.catalog import sizes
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, array, row
 from exdbsql.engine.query.catalog.types import type_row
 from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.model.row_security import may_read_all_rows
-from exdbsql.schema.model.table import Table
 from exdbsql.schema.types.sql_types import REAL, SqlType
 from exdbsql.schema.values.array import Array
 

@@ -3,8 +3,8 @@
 from exdbsql.engine.query.catalog import oids, roles
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, row
 from exdbsql.engine.query.functions.coordination_functions import frozen_id
-from exdbsql.schema.model.access import ObjectKey
-from exdbsql.schema.model.oids import RESERVED_DATABASES
+from exdbsql.schema.model.entries.oids import RESERVED_DATABASES
+from exdbsql.schema.model.objects.access import ObjectKey
 
 
 def pg_database(source: CatalogSource) -> Rows:

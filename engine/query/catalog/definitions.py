@@ -12,10 +12,7 @@ from exdbsql.schema.extensions.manifests import listing
 from exdbsql.schema.lexer.identifiers import quote_name, quote_names
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.lexer.tokens import TokenKind, tokenize
-from exdbsql.schema.model.canonical import called_function
-from exdbsql.schema.model.printer import direction_sql, exclusion_sql, index_clauses_sql, timing_sql, unique_key_sql
-from exdbsql.schema.model.stored_calls import trees
-from exdbsql.schema.model.table import (
+from exdbsql.schema.model.objects.table import (
     Check,
     Column,
     Exclusion,
@@ -27,6 +24,15 @@ from exdbsql.schema.model.table import (
     TableKind,
     UniqueKey,
 )
+from exdbsql.schema.model.printing.printer import (
+    direction_sql,
+    exclusion_sql,
+    index_clauses_sql,
+    timing_sql,
+    unique_key_sql,
+)
+from exdbsql.schema.model.text.canonical import called_function
+from exdbsql.schema.model.text.stored_calls import trees
 from exdbsql.schema.syntax.nodes import Call
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.type_names import stored_type_sql

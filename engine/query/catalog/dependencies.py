@@ -18,9 +18,9 @@ from exdbsql.schema.bound.edges import Edge, edges_of, typed_edges
 from exdbsql.schema.bound.refs import whole_of
 from exdbsql.schema.changes.uses import EDGE_PARTS, entry_of
 from exdbsql.schema.lexer.stored_names import TEMPORARY_SCHEMA, bare_name, split_name
-from exdbsql.schema.model.parts import value_of
-from exdbsql.schema.model.publications import PublicationMember
-from exdbsql.schema.model.refs import Ref
+from exdbsql.schema.model.entries.parts import value_of
+from exdbsql.schema.model.entries.refs import Ref
+from exdbsql.schema.model.objects.publications import PublicationMember
 
 _NARROWED: Final = ("tables", "views", "sequences", "indexes", "types", "routines", "triggers", "policies")
 Address = tuple[int, int, int]

@@ -15,9 +15,9 @@ from exdbsql.engine.query.catalog import oids
 from exdbsql.schema.lexer.identifiers import array_type_name
 from exdbsql.schema.lexer.stored_names import bare_name, is_temporary_name, split_name
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.oids import Oids
-from exdbsql.schema.model.parts import NO_PARTS, changed_entries, parts_of
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.entries.oids import Oids
+from exdbsql.schema.model.entries.parts import NO_PARTS, changed_entries, parts_of
+from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.collations import ICU_SUFFIX
 from exdbsql.schema.types.domain_types import Domain

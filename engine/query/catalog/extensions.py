@@ -7,8 +7,8 @@ from exdbsql.engine.query.catalog.source import CatalogSource, Rows
 from exdbsql.engine.query.functions.catalog_functions import EXTENSIONS
 from exdbsql.engine.query.functions.registry import REGISTRY, RoutineKind
 from exdbsql.schema.extensions.manifests import Manifest
-from exdbsql.schema.model.access import ObjectKey
-from exdbsql.schema.model.oids import NAMESPACES
+from exdbsql.schema.model.entries.oids import NAMESPACES
+from exdbsql.schema.model.objects.access import ObjectKey
 from exdbsql.schema.types.registry import TYPES
 
 

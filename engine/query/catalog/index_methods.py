@@ -10,8 +10,8 @@ from exdbsql.engine.query.catalog import oids
 from exdbsql.engine.query.catalog.directory import Trait
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows
 from exdbsql.schema.extensions.manifests import Manifest, manifests
-from exdbsql.schema.model.oids import derived_oid
-from exdbsql.schema.model.table import PATTERN_CLASSES, IndexColumn, IndexDef
+from exdbsql.schema.model.entries.oids import derived_oid
+from exdbsql.schema.model.objects.table import PATTERN_CLASSES, IndexColumn, IndexDef
 from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.registry import TYPES, TypeDefinition
 from exdbsql.schema.types.sql_types import SqlType

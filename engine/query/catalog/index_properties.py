@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from exdbsql.schema.model.table import IndexDef
+from exdbsql.schema.model.objects.table import IndexDef
 
 _METHODS_WITH: Final = {
     "can_order": ("btree",),

@@ -7,7 +7,7 @@ from exdbsql.engine.query.catalog.roles import acl_items
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows
 from exdbsql.engine.txn.system.large_objects import LargeObjects
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.model.large_objects import LargeObject
+from exdbsql.schema.model.objects.large_objects import LargeObject
 
 
 def _listed(source: CatalogSource, txn: Transaction | None) -> Iterable[LargeObject]:

@@ -32,12 +32,12 @@ from exdbsql.schema.catalogs.declarations import (
 from exdbsql.schema.errors import ProgrammingError, invalid_argument
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import split_name
-from exdbsql.schema.model.oids import FIRST_USER_OID, RESERVED_DATABASES
-from exdbsql.schema.model.publications import publication_name
+from exdbsql.schema.model.entries.oids import FIRST_USER_OID, RESERVED_DATABASES
+from exdbsql.schema.model.objects.publications import publication_name
+from exdbsql.schema.model.objects.row_types import system_columns
+from exdbsql.schema.model.objects.table import IndexDef, Table
 from exdbsql.schema.model.published import find_publication, is_publishable
 from exdbsql.schema.model.row_security import is_restricted
-from exdbsql.schema.model.row_types import system_columns
-from exdbsql.schema.model.table import IndexDef, Table
 from exdbsql.schema.types.standard_domains import STANDARD_DOMAIN_NAMES
 from exdbsql.schema.values.array import Array
 

@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from exdbsql.engine.query.functions.registry import Types, folder_of
 from exdbsql.schema.extensions.manifests import Manifest, listing
 from exdbsql.schema.lexer.identifiers import quote_name
-from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.model.names.search_path import Names
 
 
 def operator_sql(op: str, types: Types, names: Names) -> str:

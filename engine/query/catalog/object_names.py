@@ -17,9 +17,9 @@ from exdbsql.schema.catalogs.declarations import system_relations
 from exdbsql.schema.errors import DatabaseError, DataError, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.identifiers import array_type_name, quote_name, split_identifiers
 from exdbsql.schema.lexer.stored_names import bare_name
-from exdbsql.schema.model.object_errors import undefined_relation
-from exdbsql.schema.model.oids import FIRST_USER_OID
-from exdbsql.schema.model.search_path import missing_schema
+from exdbsql.schema.model.entries.oids import FIRST_USER_OID
+from exdbsql.schema.model.names.search_path import missing_schema
+from exdbsql.schema.model.objects.object_errors import undefined_relation
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.type_names import names_folder_type, parse_declared_type, unreserved_folder

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from exdbsql.schema.catalogs import declarations
-from exdbsql.schema.model.oids import derived_oid
+from exdbsql.schema.model.entries.oids import derived_oid
 from exdbsql.schema.types.registry import TypeDefinition
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.interval_fields import FIELDS

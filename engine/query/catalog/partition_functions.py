@@ -3,12 +3,12 @@
 from exdbsql.engine.partitions.bounds import bounds_of
 from exdbsql.engine.query.catalog.definitions import index_part_sql
 from exdbsql.engine.query.catalog.object_names import ObjectNames
-from exdbsql.schema.model.partition_constraint import ConstraintWriter
-from exdbsql.schema.model.partition_members import index_subtree_of, table_of_index
-from exdbsql.schema.model.partition_printer import bound_sql, key_sql
-from exdbsql.schema.model.partition_tree import key_as_index, original_of, subtree_of
-from exdbsql.schema.model.partitions import PartitionOf
-from exdbsql.schema.model.table import IndexColumn, Table
+from exdbsql.schema.model.objects.partitions import PartitionOf
+from exdbsql.schema.model.objects.table import IndexColumn, Table
+from exdbsql.schema.model.partitioning.partition_members import index_subtree_of, table_of_index
+from exdbsql.schema.model.partitioning.partition_tree import key_as_index, original_of, subtree_of
+from exdbsql.schema.model.printing.partition_constraint import ConstraintWriter
+from exdbsql.schema.model.printing.partition_printer import bound_sql, key_sql
 
 
 class PartitionLookups(ObjectNames):

@@ -8,11 +8,11 @@ from exdbsql.engine.query.catalog import sizes
 from exdbsql.engine.query.catalog.definitions import Constraint, constraints
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, row
 from exdbsql.schema.lexer.stored_names import sibling_name
-from exdbsql.schema.model.partition_members import row_triggers
-from exdbsql.schema.model.partition_printer import bound_sql
-from exdbsql.schema.model.partition_tree import copy_of, leaves_of, original_of, parent_of, partitions_of
-from exdbsql.schema.model.table import Check, ForeignKey, Table
-from exdbsql.schema.model.triggers import Trigger
+from exdbsql.schema.model.objects.table import Check, ForeignKey, Table
+from exdbsql.schema.model.objects.triggers import Trigger
+from exdbsql.schema.model.partitioning.partition_members import row_triggers
+from exdbsql.schema.model.partitioning.partition_tree import copy_of, leaves_of, original_of, parent_of, partitions_of
+from exdbsql.schema.model.printing.partition_printer import bound_sql
 
 
 def pg_inherits(source: CatalogSource) -> Rows:

@@ -4,9 +4,9 @@ from typing import Final
 
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, array
 from exdbsql.schema.lexer.stored_names import bare_name
-from exdbsql.schema.model.access import PUBLIC
-from exdbsql.schema.model.oids import derived_oid
-from exdbsql.schema.model.policies import Policy
+from exdbsql.schema.model.entries.oids import derived_oid
+from exdbsql.schema.model.objects.access import PUBLIC
+from exdbsql.schema.model.objects.policies import Policy
 
 _COMMANDS: Final = {"ALL": "*", "SELECT": "r", "INSERT": "a", "UPDATE": "w", "DELETE": "d"}
 

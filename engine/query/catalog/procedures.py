@@ -12,10 +12,10 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.identifiers import quote_name, quote_text, split_identifiers
 from exdbsql.schema.lexer.stored_names import TEMPORARY_SCHEMA, bare_name
-from exdbsql.schema.model.access import ObjectKey
-from exdbsql.schema.model.oids import built_in_type_oid
-from exdbsql.schema.model.routine_lookup import called_functions, support_calls
-from exdbsql.schema.model.routines import Argument, Routine, Volatility
+from exdbsql.schema.model.entries.oids import built_in_type_oid
+from exdbsql.schema.model.names.routine_lookup import called_functions, support_calls
+from exdbsql.schema.model.objects.access import ObjectKey
+from exdbsql.schema.model.objects.routines import Argument, Routine, Volatility
 
 _VOLATILITIES: Final[dict[str, Volatility]] = {"i": "immutable", "s": "stable", "v": "volatile"}
 _SPELLINGS: Final = {name.lower(): name for name in ("TimeZone", "DateStyle", "IntervalStyle")}

@@ -5,9 +5,9 @@ from collections.abc import Iterator
 from exdbsql.engine.query.catalog import roles
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, array
 from exdbsql.schema.lexer.stored_names import bare_name
-from exdbsql.schema.model.access import ObjectKey
-from exdbsql.schema.model.oids import derived_oid
-from exdbsql.schema.model.publications import ACTIONS, Publication, PublicationMember
+from exdbsql.schema.model.entries.oids import derived_oid
+from exdbsql.schema.model.objects.access import ObjectKey
+from exdbsql.schema.model.objects.publications import ACTIONS, Publication, PublicationMember
 from exdbsql.schema.model.published import published_as
 from exdbsql.schema.values.array import Array
 

@@ -24,15 +24,24 @@ from exdbsql.engine.query.functions.coordination_functions import frozen_id
 from exdbsql.schema.catalogs.declarations import stored_system_relation
 from exdbsql.schema.changes.entries import security_of
 from exdbsql.schema.lexer.stored_names import TEMPORARY_SCHEMA, bare_name
-from exdbsql.schema.model.access import ObjectKey
-from exdbsql.schema.model.expressions import referenced_columns
-from exdbsql.schema.model.oids import NAMESPACES
-from exdbsql.schema.model.partition_tree import default_partition, is_valid_index, key_as_index
-from exdbsql.schema.model.publications import DEFAULT_IDENTITY
-from exdbsql.schema.model.refs import Ref, routine_ref
-from exdbsql.schema.model.search_path import Names
-from exdbsql.schema.model.stored_texts import StoredText
-from exdbsql.schema.model.table import Check, Column, CommentKey, Identity, IndexColumn, IndexDef, Table, UniqueKey
+from exdbsql.schema.model.entries.oids import NAMESPACES
+from exdbsql.schema.model.entries.refs import Ref, routine_ref
+from exdbsql.schema.model.entries.stored_texts import StoredText
+from exdbsql.schema.model.names.search_path import Names
+from exdbsql.schema.model.objects.access import ObjectKey
+from exdbsql.schema.model.objects.publications import DEFAULT_IDENTITY
+from exdbsql.schema.model.objects.table import (
+    Check,
+    Column,
+    CommentKey,
+    Identity,
+    IndexColumn,
+    IndexDef,
+    Table,
+    UniqueKey,
+)
+from exdbsql.schema.model.partitioning.partition_tree import default_partition, is_valid_index, key_as_index
+from exdbsql.schema.model.text.expressions import referenced_columns
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN
 from exdbsql.schema.values.array import Array
 

@@ -12,8 +12,8 @@ from exdbsql.schema.credentials.keyring import Keyring
 from exdbsql.schema.credentials.passwords import parse_verifier
 from exdbsql.schema.errors import invalid_argument
 from exdbsql.schema.lexer.stored_names import bare_name
-from exdbsql.schema.model.access import ATTRIBUTES, PUBLIC, Access, Grant, ObjectKey, Role, initial_acl
-from exdbsql.schema.model.oids import derived_oid
+from exdbsql.schema.model.entries.oids import derived_oid
+from exdbsql.schema.model.objects.access import ATTRIBUTES, PUBLIC, Access, Grant, ObjectKey, Role, initial_acl
 from exdbsql.schema.types.acl_items import AclItem, quoted_role
 from exdbsql.schema.values.array import Array
 

@@ -11,9 +11,9 @@ from exdbsql.engine.query.catalog.source import CatalogSource, Rows, array, row
 from exdbsql.engine.query.functions.described import COMPARISONS
 from exdbsql.engine.query.functions.registry import REGISTRY, RoutineKind, Signature
 from exdbsql.schema.lexer.stored_names import bare_name, schema_of
-from exdbsql.schema.model.access import language_key
-from exdbsql.schema.model.oids import built_in_type_oid
-from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.entries.oids import built_in_type_oid
+from exdbsql.schema.model.objects.access import language_key
+from exdbsql.schema.model.objects.routines import Routine
 
 _MODES: Final = {"in": "i", "out": "o", "inout": "b", "variadic": "v", "table": "t"}
 _MODIFICATIONS: Final = {"read_only": "r", "shareable": "s", "read_write": "w"}

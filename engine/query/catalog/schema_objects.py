@@ -9,9 +9,9 @@ from exdbsql.schema.bound.binder import with_built_in_calls
 from exdbsql.schema.changes.statistics_changes import key_column
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import bare_name
-from exdbsql.schema.model.access import ObjectKey
-from exdbsql.schema.model.canonical import called_function
-from exdbsql.schema.model.schema_objects import PARTS, STATISTICS_KINDS, ExtendedStatistics, SchemaObject
+from exdbsql.schema.model.objects.access import ObjectKey
+from exdbsql.schema.model.objects.schema_objects import PARTS, STATISTICS_KINDS, ExtendedStatistics, SchemaObject
+from exdbsql.schema.model.text.canonical import called_function
 from exdbsql.schema.types.collations import is_collation
 from exdbsql.schema.values.array import Array
 

@@ -7,9 +7,9 @@ from exdbsql.engine.query.catalog.dependencies import Address, address_of
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows
 from exdbsql.schema.bound.refs import owned_ref
 from exdbsql.schema.lexer.stored_names import is_temporary_name, split_name
-from exdbsql.schema.model.access import INITIAL_ACCESS, Acl
-from exdbsql.schema.model.oids import derived_oid
-from exdbsql.schema.model.refs import Ref
+from exdbsql.schema.model.entries.oids import derived_oid
+from exdbsql.schema.model.entries.refs import Ref
+from exdbsql.schema.model.objects.access import INITIAL_ACCESS, Acl
 
 
 def _on_roles(source: CatalogSource, database: int, address: Address | None, names: Iterable[str], kind: str) -> Rows:

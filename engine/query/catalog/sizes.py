@@ -12,7 +12,7 @@ from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.tables.index import OUTSIDE, Index
 from exdbsql.engine.mvcc.tables.inverted_index import COMPANION
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.schema.model.table import IndexDef, Table
+from exdbsql.schema.model.objects.table import IndexDef, Table
 
 _PAGE_BYTES: Final = 8192
 _SAMPLED_WRITES: Final = 1000

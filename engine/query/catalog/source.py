@@ -10,11 +10,11 @@ from exdbsql.engine.query.functions.registry import REGISTRY, Entries
 from exdbsql.schema.bound.edges import referenced_key
 from exdbsql.schema.extensions.manifests import Manifest, manifests
 from exdbsql.schema.lexer.stored_names import TEMPORARY_SCHEMA, bare_name, is_temporary_name, split_name
-from exdbsql.schema.model.extensions import Extension
-from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.search_path import STORED_PATH, Names
-from exdbsql.schema.model.table import Column, ForeignKey, IndexDef, Sequence, Table, View
-from exdbsql.schema.model.triggers import Trigger
+from exdbsql.schema.model.names.search_path import STORED_PATH, Names
+from exdbsql.schema.model.objects.extensions import Extension
+from exdbsql.schema.model.objects.routines import Routine
+from exdbsql.schema.model.objects.table import Column, ForeignKey, IndexDef, Sequence, Table, View
+from exdbsql.schema.model.objects.triggers import Trigger
 from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.pseudo_types import parse_routine_type

@@ -9,7 +9,7 @@ from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.query.catalog import sizes
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, row
 from exdbsql.schema.lexer.stored_names import SYSTEM_SCHEMAS, bare_name
-from exdbsql.schema.model.access import ObjectKey
+from exdbsql.schema.model.objects.access import ObjectKey
 
 _FIGURES: Final[dict[str, Callable[[StoredTable], object]]] = {
     "n_tup_ins": lambda store: store.counts.inserted,

@@ -7,10 +7,19 @@ from functools import cache
 
 from exdbsql.schema.catalogs.declarations import system_relations
 from exdbsql.schema.lexer.stored_names import stored_name
-from exdbsql.schema.model.access import PUBLIC, STATISTICS_VIEWS, SUPERUSER, Access, Acl, Grant, ObjectKey, initial_acl
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.row_types import system_columns
-from exdbsql.schema.model.table import Table, TableKind, View
+from exdbsql.schema.model.objects.access import (
+    PUBLIC,
+    STATISTICS_VIEWS,
+    SUPERUSER,
+    Access,
+    Acl,
+    Grant,
+    ObjectKey,
+    initial_acl,
+)
+from exdbsql.schema.model.objects.row_types import system_columns
+from exdbsql.schema.model.objects.table import Table, TableKind, View
 from exdbsql.schema.structures.persistent_map import PersistentMap
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.standard_domains import STANDARD_DOMAINS

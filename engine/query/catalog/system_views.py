@@ -7,8 +7,8 @@ from exdbsql.engine.query.catalog.definitions import index_sql
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows
 from exdbsql.schema.changes.entries import security_of
 from exdbsql.schema.lexer.stored_names import bare_name
-from exdbsql.schema.model.access import ObjectKey
-from exdbsql.schema.model.table import Sequence
+from exdbsql.schema.model.objects.access import ObjectKey
+from exdbsql.schema.model.objects.table import Sequence
 
 
 def _owned(source: CatalogSource, kind: str, name: str) -> tuple[str, str, str]:

@@ -11,8 +11,8 @@ from exdbsql.engine.query.catalog.partitions import parent_trigger
 from exdbsql.engine.query.catalog.procedures import Procedure, Procedures
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, array, row
 from exdbsql.schema.lexer.identifiers import quote_name, quote_names, quote_text
-from exdbsql.schema.model.table import ForeignKey, ReferentialAction, Table
-from exdbsql.schema.model.triggers import Event, Trigger
+from exdbsql.schema.model.objects.table import ForeignKey, ReferentialAction, Table
+from exdbsql.schema.model.objects.triggers import Event, Trigger
 
 _EVENT_BITS: Final = {"INSERT": 4, "DELETE": 8, "UPDATE": 16, "TRUNCATE": 32}
 _TIMING_BITS: Final = {"BEFORE": 2, "AFTER": 0, "INSTEAD OF": 64}

@@ -14,10 +14,10 @@ from exdbsql.schema.catalogs.declarations import SystemRelation, system_row_type
 from exdbsql.schema.extensions.manifests import Manifest
 from exdbsql.schema.lexer.identifiers import array_type_name
 from exdbsql.schema.lexer.stored_names import bare_name
-from exdbsql.schema.model.access import ObjectKey
-from exdbsql.schema.model.oids import FIRST_USER_OID
-from exdbsql.schema.model.routine_lookup import difference_function
-from exdbsql.schema.model.table import Column
+from exdbsql.schema.model.entries.oids import FIRST_USER_OID
+from exdbsql.schema.model.names.routine_lookup import difference_function
+from exdbsql.schema.model.objects.access import ObjectKey
+from exdbsql.schema.model.objects.table import Column
 from exdbsql.schema.types.collations import is_collation
 from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.registry import TYPES, TypeDefinition

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.lexer.identifiers import quote_name, quote_names
-from exdbsql.schema.model.queries import parse_stored_query
+from exdbsql.schema.model.text.queries import parse_stored_query
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.tree import find_all
 

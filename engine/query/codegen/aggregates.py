@@ -43,7 +43,7 @@ from exdbsql.engine.query.ir.plan import (
 from exdbsql.engine.query.ir.volatility import differs_per_call, gives_the_same
 from exdbsql.engine.query.rules.costing.estimates import scans_by_rel
 from exdbsql.engine.query.runtime.spilling.hashing import partitions, partitions_of_keys
-from exdbsql.engine.txn.table_scan import TableScan
+from exdbsql.engine.txn.reading.table_scan import TableScan
 from exdbsql.schema.types.sql_types import NUMERIC
 
 if TYPE_CHECKING:

@@ -25,8 +25,8 @@ from exdbsql.engine.query.ir.volatility import called_routines, evaluated_parts,
 from exdbsql.engine.txn.lock_needs import key_columns
 from exdbsql.engine.txn.writes.conflicts import FEW_ROWS, arbiter_indexes
 from exdbsql.schema.isolation.lock_modes import PROBE, REPLACED, UPDATED
-from exdbsql.schema.model.partition_references import keys_to_rows
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.partitioning.partition_references import keys_to_rows
 
 
 def has_one_row(source: Plan) -> bool:

@@ -18,8 +18,8 @@ from exdbsql.engine.query.library.row_versions import RowFinder
 from exdbsql.engine.query.runtime.ordered_rows import merged_ranges
 from exdbsql.engine.query.runtime.ranges import KeyRanges, distinct_rows, distinct_tests, row_keys
 from exdbsql.engine.query.runtime.searches import Searcher
-from exdbsql.engine.txn.index_scan import by_keys, by_values
-from exdbsql.engine.txn.reads import primary_of
+from exdbsql.engine.txn.reading.index_scan import by_keys, by_values
+from exdbsql.engine.txn.reading.reads import primary_of
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.threads.recursion import recursive
 

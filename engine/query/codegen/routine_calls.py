@@ -16,7 +16,7 @@ from exdbsql.engine.query.ir.plan import AggregateCall, Scan, walk
 from exdbsql.engine.query.ir.statements import BoundStatement
 from exdbsql.engine.query.ir.volatility import evaluated_parts, is_volatile
 from exdbsql.engine.query.runtime.routines import Callee, RoutineAggregate
-from exdbsql.schema.model.partition_tree import with_partitions
+from exdbsql.schema.model.partitioning.partition_tree import with_partitions
 from exdbsql.schema.types.sql_types import BOOLEAN, UUID
 
 if TYPE_CHECKING:

@@ -9,8 +9,8 @@ from exdbsql.engine.query.codegen.streams import StreamCompiler
 from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.ir.plan import walk
 from exdbsql.engine.query.ir.statements import CheckedRow
-from exdbsql.engine.txn.constraints import partition_violation
-from exdbsql.schema.model.table import Table
+from exdbsql.engine.txn.integrity.constraints import partition_violation
+from exdbsql.schema.model.objects.table import Table
 
 
 def row_checks(

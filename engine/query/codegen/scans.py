@@ -32,7 +32,7 @@ from exdbsql.engine.query.ir.volatility import (
 )
 from exdbsql.engine.query.runtime.scans import count_in_index, filtered, filtered_by_key, scan_lazily
 from exdbsql.engine.query.runtime.spilling.hash_file import hash_table
-from exdbsql.engine.txn.table_scan import is_large
+from exdbsql.engine.txn.reading.table_scan import is_large
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.streams import StreamCompiler

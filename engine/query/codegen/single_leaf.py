@@ -14,7 +14,7 @@ from exdbsql.engine.query.ir import plan as p
 from exdbsql.engine.query.ir.expressions import Const, Param
 from exdbsql.engine.query.rules.access.partitions import leaf_paths
 from exdbsql.engine.query.rules.common import map_plans
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.objects.table import Table
 
 
 def in_single_leaf(plan: p.Plan, module: Module) -> tuple[p.Plan, list[str]]:

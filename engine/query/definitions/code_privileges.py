@@ -16,17 +16,17 @@ from exdbsql.schema.bound.binder import checked_definition
 from exdbsql.schema.errors import Error
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.lexer.tokens import Token, scan
-from exdbsql.schema.model.access import Requirement, schema_key
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.expressions import referenced_columns
-from exdbsql.schema.model.named_routines import named_objects
-from exdbsql.schema.model.partition_tree import partitions_of
-from exdbsql.schema.model.routine_types import POLYMORPHIC
-from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.search_path import note_names
-from exdbsql.schema.model.stored_texts import StoredText
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.entries.stored_texts import StoredText
+from exdbsql.schema.model.names.named_routines import named_objects
+from exdbsql.schema.model.names.search_path import note_names
+from exdbsql.schema.model.objects.access import Requirement, schema_key
+from exdbsql.schema.model.objects.routine_types import POLYMORPHIC
+from exdbsql.schema.model.objects.routines import Routine
+from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.partitioning.partition_tree import partitions_of
 from exdbsql.schema.model.table_rules import index_expressions
+from exdbsql.schema.model.text.expressions import referenced_columns
 from exdbsql.schema.types.domain_types import Domain
 
 

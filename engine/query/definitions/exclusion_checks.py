@@ -9,7 +9,7 @@ from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import bare_name, split_name
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import BUILT_IN_METHODS, Exclusion, IndexColumn, IndexDef
+from exdbsql.schema.model.objects.table import BUILT_IN_METHODS, Exclusion, IndexColumn, IndexDef
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.spans import OPERATORS
 

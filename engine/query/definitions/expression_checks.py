@@ -35,15 +35,15 @@ from exdbsql.engine.query.ir.volatility import called_routines, may_move
 from exdbsql.engine.query.semantics.operators import assigned, boolean
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError, invalid_object
-from exdbsql.schema.model.collate_clauses import collate_clauses
-from exdbsql.schema.model.dependencies import user_type
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.domains import as_table
-from exdbsql.schema.model.expressions import referenced_columns
-from exdbsql.schema.model.references import referenced_types
-from exdbsql.schema.model.routine_types import shown_type
-from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.table import Check, IndexDef, Table
+from exdbsql.schema.model.entries.dependencies import user_type
+from exdbsql.schema.model.objects.domains import as_table
+from exdbsql.schema.model.objects.routine_types import shown_type
+from exdbsql.schema.model.objects.routines import Routine
+from exdbsql.schema.model.objects.table import Check, IndexDef, Table
+from exdbsql.schema.model.text.collate_clauses import collate_clauses
+from exdbsql.schema.model.text.expressions import referenced_columns
+from exdbsql.schema.model.text.references import referenced_types
 from exdbsql.schema.types.domain_types import Domain, base_and_domain
 from exdbsql.schema.types.nested_types import is_user_defined
 from exdbsql.schema.types.pseudo_types import POLYMORPHIC

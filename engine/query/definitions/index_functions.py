@@ -26,7 +26,7 @@ from exdbsql.engine.query.semantics.padding_keys import unpadded_key
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import ORDERED_METHODS, IndexColumn, IndexDef, Table
+from exdbsql.schema.model.objects.table import ORDERED_METHODS, IndexColumn, IndexDef, Table
 from exdbsql.schema.model.table_rules import index_expressions
 from exdbsql.schema.types.number_types import with_any_digits
 from exdbsql.schema.types.sql_types import TEXT, SqlType

@@ -18,12 +18,12 @@ from exdbsql.engine.query.ir.plan import walk
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.lexer.stored_names import bare_name, schema_of, split_name, stored_schema
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.extensions import mentioned_extensions
-from exdbsql.schema.model.named_routines import named_objects, routine_texts
-from exdbsql.schema.model.partition_changes import PARTITIONED
-from exdbsql.schema.model.partition_tree import key_as_index
-from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.table import IndexDef, Table
+from exdbsql.schema.model.names.named_routines import named_objects, routine_texts
+from exdbsql.schema.model.objects.extensions import mentioned_extensions
+from exdbsql.schema.model.objects.routines import Routine
+from exdbsql.schema.model.objects.table import IndexDef, Table
+from exdbsql.schema.model.partitioning.partition_changes import PARTITIONED
+from exdbsql.schema.model.partitioning.partition_tree import key_as_index
 from exdbsql.schema.model.table_rules import index_expressions
 from exdbsql.schema.structures.persistent_map import persistent
 

@@ -7,11 +7,11 @@ from exdbsql.engine.query.ir.zone_dependence import evaluated_in_utc
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError, invalid_object
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.expressions import referenced_columns
-from exdbsql.schema.model.partition_tree import key_as_index
-from exdbsql.schema.model.partitions import KeyPart
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.objects.partitions import KeyPart
+from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.partitioning.partition_tree import key_as_index
 from exdbsql.schema.model.table_rules import require_order
+from exdbsql.schema.model.text.expressions import referenced_columns
 from exdbsql.schema.syntax.nodes import Collate
 from exdbsql.schema.syntax.parse import parse_expression
 from exdbsql.schema.syntax.tree import find_all

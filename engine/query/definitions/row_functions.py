@@ -28,8 +28,8 @@ from exdbsql.engine.query.definitions.expression_checks import check_is_volatile
 from exdbsql.engine.query.ir.statements import CheckedRow
 from exdbsql.engine.query.semantics import operators
 from exdbsql.schema.lexer.identifiers import quote_name
-from exdbsql.schema.model.domains import expanded
-from exdbsql.schema.model.table import Check, Table
+from exdbsql.schema.model.objects.domains import expanded
+from exdbsql.schema.model.objects.table import Check, Table
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.session_zone import in_utc
 

@@ -11,8 +11,8 @@ from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.domains import as_table, expanded
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.objects.domains import as_table, expanded
+from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.model.table_rules import index_expressions
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.nested_types import user_types

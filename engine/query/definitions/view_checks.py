@@ -6,8 +6,8 @@ from exdbsql.engine.query.binder.queries.view_rules import NO_COLUMNS, simple_vi
 from exdbsql.schema.changes.uses import views_reading
 from exdbsql.schema.errors import Error, NotSupportedError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.object_errors import undefined_column
-from exdbsql.schema.model.table import Table, View
+from exdbsql.schema.model.objects.object_errors import undefined_column
+from exdbsql.schema.model.objects.table import Table, View
 from exdbsql.schema.versioning.overrides import bind_stored
 
 

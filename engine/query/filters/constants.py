@@ -15,8 +15,8 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.identifiers import quote_name, quote_text
 from exdbsql.schema.lexer.stored_names import bare_name
-from exdbsql.schema.model.search_path import Names
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.names.search_path import Names
+from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import Placeholders, parse_expression
 from exdbsql.schema.syntax.tree import children, find_all, walk

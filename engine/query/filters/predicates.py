@@ -22,7 +22,7 @@ from exdbsql.schema.distribution.knowledge import SITE_FILTER, is_site_filter
 from exdbsql.schema.distribution.shipment import RowChoice, RowFilter
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax import tree
 from exdbsql.schema.syntax.parse import parse_expression

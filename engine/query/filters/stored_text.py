@@ -13,8 +13,8 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.layouts import Layout, labels_of
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.entries.layouts import Layout, labels_of
+from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import parse_expression
 from exdbsql.schema.syntax.unparse import unparse

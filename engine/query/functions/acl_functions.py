@@ -6,7 +6,7 @@ from exdbsql.engine.query.functions.registry import Cast, CastContext, Module
 from exdbsql.engine.query.functions.signatures import Function, calling
 from exdbsql.engine.query.ir.expressions import slots
 from exdbsql.schema.errors import DataError, NotSupportedError, invalid_argument
-from exdbsql.schema.model.access import Access
+from exdbsql.schema.model.objects.access import Access
 from exdbsql.schema.types.acl_items import LETTERS, AclItem
 from exdbsql.schema.types.sql_types import BOOLEAN, OID, TEXT, VARCHAR, SqlType, array_of
 from exdbsql.schema.values.array import Array

@@ -17,7 +17,7 @@ from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
 from exdbsql.schema.extensions.manifests import extensions
 from exdbsql.schema.lexer.identifiers import COLUMN_NAME_WORDS, FUNCTION_NAME_WORDS, RESERVED_WORDS
 from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA
-from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.model.names.search_path import Names
 from exdbsql.schema.types.catalog_types import INT2VECTOR, NUMBERED_ELEMENT, OIDVECTOR
 from exdbsql.schema.types.identifier_types import OID_ALIASES
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, CHAR, INTEGER, NAME, NUMERIC, OID, TEXT, SqlType, array_of

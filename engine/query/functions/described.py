@@ -16,7 +16,7 @@ from exdbsql.engine.query.functions.signatures import Function, Kind
 from exdbsql.engine.query.functions.standard_casts import NUMBER_LADDER
 from exdbsql.engine.query.library.growing_aggregates import REGRESSIONS
 from exdbsql.schema.extensions.manifests import Manifest
-from exdbsql.schema.model.routines import ESTIMATORS
+from exdbsql.schema.model.objects.routines import ESTIMATORS
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import (
     DOUBLE,

@@ -6,8 +6,14 @@ DDL only the names are known, which cannot tell a renamed field from a dropped a
 
 from collections.abc import Iterable, Iterator
 
-from exdbsql.schema.model.ddl_actions import DropColumn, RenameColumn, SetType
-from exdbsql.schema.model.ddl_statements import AlterTable, AlterType, AlterView, ChangeAttributes, DdlStatement
+from exdbsql.schema.model.statements.ddl_actions import DropColumn, RenameColumn, SetType
+from exdbsql.schema.model.statements.ddl_statements import (
+    AlterTable,
+    AlterType,
+    AlterView,
+    ChangeAttributes,
+    DdlStatement,
+)
 from exdbsql.schema.types.composite_types import Composite
 
 Origins = list[tuple[int, bool] | None]

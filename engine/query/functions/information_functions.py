@@ -8,7 +8,7 @@ from itertools import product
 from typing import Final
 
 from exdbsql.engine.query.functions.registry import Module, Signature
-from exdbsql.schema.model.triggers import BUILT_IN_TRIGGER_FUNCTIONS
+from exdbsql.schema.model.objects.triggers import BUILT_IN_TRIGGER_FUNCTIONS
 from exdbsql.schema.types.catalog_types import INT2VECTOR
 from exdbsql.schema.types.identifier_types import OID_ALIASES
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, INTEGER, NAME, OID, REGCLASS, TEXT, SqlType, array_of

@@ -19,7 +19,7 @@ from exdbsql.engine.query.functions.conversions import can_convert_implicitly, c
 from exdbsql.engine.query.functions.registry import folder_of
 from exdbsql.engine.query.ir.expressions import slots
 from exdbsql.schema.extensions.declared_settings import DeclaredSetting
-from exdbsql.schema.model.routines import Volatility
+from exdbsql.schema.model.objects.routines import Volatility
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.sql_types import CHAR, DOUBLE, TEXT, TIMESTAMP, TIMESTAMPTZ, SqlType, array_of
 from exdbsql.schema.versioning.overrides import overridable

@@ -20,9 +20,9 @@ from exdbsql.engine.txn.routine_host import RoutineHost
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ConflictError, Error, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.domains import expanded
-from exdbsql.schema.model.row_types import relation_of, row_type_name
-from exdbsql.schema.model.search_path import find_type, note_names
+from exdbsql.schema.model.names.search_path import find_type, note_names
+from exdbsql.schema.model.objects.domains import expanded
+from exdbsql.schema.model.objects.row_types import relation_of, row_type_name
 from exdbsql.schema.types.composite_types import Composite, composite_type
 from exdbsql.schema.types.nested_types import is_user_defined, user_types, with_element, with_parts
 from exdbsql.schema.types.sql_types import SqlType, record_of

@@ -18,7 +18,7 @@ from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.lexer.tokens import scan
 from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.search_path import note_names
+from exdbsql.schema.model.names.search_path import note_names
 
 IN_SESSION: Final = "in_session"
 """The name of an optional last entry in `Call.names`. Unlike the first entry, it uses the session's current search

@@ -12,8 +12,8 @@ from typing import Any, Final, Literal
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.immutable import immutable
 from exdbsql.engine.query.ir.plan import CHILD_FIELDS, OutputColumn, Plan
-from exdbsql.schema.model.table import Table, UniqueKey
-from exdbsql.schema.model.triggers import Event, Trigger
+from exdbsql.schema.model.objects.table import Table, UniqueKey
+from exdbsql.schema.model.objects.triggers import Event, Trigger
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.sql_types import SqlType
 

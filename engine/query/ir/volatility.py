@@ -32,8 +32,8 @@ from exdbsql.engine.query.ir.plan import (
 )
 from exdbsql.engine.query.ir.statements import BoundStatement, as_tuple
 from exdbsql.schema.errors import NotSupportedError
-from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.system_tables import SYSTEM_TABLE_FUNCTIONS
+from exdbsql.schema.model.objects.routines import Routine
+from exdbsql.schema.model.objects.system_tables import SYSTEM_TABLE_FUNCTIONS
 
 _PARTIAL_FUNCTIONS: Final = frozenset(
     (

@@ -7,7 +7,7 @@ from typing import Any, Final
 from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.partitions.bounds import bounds_of, projection
-from exdbsql.engine.txn.reads import Reads
+from exdbsql.engine.txn.reading.reads import Reads
 from exdbsql.engine.txn.system.transaction_ids import FIRST_NORMAL_ID
 from exdbsql.engine.txn.system.update_counts import update_count
 from exdbsql.engine.txn.transaction import Transaction

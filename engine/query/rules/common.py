@@ -14,7 +14,7 @@ from exdbsql.engine.query.binder.index_matching import BoundIndex, Matcher
 from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.ir.plan import Access, Plan, Scan, holds_plan, plan_fields
 from exdbsql.engine.query.ir.statements import STATEMENT_FIELDS, Change, map_children
-from exdbsql.schema.model.table import IndexDef, Table
+from exdbsql.schema.model.objects.table import IndexDef, Table
 from exdbsql.schema.threads.recursion import recursive
 
 Part = TypeVar("Part", bound=Plan | Change)

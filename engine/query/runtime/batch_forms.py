@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn.reads import Reads
+from exdbsql.engine.txn.reading.reads import Reads
 from exdbsql.schema.threads.preemption import give_way
 
 _LEAST_ROWS: Final = 32

@@ -8,10 +8,10 @@ from collections.abc import Iterable, Sequence
 from hashlib import blake2b
 from typing import Any
 
-from exdbsql.engine.txn.table_scan import StreamingScan
+from exdbsql.engine.txn.reading.table_scan import StreamingScan
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.errors import NotSupportedError
-from exdbsql.schema.model.access import ObjectKey
+from exdbsql.schema.model.objects.access import ObjectKey
 from exdbsql.schema.model.row_security import require_unrestricted
 from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.codec import pack

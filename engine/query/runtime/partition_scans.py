@@ -11,7 +11,7 @@ from exdbsql.engine.partitions.bounds import RangeBounds, projection
 from exdbsql.engine.partitions.tree import Leaf, PartitionTree
 from exdbsql.engine.query.ir.plan import RangeAccess
 from exdbsql.engine.query.runtime.ordered_rows import range_order
-from exdbsql.engine.txn.reads import Reads
+from exdbsql.engine.txn.reading.reads import Reads
 from exdbsql.schema.threads.preemption import yielding
 
 Read = Callable[[Leaf], Iterable[Any]]

@@ -21,7 +21,7 @@ from exdbsql.engine.query.runtime.key_intervals import (
     intervals,
     point,
 )
-from exdbsql.engine.txn.reads import Reads
+from exdbsql.engine.txn.reading.reads import Reads
 from exdbsql.schema.threads.preemption import yielding
 
 Part = tuple[Any, ...]

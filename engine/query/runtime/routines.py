@@ -5,8 +5,8 @@ from typing import Any, NamedTuple
 
 from exdbsql.engine.query.runtime.window_ranges import SKIPPED
 from exdbsql.engine.txn.routine_host import RoutineCall, RoutineFunction
-from exdbsql.schema.model.access import SUPERUSER, ObjectKey
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.objects.access import SUPERUSER, ObjectKey
 
 IsolatedCompiler = Callable[[Dictionary, RoutineCall], RoutineFunction]
 _isolated_compilers: list[IsolatedCompiler] = []

@@ -18,10 +18,10 @@ from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.partitions.tree import Leaf
 from exdbsql.engine.query.ir.plan import RowLock
-from exdbsql.engine.txn.constraints import write_conflict
+from exdbsql.engine.txn.certifying.moved_rows import moved_keys
+from exdbsql.engine.txn.integrity.constraints import write_conflict
 from exdbsql.engine.txn.large.backlog import room_for
 from exdbsql.engine.txn.large.pending_rows import BATCH_BYTES
-from exdbsql.engine.txn.moved_rows import moved_keys
 from exdbsql.engine.txn.row_locker import RowLocker
 from exdbsql.engine.txn.row_locks import changed_rows, follow_moves, lock_rows
 from exdbsql.engine.txn.transaction import Transaction
@@ -29,7 +29,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ConflictError, OperationalError
 from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED, SERIALIZABLE
 from exdbsql.schema.isolation.lock_modes import KEY_SHARE, ROW_STRENGTHS, SHARED
-from exdbsql.schema.model.table import TableKind
+from exdbsql.schema.model.objects.table import TableKind
 from exdbsql.schema.threads.preemption import give_way
 from exdbsql.schema.types.value_size import memory_size
 

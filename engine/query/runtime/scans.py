@@ -11,9 +11,9 @@ from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.storage import Select, Storage
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn.reads import Reads
+from exdbsql.engine.txn.reading.reads import Reads
+from exdbsql.engine.txn.reading.table_scan import is_large, reads_disk
 from exdbsql.engine.txn.serializable import SerializableTransaction
-from exdbsql.engine.txn.table_scan import is_large, reads_disk
 
 _FIRST_BATCH: Final = 8
 _LAZY_SHARE: Final = 32

@@ -10,7 +10,7 @@ from exdbsql.engine.mvcc.tables.shortcuts import SHORT_RANGE
 from exdbsql.engine.mvcc.tables.storage import NEWEST
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.query.runtime.scans import scan_lazily
-from exdbsql.engine.txn.reads import Reads
+from exdbsql.engine.txn.reading.reads import Reads
 
 _FEW_ROWS: Final = 1000
 _SHARE: Final = 2

@@ -5,7 +5,7 @@ from typing import Any, TypeVar
 
 from exdbsql.engine.query.semantics.plan_dependencies import PlanDependencies, name_states, recorded_names
 from exdbsql.engine.query.semantics.plan_shapes import make_room
-from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.model.names.search_path import Names
 from exdbsql.schema.values import date_style
 
 T = TypeVar("T")

@@ -11,8 +11,8 @@ from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.txn.routine_host import RoutineCall
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.search_path import Names
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.names.search_path import Names
+from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.collations import (
     CODE_POINT_COLLATIONS,

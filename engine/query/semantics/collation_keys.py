@@ -35,7 +35,7 @@ from exdbsql.engine.query.semantics.nondeterministic import EqualityKeys, KeyFun
 from exdbsql.engine.query.semantics.padding_keys import has_mixed_padding, unpadded_key, with_padding_keys
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import PADDING_RULE, IndexColumn, Table
+from exdbsql.schema.model.objects.table import PADDING_RULE, IndexColumn, Table
 from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.collations import is_nondeterministic
 from exdbsql.schema.types.sql_types import TEXT

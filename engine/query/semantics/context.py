@@ -25,12 +25,12 @@ from exdbsql.schema.catalogs.read_only import refuse_system_relation
 from exdbsql.schema.errors import DatabaseError, Hint, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, split_name
-from exdbsql.schema.model.access import ObjectKey, Requirement
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.row_types import relation_of
-from exdbsql.schema.model.search_path import ALL_NAMES, STORED_PATH, Names, note_names
-from exdbsql.schema.model.table import Table, View
+from exdbsql.schema.model.names.search_path import ALL_NAMES, STORED_PATH, Names, note_names
+from exdbsql.schema.model.objects.access import ObjectKey, Requirement
+from exdbsql.schema.model.objects.routines import Routine
+from exdbsql.schema.model.objects.row_types import relation_of
+from exdbsql.schema.model.objects.table import Table, View
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import ParsedStatement, Placeholders

@@ -12,7 +12,7 @@ from exdbsql.schema.catalogs.declarations import stored_system_relation
 from exdbsql.schema.errors import DatabaseError
 from exdbsql.schema.lexer.identifiers import split_identifiers
 from exdbsql.schema.lexer.stored_names import SYSTEM_SCHEMAS
-from exdbsql.schema.model.search_path import ALL_NAMES, note_names
+from exdbsql.schema.model.names.search_path import ALL_NAMES, note_names
 from exdbsql.schema.types.pseudo_types import parse_routine_type
 from exdbsql.schema.types.sql_types import CHAR, TEXT, SqlType, array_of
 from exdbsql.schema.values.object_names import is_oid_text

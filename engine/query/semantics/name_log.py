@@ -10,9 +10,9 @@ from dataclasses import field
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from exdbsql.engine.query.ir.expressions import Expr
-from exdbsql.schema.model.refs import Ref
-from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.model.entries.refs import Ref
+from exdbsql.schema.model.names.search_path import Names
+from exdbsql.schema.model.objects.routines import Routine
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import SqlType

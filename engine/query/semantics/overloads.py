@@ -10,7 +10,7 @@ from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.semantics.partition_rows import is_partition_row
 from exdbsql.engine.query.semantics.polymorphism import element_of, polymorphism
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.routines import Argument, Routine
+from exdbsql.schema.model.objects.routines import Argument, Routine
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.pseudo_types import POLYMORPHIC, is_polymorphic
 from exdbsql.schema.types.registry import TYPES

@@ -5,9 +5,9 @@ from collections.abc import Sequence
 from exdbsql.engine.query.functions.conversions import shape_of
 from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.partition_tree import ancestors_of
-from exdbsql.schema.model.row_types import relation_of
-from exdbsql.schema.model.search_path import note_names
+from exdbsql.schema.model.names.search_path import note_names
+from exdbsql.schema.model.objects.row_types import relation_of
+from exdbsql.schema.model.partitioning.partition_tree import ancestors_of
 from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.sql_types import SqlType
 

@@ -8,7 +8,7 @@ from exdbsql.engine.txn.routine_host import RoutineCall, Variable, Variables
 from exdbsql.schema.lexer.statements import StatementText, split_statements
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.objects.routines import Routine
 
 
 def body_statements(routine: Routine) -> list[StatementText]:

@@ -19,9 +19,9 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import Hint
 from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.lexer.stored_names import TEMPORARY_SCHEMA, bare_name, split_name
-from exdbsql.schema.model.oids import Oids
-from exdbsql.schema.model.row_types import relation_of
-from exdbsql.schema.model.table import Table, View
+from exdbsql.schema.model.entries.oids import Oids
+from exdbsql.schema.model.objects.row_types import relation_of
+from exdbsql.schema.model.objects.table import Table, View
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.composite_types import Composite

@@ -13,7 +13,7 @@ from exdbsql.schema.types.codec import pack, unpack_tuples
 from exdbsql.schema.types.value_size import memory_size
 
 if TYPE_CHECKING:
-    from exdbsql.engine.txn.state import EngineState
+    from exdbsql.engine.txn.shared.state import EngineState
     from exdbsql.engine.txn.transaction import Transaction
 
 _MOST_BYTES: Final = 32 << 20

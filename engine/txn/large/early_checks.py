@@ -17,15 +17,15 @@ from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn import constraints
-from exdbsql.engine.txn.foreign_key_checks import made_values, new_orphans, relied_on, removal_of, subject_of
-from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph, Reference, Waivers
+from exdbsql.engine.txn.integrity import constraints
+from exdbsql.engine.txn.integrity.foreign_key_checks import made_values, new_orphans, relied_on, removal_of, subject_of
+from exdbsql.engine.txn.integrity.foreign_keys import ForeignKeyGraph, Reference, Waivers
 from exdbsql.engine.txn.large.proofs import Check, Known, Proof, Proofs
 from exdbsql.engine.txn.large.removals import Removal, in_steps
-from exdbsql.schema.model.table import REPLICATED
+from exdbsql.schema.model.objects.table import REPLICATED
 
 if TYPE_CHECKING:
-    from exdbsql.engine.txn.state import EngineState
+    from exdbsql.engine.txn.shared.state import EngineState
 
 _LOOKUPS_PER_STEP: Final = 128
 _SEARCHES_PER_STEP: Final = 16

@@ -19,12 +19,12 @@ from exdbsql.engine.txn.large.spilling import (
 )
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.memory.disposal import dispose_of
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.threads.preemption import give_way, preempted
 from exdbsql.schema.types.column_batches import BATCH_ROWS, pack_batches, unpack_batch
 
 if TYPE_CHECKING:
-    from exdbsql.engine.txn.state import EngineState
+    from exdbsql.engine.txn.shared.state import EngineState
 
 BATCH_BYTES: Final = 1 << 20
 ONE_BATCH: Final = 128

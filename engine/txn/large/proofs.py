@@ -16,11 +16,11 @@ from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.staged_batch import batch_in_memory
 from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn.foreign_keys import Waivers
+from exdbsql.engine.txn.integrity.foreign_keys import Waivers
 from exdbsql.schema.threads.steps import Steps
 
 if TYPE_CHECKING:
-    from exdbsql.engine.txn.state import EngineState
+    from exdbsql.engine.txn.shared.state import EngineState
 
 KEYS_PER_STEP: Final = 500
 

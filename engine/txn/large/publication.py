@@ -32,7 +32,7 @@ from exdbsql.engine.txn.large.spilling import spill_table
 from exdbsql.schema.threads.preemption import yielding
 
 if TYPE_CHECKING:
-    from exdbsql.engine.txn.state import EngineState
+    from exdbsql.engine.txn.shared.state import EngineState
     from exdbsql.engine.txn.transaction import Transaction
 
 

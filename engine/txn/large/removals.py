@@ -10,12 +10,12 @@ from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn.foreign_key_checks import written_parents
-from exdbsql.engine.txn.foreign_keys import Reference, Value
+from exdbsql.engine.txn.integrity.foreign_key_checks import written_parents
+from exdbsql.engine.txn.integrity.foreign_keys import Reference, Value
 from exdbsql.engine.txn.large.proofs import KEYS_PER_STEP, Check, Known
 
 if TYPE_CHECKING:
-    from exdbsql.engine.txn.state import EngineState
+    from exdbsql.engine.txn.shared.state import EngineState
 
 
 class Removal(NamedTuple):

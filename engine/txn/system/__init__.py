@@ -1,1 +1,1 @@
-"""What the system tables (:mod:`exdbsql.schema.model.system_tables`) record, and the rules for changing it."""
+"""What the system tables (:mod:`exdbsql.schema.model.objects.system_tables`) record, and the rules for changing it."""

@@ -10,7 +10,7 @@
 from collections.abc import Sequence
 from typing import Any, Final
 
-from exdbsql.engine.txn.state import EngineState
+from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.engine.txn.system.slots import changing, follow_slots
 from exdbsql.engine.txn.system.transaction_ids import TransactionIds
 from exdbsql.engine.txn.system.update_counts import counting, sweeping

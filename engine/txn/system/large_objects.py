@@ -10,14 +10,14 @@ from typing import Any, Final
 
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn import constraints
+from exdbsql.engine.txn.integrity import constraints
 from exdbsql.engine.txn.row_locks import catch_up, lock_rows
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import IntegrityError, NotSupportedError, OperationalError, invalid_argument
 from exdbsql.schema.isolation.lock_modes import FOR_UPDATE
-from exdbsql.schema.model.large_objects import MAX_BYTES, PAGE_BYTES, LargeObject, missing_object
-from exdbsql.schema.model.system_tables import LARGE_OBJECT_PAGES, LARGE_OBJECTS
+from exdbsql.schema.model.objects.large_objects import MAX_BYTES, PAGE_BYTES, LargeObject, missing_object
+from exdbsql.schema.model.objects.system_tables import LARGE_OBJECT_PAGES, LARGE_OBJECTS
 from exdbsql.schema.threads.preemption import give_way, preempted
 
 _NEW_OIDS: Final = range(2**14, 2**31)

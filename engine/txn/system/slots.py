@@ -9,9 +9,9 @@ from typing import Any, Final, NamedTuple
 from exdbsql.engine.history.reader import Reader
 from exdbsql.engine.history.segments import Segment
 from exdbsql.engine.txn.commits import Changes
-from exdbsql.engine.txn.state import EngineState
+from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.schema.errors import ProtocolError
-from exdbsql.schema.model.system_tables import SLOTS
+from exdbsql.schema.model.objects.system_tables import SLOTS
 
 
 class Slot(NamedTuple):

@@ -21,18 +21,18 @@ from typing import Any, Final
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.overlay import Overlay
 from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.engine.txn.certifying.serialized_read_set import MAX_GUARDED, SerializedReads, serialize_reads
 from exdbsql.engine.txn.event_state import EventState
-from exdbsql.engine.txn.read_set import TableReads
-from exdbsql.engine.txn.serialized_read_set import MAX_GUARDED, SerializedReads, serialize_reads
+from exdbsql.engine.txn.reading.read_set import TableReads
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.changes.sealing import with_verifiers
 from exdbsql.schema.credentials.keyring import encrypt
 from exdbsql.schema.dictionary_wire import dictionary_to_wire
 from exdbsql.schema.lexer.stored_names import split_name
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.objects.system_tables import EVENTS, NODE_EVENTS
+from exdbsql.schema.model.objects.table import REPLICATED, Table
 from exdbsql.schema.model.published import is_publishable
-from exdbsql.schema.model.system_tables import EVENTS, NODE_EVENTS
-from exdbsql.schema.model.table import REPLICATED, Table
 from exdbsql.schema.types.codec import pack
 
 _EVENT_BYTES: Final = 64 << 10

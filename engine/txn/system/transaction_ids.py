@@ -11,11 +11,11 @@ from typing import Final, NamedTuple
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.storage import NEWEST
 from exdbsql.engine.txn.commits import Changes
-from exdbsql.engine.txn.state import EngineState
+from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import OperationalError, invalid_argument
-from exdbsql.schema.model.system_tables import ASSIGNED_IDS, OUTCOMES
+from exdbsql.schema.model.objects.system_tables import ASSIGNED_IDS, OUTCOMES
 
 FIRST_NORMAL_ID: Final = 3
 """PostgreSQL reserves 0 for no transaction, and 1 and 2 for rows that every snapshot sees."""

@@ -12,10 +12,10 @@ from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.storage import NEWEST
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.commits import Changes, changes_of
-from exdbsql.engine.txn.state import EngineState
+from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.model.system_tables import COUNTED_TABLES, UPDATE_COUNTS
-from exdbsql.schema.model.table import REPLICATED
+from exdbsql.schema.model.objects.system_tables import COUNTED_TABLES, UPDATE_COUNTS
+from exdbsql.schema.model.objects.table import REPLICATED
 from exdbsql.schema.types.codec import pack, unpack_tuples
 
 _SWEPT_AT_ONCE: Final = 500

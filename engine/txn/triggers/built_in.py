@@ -6,7 +6,7 @@ from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.txn.routine_host import TriggerCall, TriggerFunction
 from exdbsql.schema.errors import OperationalError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import bare_name
-from exdbsql.schema.model.triggers import BUILT_IN_TRIGGER_FUNCTIONS
+from exdbsql.schema.model.objects.triggers import BUILT_IN_TRIGGER_FUNCTIONS
 from exdbsql.schema.sqlstate import UNDEFINED_FUNCTION
 
 _PROTOCOL_VIOLATED: Final = "39P01"

@@ -11,9 +11,9 @@ from exdbsql.engine.txn.triggers.relations import CompiledTrigger
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.partition_changes import detached_leaves, narrowed_leaves
-from exdbsql.schema.model.partition_tree import partitions_of, subtree_of
-from exdbsql.schema.model.triggers import Trigger
+from exdbsql.schema.model.objects.triggers import Trigger
+from exdbsql.schema.model.partitioning.partition_changes import detached_leaves, narrowed_leaves
+from exdbsql.schema.model.partitioning.partition_tree import partitions_of, subtree_of
 from exdbsql.schema.sqlstate import OBJECT_IN_USE
 from exdbsql.schema.threads.preemption import give_way, preempted
 

@@ -14,7 +14,7 @@ from exdbsql.engine.txn.large.backlog import Backlog
 from exdbsql.engine.txn.routine_host import TriggerFunction
 from exdbsql.engine.txn.triggers import deferred
 from exdbsql.engine.txn.triggers.relations import CompiledTrigger, EventTriggers
-from exdbsql.schema.model.access import denied
+from exdbsql.schema.model.objects.access import denied
 from exdbsql.schema.threads.preemption import give_way, preempted
 
 if TYPE_CHECKING:

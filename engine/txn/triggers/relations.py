@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Final, get_args
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.txn.routine_host import TriggerCall, TriggerFunction
 from exdbsql.engine.txn.triggers.built_in import built_in_function
-from exdbsql.schema.model.table import Table
-from exdbsql.schema.model.triggers import BUILT_IN_TRIGGER_FUNCTIONS, Event
+from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.objects.triggers import BUILT_IN_TRIGGER_FUNCTIONS, Event
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 if TYPE_CHECKING:

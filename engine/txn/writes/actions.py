@@ -11,22 +11,22 @@ from typing import TYPE_CHECKING, Final
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.partitions.bounds import admits
-from exdbsql.engine.txn.constraints import partition_violation
-from exdbsql.engine.txn.foreign_keys import Reference
+from exdbsql.engine.txn.integrity.constraints import partition_violation
+from exdbsql.engine.txn.integrity.foreign_keys import Reference
+from exdbsql.engine.txn.integrity.reference_casts import cascaded
 from exdbsql.engine.txn.large import pending_rows
 from exdbsql.engine.txn.large.backlog import gathered
-from exdbsql.engine.txn.reference_casts import cascaded
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.triggers.events import Events, RowEvent, fire
 from exdbsql.engine.txn.waivers import is_enforced, waive
 from exdbsql.engine.txn.writes.partitions import PartitionWriter, in_root, routing_of
 from exdbsql.engine.txn.writes.references import Child, Gone, check_children, check_references, locked_children
 from exdbsql.schema.isolation.lock_modes import KEY_SHARE, REPLACED, UPDATED
-from exdbsql.schema.model.access import ObjectKey
-from exdbsql.schema.model.partition_references import all_copies
-from exdbsql.schema.model.partition_tree import original_of
+from exdbsql.schema.model.objects.access import ObjectKey
+from exdbsql.schema.model.objects.table import ReferentialAction
+from exdbsql.schema.model.partitioning.partition_references import all_copies
+from exdbsql.schema.model.partitioning.partition_tree import original_of
 from exdbsql.schema.model.published import require_identity
-from exdbsql.schema.model.table import ReferentialAction
 from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 
 if TYPE_CHECKING:

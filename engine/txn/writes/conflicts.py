@@ -7,8 +7,8 @@ from typing import Any, Final
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn import constraints
-from exdbsql.engine.txn.exclusions import seen_conflict
+from exdbsql.engine.txn.integrity import constraints
+from exdbsql.engine.txn.integrity.exclusions import seen_conflict
 from exdbsql.engine.txn.lock_needs import NewValues, new_values, rows_of, value_lock
 from exdbsql.engine.txn.row_locker import NEW_KEY, Need
 from exdbsql.engine.txn.row_locks import catch_up, changed_rows

@@ -15,16 +15,16 @@ from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.catalog import Catalog
 from exdbsql.engine.partitions.bounds import admits
 from exdbsql.engine.partitions.tree import Leaf, PartitionTree, tree_of
-from exdbsql.engine.txn.constraints import partition_violation
+from exdbsql.engine.txn.integrity.constraints import partition_violation
 from exdbsql.engine.txn.row_locks import Recheck, follow_moves, lock_rows, rechecked
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.triggers.relations import NO_TRIGGERS, EventTriggers
 from exdbsql.engine.txn.writes.conflicts import find_conflict, lock_proposed
 from exdbsql.engine.txn.writes.rows import Changed
 from exdbsql.schema.errors import NotSupportedError
+from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.objects.triggers import Event
 from exdbsql.schema.model.published import require_identity
-from exdbsql.schema.model.table import Table
-from exdbsql.schema.model.triggers import Event
 from exdbsql.schema.threads.preemption import yielding
 
 if TYPE_CHECKING:

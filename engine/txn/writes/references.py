@@ -1,6 +1,7 @@
 """Checks foreign keys against the transaction's view, and takes the locks that keep them valid.
 
-The commit checks deferred keys and the changes of concurrent transactions (:mod:`exdbsql.engine.txn.foreign_key_checks`).
+The commit checks deferred keys and the changes of concurrent transactions
+(:mod:`exdbsql.engine.txn.integrity.foreign_key_checks`).
 """
 
 from collections.abc import Iterable, Sequence
@@ -10,21 +11,21 @@ from itertools import filterfalse
 
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.deferral import named_constraints
-from exdbsql.engine.txn.foreign_key_checks import left_behind, orphaned_values
-from exdbsql.engine.txn.foreign_keys import Reference, Value
+from exdbsql.engine.txn.integrity import constraints
+from exdbsql.engine.txn.integrity.foreign_key_checks import left_behind, orphaned_values
+from exdbsql.engine.txn.integrity.foreign_keys import Reference, Value
 from exdbsql.engine.txn.large.backlog import Backlog, gathered
 from exdbsql.engine.txn.lock_needs import row_changes, rows_of
+from exdbsql.engine.txn.reading.table_scan import reads_disk
 from exdbsql.engine.txn.row_locks import catch_up, changed_rows, lock_rows
-from exdbsql.engine.txn.table_scan import reads_disk
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.waivers import is_enforced, waive, waivers_of
 from exdbsql.engine.txn.writes.rows import Changed
 from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
 from exdbsql.schema.isolation.lock_modes import KEY_SHARE
-from exdbsql.schema.model.partition_references import all_copies
-from exdbsql.schema.model.table import UniqueKey
+from exdbsql.schema.model.objects.table import UniqueKey
+from exdbsql.schema.model.partitioning.partition_references import all_copies
 from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 
 Gone = dict[Value, Row | None]

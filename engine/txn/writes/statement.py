@@ -19,7 +19,7 @@ from typing import Any, NamedTuple, Self
 from exdbsql.engine.mvcc.base.keys import same
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn import constraints
+from exdbsql.engine.txn.integrity import constraints
 from exdbsql.engine.txn.large.backlog import Backlog, Keys, Part, RowsByKey, bounded_keys, bounded_rows, room_for
 from exdbsql.engine.txn.lock_needs import rows_of
 from exdbsql.engine.txn.row_locks import catch_up
@@ -31,7 +31,7 @@ from exdbsql.engine.txn.writes.actions import awaits_later_rows, run_after
 from exdbsql.engine.txn.writes.rows import Changed, check_keys, insert_rows
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.isolation.lock_modes import REPLACED
-from exdbsql.schema.model.triggers import Event
+from exdbsql.schema.model.objects.triggers import Event
 from exdbsql.schema.threads.preemption import give_way, preempted
 
 _NO_TRANSITION = Transition()

@@ -22,7 +22,7 @@ from exdbsql.commands.configuration.setting_types import Setting
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, ProgrammingError
 from exdbsql.schema.lexer.identifiers import MAX_NAME_BYTES
-from exdbsql.schema.model.access import SUPERUSER, denied
+from exdbsql.schema.model.objects.access import SUPERUSER, denied
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.values.date_style import DateStyle, parse_date_style
 from exdbsql.schema.values.session_zone import parse_zone

@@ -44,8 +44,8 @@ from exdbsql.schema.errors import (
 )
 from exdbsql.schema.isolation.lock_modes import ACCESS_SHARE_LOCK
 from exdbsql.schema.lexer.identifiers import did_you_mean, quote_names
+from exdbsql.schema.model.objects.table import REPLICATED, Column, Identity, Table
 from exdbsql.schema.model.row_security import is_restricted
-from exdbsql.schema.model.table import REPLICATED, Column, Identity, Table
 from exdbsql.schema.types.wider_types import includes
 from exdbsql.schema.values.object_names import with_names
 
@@ -400,8 +400,8 @@ def _condition(
         return None
     from exdbsql.engine.query.bound.literals import with_iso_dates
     from exdbsql.engine.query.definitions.row_functions import condition_function
-    from exdbsql.schema.model.expressions import check_expression
-    from exdbsql.schema.model.stored_texts import StoredText
+    from exdbsql.schema.model.entries.stored_texts import StoredText
+    from exdbsql.schema.model.text.expressions import check_expression
 
     names = [column.name for column in columns]
     text = check_expression(copy.where, table.name, table.column_names)

@@ -14,7 +14,7 @@ from exdbsql.schema import sqlstate as states
 from exdbsql.schema.catalogs.declarations import stored_system_relation
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.identifiers import quote_names
-from exdbsql.schema.model.row_types import system_table
+from exdbsql.schema.model.objects.row_types import system_table
 
 
 class CopyOut:

@@ -9,8 +9,8 @@ from exdbsql.commands.syntax.control import InvalidateConstraints
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.isolation.lock_modes import SHARE_UPDATE_EXCLUSIVE_LOCK
-from exdbsql.schema.model.ddl_actions import ValidateConstraint
-from exdbsql.schema.model.ddl_statements import AlterTable
+from exdbsql.schema.model.statements.ddl_actions import ValidateConstraint
+from exdbsql.schema.model.statements.ddl_statements import AlterTable
 
 
 def invalidate_constraints(session: CommandSession, statement: InvalidateConstraints) -> int:

@@ -32,9 +32,9 @@ from exdbsql.schema.errors import IntegrityError, ProgrammingError, invalid_tabl
 from exdbsql.schema.extensions.manifests import listing
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import schema_of
-from exdbsql.schema.model.ddl_statements import CreateTable
-from exdbsql.schema.model.domains import as_table
-from exdbsql.schema.model.table import Column, Table
+from exdbsql.schema.model.objects.domains import as_table
+from exdbsql.schema.model.objects.table import Column, Table
+from exdbsql.schema.model.statements.ddl_statements import CreateTable
 from exdbsql.schema.notices import Notice
 from exdbsql.schema.sqlstate import SYNTAX_ERROR
 from exdbsql.schema.threads.preemption import yielding

@@ -17,9 +17,9 @@ from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.isolation.lock_modes import ACCESS_SHARE_LOCK, EXCLUSIVE
 from exdbsql.schema.lexer.stored_names import bare_name
-from exdbsql.schema.model.ddl_statements import CreateTable, CreateTableLike
-from exdbsql.schema.model.stored_texts import texts_of
-from exdbsql.schema.model.table import Column, Table, TableKind
+from exdbsql.schema.model.entries.stored_texts import texts_of
+from exdbsql.schema.model.objects.table import Column, Table, TableKind
+from exdbsql.schema.model.statements.ddl_statements import CreateTable, CreateTableLike
 from exdbsql.schema.types.catalog_types import CatalogType
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.versioning.overrides import in_startup_schema

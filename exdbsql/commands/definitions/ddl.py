@@ -29,7 +29,9 @@ from exdbsql.schema.changes.ownership import authorize_ddl
 from exdbsql.schema.changes.skipped_clauses import without_skipped_clauses
 from exdbsql.schema.errors import ConflictError, Error, NotSupportedError, OperationalError
 from exdbsql.schema.lexer.stored_names import bare_name, is_temporary_name
-from exdbsql.schema.model.ddl_statements import (
+from exdbsql.schema.model.objects.table import REPLICATED
+from exdbsql.schema.model.published import published_as
+from exdbsql.schema.model.statements.ddl_statements import (
     AccessChange,
     AlterDatabase,
     AlterDomain,
@@ -48,8 +50,6 @@ from exdbsql.schema.model.ddl_statements import (
     NamespaceStatement,
     SetSchema,
 )
-from exdbsql.schema.model.published import published_as
-from exdbsql.schema.model.table import REPLICATED
 from exdbsql.schema.versioning.overrides import in_startup_schema
 
 

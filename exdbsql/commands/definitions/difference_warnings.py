@@ -10,14 +10,14 @@ from exdbsql.engine.query.functions.relative_dates import has_dates, stays_relat
 from exdbsql.engine.query.semantics.name_log import Author
 from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, bare_name, split_name
 from exdbsql.schema.lexer.tokens import TokenKind, scan
-from exdbsql.schema.model.ddl_actions import SetType
-from exdbsql.schema.model.ddl_statements import AlterTable, CreateRoutine, CreateTable, DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.routine_lookup import support_functions
-from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.search_path import STORED_PATH, Names
-from exdbsql.schema.model.stored_texts import StoredText
-from exdbsql.schema.model.table import Column, Table
+from exdbsql.schema.model.entries.stored_texts import StoredText
+from exdbsql.schema.model.names.routine_lookup import support_functions
+from exdbsql.schema.model.names.search_path import STORED_PATH, Names
+from exdbsql.schema.model.objects.routines import Routine
+from exdbsql.schema.model.objects.table import Column, Table
+from exdbsql.schema.model.statements.ddl_actions import SetType
+from exdbsql.schema.model.statements.ddl_statements import AlterTable, CreateRoutine, CreateTable, DdlStatement
 from exdbsql.schema.notices import Notice
 
 

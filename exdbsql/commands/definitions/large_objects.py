@@ -12,11 +12,17 @@ from exdbsql.engine.txn.system.large_objects import LargeObjects, may_have_objec
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.changes.privilege_changes import change_access, with_owner, without_grantees
 from exdbsql.schema.changes.role_changes import role_in_use
-from exdbsql.schema.model.access import LARGE_OBJECT, Access
-from exdbsql.schema.model.access_actions import DropOwned, DropRoles, GrantPrivileges, ReassignOwned, SetOwner
-from exdbsql.schema.model.ddl_statements import AccessChange, CreateDatabase, DdlStatement, DropDatabase
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.large_objects import LargeObject
+from exdbsql.schema.model.objects.access import LARGE_OBJECT, Access
+from exdbsql.schema.model.objects.large_objects import LargeObject
+from exdbsql.schema.model.statements.access_actions import (
+    DropOwned,
+    DropRoles,
+    GrantPrivileges,
+    ReassignOwned,
+    SetOwner,
+)
+from exdbsql.schema.model.statements.ddl_statements import AccessChange, CreateDatabase, DdlStatement, DropDatabase
 
 _LISTED: Final = 100
 

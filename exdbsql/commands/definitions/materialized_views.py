@@ -29,11 +29,11 @@ from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.isolation.lock_modes import ACCESS_EXCLUSIVE_LOCK, EXCLUSIVE_LOCK
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import QUERY_OF, is_temporary_name
-from exdbsql.schema.model.access import ObjectKey
-from exdbsql.schema.model.ddl_statements import CreateView
-from exdbsql.schema.model.printer import storage_clause
-from exdbsql.schema.model.queries import read_relations
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.objects.access import ObjectKey
+from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.printing.printer import storage_clause
+from exdbsql.schema.model.statements.ddl_statements import CreateView
+from exdbsql.schema.model.text.queries import read_relations
 from exdbsql.schema.notices import Notice
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values import date_style

@@ -6,10 +6,10 @@ from exdbsql.commands.context import CommandSession
 from exdbsql.engine.query.definitions.partition_keys import partition_key_types
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.lexer.identifiers import quote_text
-from exdbsql.schema.model.ddl_actions import AttachPartition, DetachPartition
-from exdbsql.schema.model.ddl_statements import AlterTable, CreatePartition, DdlStatement
-from exdbsql.schema.model.expressions import literal_value
-from exdbsql.schema.model.partitions import Bound
+from exdbsql.schema.model.objects.partitions import Bound
+from exdbsql.schema.model.statements.ddl_actions import AttachPartition, DetachPartition
+from exdbsql.schema.model.statements.ddl_statements import AlterTable, CreatePartition, DdlStatement
+from exdbsql.schema.model.text.expressions import literal_value
 from exdbsql.schema.sqlstate import ACTIVE_SQL_TRANSACTION
 from exdbsql.schema.syntax.parse import parse_expression
 from exdbsql.schema.types.sql_types import SqlType

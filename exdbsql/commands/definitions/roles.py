@@ -19,9 +19,15 @@ from exdbsql.schema.ddl.resolution import ResolvingReader
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import without_prefixes
 from exdbsql.schema.lexer.tokens import tokenize
-from exdbsql.schema.model.access import PUBLIC, Access
-from exdbsql.schema.model.access_actions import AccessAction, AlterDefaults, GrantPrivileges, GrantRoles, SetOwner
-from exdbsql.schema.model.ddl_statements import AccessChange
+from exdbsql.schema.model.objects.access import PUBLIC, Access
+from exdbsql.schema.model.statements.access_actions import (
+    AccessAction,
+    AlterDefaults,
+    GrantPrivileges,
+    GrantRoles,
+    SetOwner,
+)
+from exdbsql.schema.model.statements.ddl_statements import AccessChange
 from exdbsql.schema.notices import Notice
 from exdbsql.schema.sqlstate import INVALID_CATALOG_NAME, SYNTAX_ERROR
 from exdbsql.schema.structures.copies import replace

@@ -28,8 +28,14 @@ from exdbsql.schema.lexer.stored_names import (
     split_name,
     without_prefixes,
 )
-from exdbsql.schema.model.access import INITIAL_ACCESS, ObjectKey, language_key
-from exdbsql.schema.model.ddl_statements import (
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.entries.refs import routine_ref
+from exdbsql.schema.model.names.routine_lookup import matching, missing_type, written_name
+from exdbsql.schema.model.names.search_path import Names
+from exdbsql.schema.model.objects.access import INITIAL_ACCESS, ObjectKey, language_key
+from exdbsql.schema.model.objects.routine_types import shown_type, user_type_name
+from exdbsql.schema.model.objects.routines import RoutineName
+from exdbsql.schema.model.statements.ddl_statements import (
     AlterRoutine,
     AlterTable,
     CreateIndex,
@@ -41,12 +47,6 @@ from exdbsql.schema.model.ddl_statements import (
     DropTrigger,
     SettingChange,
 )
-from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.refs import routine_ref
-from exdbsql.schema.model.routine_lookup import matching, missing_type, written_name
-from exdbsql.schema.model.routine_types import shown_type, user_type_name
-from exdbsql.schema.model.routines import RoutineName
-from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.model.table_rules import index_expressions
 from exdbsql.schema.notices import Notice
 

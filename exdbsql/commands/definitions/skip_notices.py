@@ -7,12 +7,12 @@ from exdbsql.commands.definitions.routine_ddl import routine_notices
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.changes.schema_objects import described_object
 from exdbsql.schema.lexer.stored_names import bare_name, without_prefixes
-from exdbsql.schema.model import ddl_actions as actions
-from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS
-from exdbsql.schema.model.schema_objects import PARTS
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.entries.optional_parts import OPTIONAL_PARTS
+from exdbsql.schema.model.objects.schema_objects import PARTS
+from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.statements import ddl_actions as actions
+from exdbsql.schema.model.statements import ddl_statements as ddl
 from exdbsql.schema.notices import Notice
 
 

@@ -14,7 +14,7 @@ from exdbsql.engine.ddl.truncation import delete_each_row, replace_by_empty, rep
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.query.binder.changes.triggers import firing
 from exdbsql.engine.query.codegen.trigger_conditions import compile_triggers
-from exdbsql.engine.txn.constraints import changed_source_conflict
+from exdbsql.engine.txn.integrity.constraints import changed_source_conflict
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.triggers.deferred import check_not_in_use
 from exdbsql.engine.txn.writes.statement import Statement, Target
@@ -22,11 +22,11 @@ from exdbsql.schema.catalogs.read_only import refuse_system_relation
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.isolation.lock_modes import ACCESS_EXCLUSIVE_LOCK
 from exdbsql.schema.lexer.identifiers import did_you_mean
-from exdbsql.schema.model.ddl_statements import AlterSequence
-from exdbsql.schema.model.partition_references import keys_to_rows
-from exdbsql.schema.model.partition_tree import subtree_of
-from exdbsql.schema.model.sequences import SequenceOptions
-from exdbsql.schema.model.table import Table, TableKind
+from exdbsql.schema.model.objects.sequences import SequenceOptions
+from exdbsql.schema.model.objects.table import Table, TableKind
+from exdbsql.schema.model.partitioning.partition_references import keys_to_rows
+from exdbsql.schema.model.partitioning.partition_tree import subtree_of
+from exdbsql.schema.model.statements.ddl_statements import AlterSequence
 from exdbsql.schema.sqlstate import UNDEFINED_TABLE, WRONG_OBJECT_TYPE
 
 

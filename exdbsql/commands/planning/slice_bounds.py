@@ -11,7 +11,7 @@ from typing import Final
 from exdbsql.common.result import Parameters
 from exdbsql.schema.lexer.identifiers import NOT_A_NAME
 from exdbsql.schema.lexer.tokens import Token, TokenKind, closing_token, scan
-from exdbsql.schema.model.references import replaced
+from exdbsql.schema.model.text.references import replaced
 
 _CANDIDATE: Final = re.compile(r"\[\s*+(?::|/\*|--)")
 _NAMES: Final = (TokenKind.WORD, TokenKind.QUOTED_NAME)

@@ -51,10 +51,10 @@ from exdbsql.schema.ddl.resolution import resolved_ddl
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.isolation.lock_modes import TableLocks
 from exdbsql.schema.lexer.statements import first_keywords
-from exdbsql.schema.model.ddl_statements import DdlStatement, command_tag
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.search_path import DEFAULT_PATH, Names, SearchPath
-from exdbsql.schema.model.table import TableKind
+from exdbsql.schema.model.names.search_path import DEFAULT_PATH, Names, SearchPath
+from exdbsql.schema.model.objects.table import TableKind
+from exdbsql.schema.model.statements.ddl_statements import DdlStatement, command_tag
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax.parse import Placeholders
 from exdbsql.schema.threads.preemption import yielding

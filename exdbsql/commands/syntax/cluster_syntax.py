@@ -4,7 +4,7 @@ import re
 
 from exdbsql.commands.statement import Independent
 from exdbsql.schema.lexer.tokens import TokenKind
-from exdbsql.schema.model.admissions import SAME_LOGINS, Admission
+from exdbsql.schema.model.objects.admissions import SAME_LOGINS, Admission
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.utility_reader import UtilityReader
 

@@ -53,8 +53,8 @@ from exdbsql.schema.isolation.lock_modes import ACCESS_EXCLUSIVE_LOCK, KEYWORDS
 from exdbsql.schema.lexer.identifiers import quote_names
 from exdbsql.schema.lexer.stored_names import TEMPORARY_SCHEMA
 from exdbsql.schema.lexer.tokens import Token, TokenKind, scan, tokenize
-from exdbsql.schema.model.printer import storage_clause
-from exdbsql.schema.model.table import OnCommit
+from exdbsql.schema.model.objects.table import OnCommit
+from exdbsql.schema.model.printing.printer import storage_clause
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax.reader import END, STRING
 from exdbsql.schema.types.sql_types import INTERVAL

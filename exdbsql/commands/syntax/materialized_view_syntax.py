@@ -4,7 +4,7 @@ from exdbsql.commands.statement import Control
 from exdbsql.schema.ddl.materialized_views import read_query, read_with_data
 from exdbsql.schema.ddl.names import read_column_names, read_if_not_exists
 from exdbsql.schema.ddl.storage import accept_tablespace, accept_view_parameters
-from exdbsql.schema.model.table import StorageOption
+from exdbsql.schema.model.objects.table import StorageOption
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.utility_reader import UtilityReader
 

@@ -7,8 +7,8 @@ from exdbsql.commands.syntax.control import CreateTableAs, LockTables, SetConstr
 from exdbsql.commands.syntax.copy_syntax import Copy
 from exdbsql.schema.errors import invalid_table
 from exdbsql.schema.lexer.stored_names import bare_name, is_temporary_name, temporary_name
-from exdbsql.schema.model.search_path import Names
-from exdbsql.schema.model.table import OnCommit
+from exdbsql.schema.model.names.search_path import Names
+from exdbsql.schema.model.objects.table import OnCommit
 
 WITH_NAMES = (Truncate, LockTables, Copy, CreateTableAs, SetConstraints)
 

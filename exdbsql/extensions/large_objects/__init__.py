@@ -3,7 +3,7 @@
 from typing import Final
 
 from exdbsql.schema.extensions.manifests import Manifest
-from exdbsql.schema.model.system_tables import LARGE_OBJECT_FUNCTIONS
+from exdbsql.schema.model.objects.system_tables import LARGE_OBJECT_FUNCTIONS
 
 MANIFEST: Final = Manifest(
     __name__,

@@ -12,8 +12,8 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.extensions.large_objects import descriptors
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import NotSupportedError, OperationalError, beyond_range, invalid_argument
-from exdbsql.schema.model.large_objects import MAX_BYTES, LargeObject
-from exdbsql.schema.model.system_tables import LARGE_OBJECT_TABLES
+from exdbsql.schema.model.objects.large_objects import MAX_BYTES, LargeObject
+from exdbsql.schema.model.objects.system_tables import LARGE_OBJECT_TABLES
 from exdbsql.schema.types.pseudo_types import VOID
 from exdbsql.schema.types.sql_types import BIGINT, BYTEA, INTEGER, OID, SqlType
 

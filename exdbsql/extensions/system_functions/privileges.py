@@ -6,7 +6,7 @@ from exdbsql.extensions.system_functions import UNGRANTED
 from exdbsql.extensions.system_functions.queries import query_value
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ProgrammingError, invalid_argument
-from exdbsql.schema.model.access import PUBLIC
+from exdbsql.schema.model.objects.access import PUBLIC
 from exdbsql.schema.types.sql_types import OID, TEXT
 
 

@@ -6,7 +6,7 @@ from exdbsql.extensions.system_functions.privileges import object_oid
 from exdbsql.extensions.system_functions.queries import Rows, query_rows, query_value
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ProgrammingError
-from exdbsql.schema.model.access import denied
+from exdbsql.schema.model.objects.access import denied
 from exdbsql.schema.types.sql_types import OID, TEXT
 
 _RELATION: Final = """

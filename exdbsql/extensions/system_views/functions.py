@@ -11,7 +11,7 @@ from exdbsql.engine.query.functions.registry import Module
 from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.extensions.system_views import VIEWS
 from exdbsql.schema.catalogs.declarations import relations_in
-from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.model.names.search_path import Names
 from exdbsql.schema.types.sql_types import BOOLEAN, INTEGER, TEXT, SqlType
 
 

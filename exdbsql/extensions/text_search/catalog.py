@@ -7,7 +7,7 @@ from exdbsql.engine.query.catalog.oids import OWNER
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows
 from exdbsql.extensions.text_search.configurations import CONFIGURATIONS, DICTIONARIES, stop_words
 from exdbsql.extensions.text_search.inspection import PARSER_OID
-from exdbsql.schema.model.oids import NAMESPACES
+from exdbsql.schema.model.entries.oids import NAMESPACES
 
 _SCHEMA: Final = NAMESPACES["pg_catalog"]
 _SIMPLE: Final = 3727

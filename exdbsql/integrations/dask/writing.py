@@ -13,7 +13,7 @@ import pyarrow as pa
 
 from exdbsql.common.result import ColumnInfo, Row
 from exdbsql.dbapi.arrow import from_array
-from exdbsql.engine.replication.pieces import slices
+from exdbsql.engine.distributed.pieces import slices
 from exdbsql.integrations.dask.segments import Segments, find_segments
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import DataError, InterfaceError, ProgrammingError

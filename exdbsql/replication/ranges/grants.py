@@ -19,7 +19,7 @@ from exdbsql.replication.ranges.intervals import ends, fitted, interval_of, step
 from exdbsql.replication.ranges.sizes import fills_only_local_tables
 from exdbsql.schema.errors import DataError, ProtocolError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import Sequence
+from exdbsql.schema.model.objects.table import Sequence
 
 SEQUENCE_RANGES: Final = 3
 """The feature level of these entries, and of ledgers in snapshots."""

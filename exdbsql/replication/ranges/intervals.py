@@ -1,7 +1,7 @@
 """Arithmetic on ranges of sequence values, which ascend or descend."""
 
 from exdbsql.engine.txn.sequence_ledger import Interval
-from exdbsql.schema.model.table import Sequence
+from exdbsql.schema.model.objects.table import Sequence
 
 
 def interval_of(values: range) -> Interval:

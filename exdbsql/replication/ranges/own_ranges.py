@@ -15,7 +15,7 @@ from exdbsql.replication.ranges.grants import NEW_LEDGER, NO_HOLDING, RANGES, Ra
 from exdbsql.replication.ranges.intervals import fitted
 from exdbsql.replication.ranges.sizes import RangedSequence, RangedSequences
 from exdbsql.replication.ranges.stock import Stock, stock_from_wire
-from exdbsql.schema.model.table import Sequence
+from exdbsql.schema.model.objects.table import Sequence
 from exdbsql.schema.threads.locks import new_lock
 from exdbsql.schema.types import codec
 

@@ -13,8 +13,8 @@ from exdbsql.engine.txn.sequences import BLOCK, LARGEST_BLOCK
 from exdbsql.replication.ranges.intervals import ends
 from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.references import referenced_relations
-from exdbsql.schema.model.table import REPLICATED, Column, Sequence, Table, TableKind
+from exdbsql.schema.model.objects.table import REPLICATED, Column, Sequence, Table, TableKind
+from exdbsql.schema.model.text.references import referenced_relations
 
 LARGEST_RANGE: Final = 10**10
 """Lasts three years at 100 values a second. 900,000 such ranges fit below 2**53."""

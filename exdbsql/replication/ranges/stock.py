@@ -8,7 +8,7 @@ from exdbsql.engine.txn.sequence_ledger import Holding, Interval, Ledger, range_
 from exdbsql.engine.txn.sequences import AHEAD
 from exdbsql.replication.ranges.grants import NO_HOLDING
 from exdbsql.replication.ranges.intervals import fitted, interval_of, starting_at
-from exdbsql.schema.model.table import Sequence
+from exdbsql.schema.model.objects.table import Sequence
 
 log = logging.getLogger("exdbsql.cluster")
 

@@ -11,7 +11,7 @@ import logging
 from time import monotonic, thread_time
 from typing import Final
 
-from exdbsql.engine.txn.state import EngineState
+from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.schema.memory.allocator import release_free_memory
 from exdbsql.schema.memory.caches import evict_caches
 from exdbsql.schema.memory.collector import collect_all

@@ -28,7 +28,7 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ClusterError, ConflictError, Error, NoQuorumError, OperationalError
 from exdbsql.schema.isolation import lock_modes as modes
-from exdbsql.schema.model.table import REPLICATED
+from exdbsql.schema.model.objects.table import REPLICATED
 from exdbsql.schema.values.input_clock import at_time
 from exdbsql.session.locking.locks import SessionLocks
 from exdbsql.session.locking.long_waits import POLL_S

@@ -29,8 +29,8 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ClusterError, Error, OperationalError
 from exdbsql.schema.isolation.lock_modes import ACCESS_SHARE_LOCK, EXPLICIT, IMPLICIT, PROBE, TableLocks
 from exdbsql.schema.memory.disposal import add_keys
-from exdbsql.schema.model.partition_tree import ancestors_of
-from exdbsql.schema.model.table import REPLICATED
+from exdbsql.schema.model.objects.table import REPLICATED
+from exdbsql.schema.model.partitioning.partition_tree import ancestors_of
 from exdbsql.session.locking.lock_manager import LockManager, Locks
 from exdbsql.session.locking.long_waits import POLL_S, wait_long
 

@@ -22,15 +22,15 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.overlay import changed_among
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.commits import changes_of
+from exdbsql.engine.txn.integrity import constraints
 from exdbsql.engine.txn.lock_needs import commit_needs, deferred_needs, rows_of
-from exdbsql.engine.txn.read_set import ReadSet, TableReads
+from exdbsql.engine.txn.reading.read_set import ReadSet, TableReads
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.errors import ClusterError, ConflictError
 from exdbsql.schema.isolation import lock_modes as modes
 from exdbsql.schema.isolation.lock_modes import CLAIM, COMMIT, IMPLICIT, KEY_SHARE, PRIORITY
-from exdbsql.schema.model.table import REPLICATED, TableKind
+from exdbsql.schema.model.objects.table import REPLICATED, TableKind
 from exdbsql.session.locking.lock_manager import LockManager
 from exdbsql.session.locking.notifications import SessionNotifications
 from exdbsql.session.locking.ordered_sequences import OrderedSequences

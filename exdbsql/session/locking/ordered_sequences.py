@@ -19,7 +19,7 @@ from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.engine.txn.lock_needs import rows_of
 from exdbsql.engine.txn.sequences import Position, exhausted
 from exdbsql.schema.errors import ClusterError, Error, ProgrammingError
-from exdbsql.schema.model.table import REPLICATED, Sequence
+from exdbsql.schema.model.objects.table import REPLICATED, Sequence
 from exdbsql.schema.sqlstate import UNDEFINED_TABLE
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.session.locking.statement_locks import StatementLocks

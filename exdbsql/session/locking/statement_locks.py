@@ -27,7 +27,7 @@ from exdbsql.common.cancellation import Cancellation
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn import constraints
+from exdbsql.engine.txn.integrity import constraints
 from exdbsql.engine.txn.large.backlog import most_keys
 from exdbsql.engine.txn.lock_needs import rows_of
 from exdbsql.engine.txn.row_locker import NEW_KEY, Need, Space, written_by_others
@@ -35,7 +35,7 @@ from exdbsql.engine.txn.row_locks import KEYS_PER_REQUEST, changed_rows
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.isolation import lock_modes as modes
 from exdbsql.schema.isolation.lock_modes import CLAIM, KEY_SHARE, SHARED
-from exdbsql.schema.model.table import REPLICATED, TableKind
+from exdbsql.schema.model.objects.table import REPLICATED, TableKind
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.session.locking.lock_manager import LockManager
 from exdbsql.session.locking.lock_owner import LockOwner, lock_timeout

@@ -14,8 +14,8 @@ from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import ConflictError, OperationalError
-from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.statements.ddl_statements import DdlStatement
 from exdbsql.schema.threads.preemption import give_way, preempted
 from exdbsql.schema.threads.recursion import in_new_segment
 from exdbsql.schema.types.sql_types import SqlType

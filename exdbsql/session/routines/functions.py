@@ -7,7 +7,7 @@ from typing import Any, Final
 from exdbsql.commands.configuration.settings import Values
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.errors import ConflictError, IntegrityError
-from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.objects.routines import Routine
 from exdbsql.session.routines.call_stack import NO_TABLES, STATEMENT_FRAMES, Activation, CallStack, Tables
 from exdbsql.session.routines.context import RoutineSession
 

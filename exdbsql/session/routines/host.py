@@ -43,10 +43,10 @@ from exdbsql.schema.errors import (
 )
 from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
 from exdbsql.schema.lexer.statements import first_keywords
-from exdbsql.schema.model.access import language_key
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.model.names.search_path import Names
+from exdbsql.schema.model.objects.access import language_key
+from exdbsql.schema.model.objects.routines import Routine
 from exdbsql.schema.notices import Notice
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.session.commits import Committer

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from exdbsql.engine.txn.routine_host import Columns, Variable
 from exdbsql.schema.errors import ConflictError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.row_types import row_type
+from exdbsql.schema.model.objects.row_types import row_type
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import parse_statement
 from exdbsql.schema.syntax.tree import walk

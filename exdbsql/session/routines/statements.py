@@ -20,7 +20,7 @@ from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
 from exdbsql.schema.isolation.lock_modes import TableLocks
 from exdbsql.schema.lexer.statements import first_keywords
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.objects.routines import Routine
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.session.routines.call_stack import CallStack
 from exdbsql.session.routines.context import RoutineSession

@@ -25,9 +25,9 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import NotSupportedError, OperationalError
 from exdbsql.schema.lexer.statements import first_keywords
-from exdbsql.schema.model.access import denied
-from exdbsql.schema.model.ddl_statements import CreateDatabase, DropDatabase
-from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.objects.access import denied
+from exdbsql.schema.model.objects.routines import Routine
+from exdbsql.schema.model.statements.ddl_statements import CreateDatabase, DropDatabase
 from exdbsql.schema.types.sql_types import TEXT
 from exdbsql.schema.values import record
 from exdbsql.session.routines.call_stack import CallStack

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.model.names.search_path import Names
 from exdbsql.session.session import Session, SessionRegistry
 from exdbsql.session.system.activity_scope import ActivityScope
 from exdbsql.session.system.client_views import ClientViews

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 from exdbsql.cluster.locks.table import LockInfo, LockWait, Owner, has_listed_keys
 from exdbsql.schema.isolation.lock_modes import RELATIONS
-from exdbsql.schema.model.table import REPLICATED
+from exdbsql.schema.model.objects.table import REPLICATED
 from exdbsql.session.session import Session, SessionRegistry
 from exdbsql.session.system.lock_status import Locker, blocking_pids, lock_rows, lockers_of
 

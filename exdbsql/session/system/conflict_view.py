@@ -10,7 +10,7 @@ from exdbsql.engine.mvcc.dots.quarantine import QuarantinedChange
 from exdbsql.engine.query.library.json_values import embedded, node_of
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.lexer.stored_names import schema_of, split_name
-from exdbsql.schema.model.access import ObjectKey
+from exdbsql.schema.model.objects.access import ObjectKey
 from exdbsql.schema.model.row_security import may_see_reported_rows
 from exdbsql.schema.types.column_decoding import EPOCH_UTC
 from exdbsql.schema.values.json_text import ordered

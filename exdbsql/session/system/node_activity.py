@@ -22,7 +22,7 @@ from exdbsql.session.system.lock_status import blocking_pids, contested_locks
 from exdbsql.session.system.session_views import VIEWS, SessionViews, visible_roles
 
 if TYPE_CHECKING:
-    from exdbsql.replication.peer_sessions import PeerSessions
+    from exdbsql.replication.peers.peer_sessions import PeerSessions
 
 log = logging.getLogger("exdbsql.service")
 

@@ -9,21 +9,21 @@ from itertools import compress
 from typing import Any, Final
 
 from exdbsql.common.pages import pack_columns, unpack_page
+from exdbsql.engine.distributed.key_ranges import KeyRanges, altered
+from exdbsql.engine.distributed.pieces import slices
+from exdbsql.engine.distributed.shipments import form_of
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.query.binder.definitions import bound_check
 from exdbsql.engine.query.definitions.row_functions import condition_function
 from exdbsql.engine.query.ir.volatility import is_volatile
-from exdbsql.engine.replication.key_ranges import KeyRanges, altered
-from exdbsql.engine.replication.pieces import slices
-from exdbsql.engine.replication.shipments import form_of
-from exdbsql.engine.txn.constraints import key_text
+from exdbsql.engine.txn.integrity.constraints import key_text
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.errors import NotSupportedError, OperationalError, ProgrammingError, invalid_argument
-from exdbsql.schema.model.expressions import check_expression
+from exdbsql.schema.model.names.search_path import Names
+from exdbsql.schema.model.objects.table import Check, Table
 from exdbsql.schema.model.row_security import require_unrestricted
-from exdbsql.schema.model.search_path import Names
-from exdbsql.schema.model.table import Check, Table
+from exdbsql.schema.model.text.expressions import check_expression
 from exdbsql.schema.threads.preemption import blocking
 from exdbsql.schema.types import codec
 from exdbsql.session.owner import SessionOwner

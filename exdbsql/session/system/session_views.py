@@ -6,8 +6,8 @@ from typing import Final
 
 from exdbsql.common.interface import FAILED, OPEN
 from exdbsql.monitoring.query_text import HIDDEN, normalize, without_secrets
-from exdbsql.schema.model.access import Access
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.objects.access import Access
 from exdbsql.session.session import Session, SessionRegistry
 from exdbsql.session.system.lock_status import lock_type, transaction_id
 from exdbsql.session.system.statistics_views import Rows

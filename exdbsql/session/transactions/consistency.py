@@ -37,7 +37,7 @@ from exdbsql.engine.query.footprint import footprint_of_checks
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.errors import Error
 from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
-from exdbsql.schema.model.table import TableKind
+from exdbsql.schema.model.objects.table import TableKind
 from exdbsql.session.transactions.concurrency_guard import ConcurrencyGuard
 from exdbsql.session.transactions.transaction_block import TransactionBlock
 

@@ -9,7 +9,7 @@ from itertools import accumulate
 from typing import Final
 
 from exdbsql.commands.syntax.prepared_syntax import Prepare
-from exdbsql.engine.txn.state import EngineState
+from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.sqlstate import OUT_OF_MEMORY
 from exdbsql.session.transactions.transaction_block import TransactionBlock

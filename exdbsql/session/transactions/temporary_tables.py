@@ -9,11 +9,11 @@ from collections.abc import Callable, Iterable
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.temporary import execute_temporary, is_empty, names_to_drop, rows_to_forget
 from exdbsql.engine.mvcc.tables.table import StoredTable, footprint_of
-from exdbsql.engine.txn.catalogs import PrivateCatalog
+from exdbsql.engine.txn.altering.catalogs import PrivateCatalog
 from exdbsql.engine.txn.commits import Changes
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.writes.references import check_all
-from exdbsql.schema.model.ddl_statements import DropTable
+from exdbsql.schema.model.statements.ddl_statements import DropTable
 
 
 class TemporaryTables:

@@ -14,10 +14,10 @@ from exdbsql.commands.open_cursor import OpenCursor
 from exdbsql.commands.syntax.control import Modes
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.discarded import report_discarded
-from exdbsql.engine.txn.catalogs import PrivateCatalog
+from exdbsql.engine.txn.altering.catalogs import PrivateCatalog
 from exdbsql.engine.txn.session_sequences import SessionValues
 from exdbsql.engine.txn.transaction import Savepoint, StartTimes, Transaction, initial_savepoint, with_deferral_of
-from exdbsql.replication.early_data import EarlyData
+from exdbsql.replication.large.early_data import EarlyData
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import OperationalError, ProgrammingError
 from exdbsql.schema.isolation.isolation_levels import SERIALIZABLE

@@ -9,13 +9,13 @@ from exdbsql.schema.changes.partitions.attachment import attach, detach
 from exdbsql.schema.changes.partitions.copies import copy_new_members, follow_rename
 from exdbsql.schema.changes.partitions.steps import Steps
 from exdbsql.schema.lexer.stored_names import sibling_name
-from exdbsql.schema.model import ddl_actions as actions
-from exdbsql.schema.model.ddl_actions import AlterAction
-from exdbsql.schema.model.ddl_statements import AlterTable
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.partition_members import row_triggers
-from exdbsql.schema.model.partition_tree import copy_of, original_of, parent_of
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.partitioning.partition_members import row_triggers
+from exdbsql.schema.model.partitioning.partition_tree import copy_of, original_of, parent_of
+from exdbsql.schema.model.statements import ddl_actions as actions
+from exdbsql.schema.model.statements.ddl_actions import AlterAction
+from exdbsql.schema.model.statements.ddl_statements import AlterTable
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.threads.recursion import recursive
 

@@ -4,10 +4,10 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.changes.partitions.keys import require_outside_key
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError, invalid_table
 from exdbsql.schema.lexer.stored_names import sibling_name
-from exdbsql.schema.model import ddl_actions as actions
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.partition_tree import original_of, partitions_of
-from exdbsql.schema.model.table import Check, ForeignKey, Table, UniqueKey
+from exdbsql.schema.model.objects.table import Check, ForeignKey, Table, UniqueKey
+from exdbsql.schema.model.partitioning.partition_tree import original_of, partitions_of
+from exdbsql.schema.model.statements import ddl_actions as actions
 
 
 def check_named(table: Table, name: str) -> Check | None:

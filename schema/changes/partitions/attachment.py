@@ -7,16 +7,16 @@ from exdbsql.schema.changes.partitions.copies import copy_member, copy_trigger, 
 from exdbsql.schema.changes.partitions.steps import Steps
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError, invalid_object, invalid_table
 from exdbsql.schema.lexer.stored_names import bare_name
-from exdbsql.schema.model.conflict_policy import NO_POLICY
-from exdbsql.schema.model.ddl_actions import AddConstraint, DetachPartition
-from exdbsql.schema.model.ddl_statements import CreatePartition, CreateTable, DropTrigger
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.object_errors import wrong_kind
-from exdbsql.schema.model.partition_members import row_triggers
-from exdbsql.schema.model.partition_tree import ancestors_of, default_partition, subtree_of
-from exdbsql.schema.model.partitions import Bound, PartitionOf
-from exdbsql.schema.model.stored_texts import StoredText
-from exdbsql.schema.model.table import Column, Table
+from exdbsql.schema.model.entries.stored_texts import StoredText
+from exdbsql.schema.model.objects.conflict_policy import NO_POLICY
+from exdbsql.schema.model.objects.object_errors import wrong_kind
+from exdbsql.schema.model.objects.partitions import Bound, PartitionOf
+from exdbsql.schema.model.objects.table import Column, Table
+from exdbsql.schema.model.partitioning.partition_members import row_triggers
+from exdbsql.schema.model.partitioning.partition_tree import ancestors_of, default_partition, subtree_of
+from exdbsql.schema.model.statements.ddl_actions import AddConstraint, DetachPartition
+from exdbsql.schema.model.statements.ddl_statements import CreatePartition, CreateTable, DropTrigger
 from exdbsql.schema.model.table_rules import with_constraint_names
 from exdbsql.schema.structures.copies import replace
 

@@ -7,11 +7,11 @@ from itertools import pairwise
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError, invalid_object, invalid_table
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.expressions import literal_value
-from exdbsql.schema.model.partition_printer import values_sql
-from exdbsql.schema.model.partition_tree import partitions_of
-from exdbsql.schema.model.partitions import Bound, Unbounded
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.objects.partitions import Bound, Unbounded
+from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.partitioning.partition_tree import partitions_of
+from exdbsql.schema.model.printing.partition_printer import values_sql
+from exdbsql.schema.model.text.expressions import literal_value
 from exdbsql.schema.syntax.parse import parse_expression
 from exdbsql.schema.types.key_encoding import encode_key
 from exdbsql.schema.types.sql_types import SqlType

@@ -10,17 +10,17 @@ from exdbsql.schema.changes.entries import with_entry
 from exdbsql.schema.changes.partitions.steps import Steps
 from exdbsql.schema.errors import ProgrammingError, invalid_object
 from exdbsql.schema.lexer.stored_names import bare_name, sibling_name
-from exdbsql.schema.model.access import SUPERUSER, schema_key
-from exdbsql.schema.model.ddl_actions import AddConstraint
-from exdbsql.schema.model.ddl_statements import AttachIndex, CreateIndex, CreateTrigger
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.object_errors import wrong_kind
-from exdbsql.schema.model.partition_members import table_of_index
-from exdbsql.schema.model.partition_tree import copy_of, is_valid_index, original_of
-from exdbsql.schema.model.partitions import Copy, CopyKind
-from exdbsql.schema.model.table import ForeignKey, IndexDef, UniqueKey
+from exdbsql.schema.model.objects.access import SUPERUSER, schema_key
+from exdbsql.schema.model.objects.object_errors import wrong_kind
+from exdbsql.schema.model.objects.partitions import Copy, CopyKind
+from exdbsql.schema.model.objects.table import ForeignKey, IndexDef, UniqueKey
+from exdbsql.schema.model.objects.triggers import Trigger
+from exdbsql.schema.model.partitioning.partition_members import table_of_index
+from exdbsql.schema.model.partitioning.partition_tree import copy_of, is_valid_index, original_of
+from exdbsql.schema.model.statements.ddl_actions import AddConstraint
+from exdbsql.schema.model.statements.ddl_statements import AttachIndex, CreateIndex, CreateTrigger
 from exdbsql.schema.model.table_rules import with_constraints
-from exdbsql.schema.model.triggers import Trigger
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.threads.recursion import recursive
 

@@ -8,11 +8,11 @@ from exdbsql.schema.changes.relabelling import relabelled
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.lexer.stored_names import sibling_name
 from exdbsql.schema.model.changed_objects import changed_tables
-from exdbsql.schema.model.ddl_statements import AlterType, DdlStatement, RenameLabel
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.partition_changes import PARTITIONED
-from exdbsql.schema.model.partition_tree import partitions_of
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.partitioning.partition_changes import PARTITIONED
+from exdbsql.schema.model.partitioning.partition_tree import partitions_of
+from exdbsql.schema.model.statements.ddl_statements import AlterType, DdlStatement, RenameLabel
 from exdbsql.schema.structures.copies import replace
 
 

@@ -3,9 +3,9 @@
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError, invalid_object, invalid_table
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.partition_members import key_columns
-from exdbsql.schema.model.partitions import KeyPart
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.objects.partitions import KeyPart
+from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.partitioning.partition_members import key_columns
 
 
 def check_key_columns(table: Table) -> None:

@@ -8,13 +8,13 @@ from exdbsql.schema.changes.partitions.copies import attach_index, copy_new_memb
 from exdbsql.schema.changes.partitions.referenced_keys import check_referenced_keys
 from exdbsql.schema.changes.partitions.steps import Steps
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
-from exdbsql.schema.model import ddl_statements as ddl
-from exdbsql.schema.model.access import SUPERUSER
-from exdbsql.schema.model.ddl_actions import DropConstraint
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.object_errors import required_by
-from exdbsql.schema.model.partition_members import index_subtree_of, row_triggers, table_of_index
-from exdbsql.schema.model.partition_tree import original_of, subtree_of
+from exdbsql.schema.model.objects.access import SUPERUSER
+from exdbsql.schema.model.objects.object_errors import required_by
+from exdbsql.schema.model.partitioning.partition_members import index_subtree_of, row_triggers, table_of_index
+from exdbsql.schema.model.partitioning.partition_tree import original_of, subtree_of
+from exdbsql.schema.model.statements import ddl_statements as ddl
+from exdbsql.schema.model.statements.ddl_actions import DropConstraint
 from exdbsql.schema.structures.copies import replace
 
 

@@ -6,12 +6,12 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.bound.edges import matching_keys
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.changed_objects import changed_tables
-from exdbsql.schema.model.ddl_statements import DdlStatement, DropIndex
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.object_errors import in_use
-from exdbsql.schema.model.partition_members import table_of_index
-from exdbsql.schema.model.partition_tree import is_valid_index, original_of
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.objects.object_errors import in_use
+from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.partitioning.partition_members import table_of_index
+from exdbsql.schema.model.partitioning.partition_tree import is_valid_index, original_of
+from exdbsql.schema.model.statements.ddl_statements import DdlStatement, DropIndex
 
 
 def check_referenced_keys(before: Dictionary, made: Dictionary, statement: DdlStatement) -> None:

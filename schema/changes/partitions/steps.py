@@ -1,13 +1,13 @@
 """`Steps`, the record of the single-table statements that make up DDL on a partition tree."""
 
 from exdbsql.schema.changes.entries import with_entry
-from exdbsql.schema.model.access import SUPERUSER
-from exdbsql.schema.model.ddl_actions import AlterAction
-from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement, NoEffect
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.partition_tree import partitions_of
-from exdbsql.schema.model.partitions import PartitionOf
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.objects.access import SUPERUSER
+from exdbsql.schema.model.objects.partitions import PartitionOf
+from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.partitioning.partition_tree import partitions_of
+from exdbsql.schema.model.statements.ddl_actions import AlterAction
+from exdbsql.schema.model.statements.ddl_statements import AlterTable, DdlStatement, NoEffect
 from exdbsql.schema.structures.copies import replace
 
 

@@ -27,7 +27,7 @@ from exdbsql.schema.errors import (
     ProtocolError,
     SyncError,
 )
-from exdbsql.schema.model.difference import Sides
+from exdbsql.schema.model.printing.difference import Sides
 
 OWN = Hello(0, 11, "127.0.0.1:2010", 1, 77, True, CONTROL, (("disk", False),), "CREATE TABLE t", (digest_of("old"),))
 PEER = replace(OWN, node_id=1, incarnation=22, addr="127.0.0.1:2020", cluster_id=0, running=False, digests=())

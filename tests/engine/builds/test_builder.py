@@ -19,7 +19,7 @@ from exdbsql.engine.mvcc.indexing.operator_classes import Term
 from exdbsql.engine.mvcc.places import new_table
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.query.dictionary import Dictionary
-from exdbsql.engine.txn.rebuilds import build_index, duplicate_key, rekeyed
+from exdbsql.engine.txn.altering.rebuilds import build_index, duplicate_key, rekeyed
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error
 from exdbsql.schema.memory import disposal

@@ -6,7 +6,7 @@ from exdbsql.engine.builds.builder import Builds, Rehearsal
 from exdbsql.engine.database import Database
 from exdbsql.engine.ddl.rehearsal import rehearse
 from exdbsql.engine.query.dictionary import Dictionary
-from exdbsql.engine.txn.write_set import write_set_of
+from exdbsql.engine.txn.certifying.write_set import write_set_of
 from logged_ddl import apply_ddl, apply_prepared, execute_ddl
 
 

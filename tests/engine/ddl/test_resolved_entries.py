@@ -6,8 +6,8 @@ import exdbsql.engine.query.prepare  # noqa: F401  # installs the compiler of de
 from exdbsql.engine.compat import text_ddl
 from exdbsql.engine.durability.replay import Replay
 from exdbsql.engine.log.redo import changes_to_wire
-from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
-from exdbsql.engine.txn.write_set import WriteSet
+from exdbsql.engine.txn.altering.resolved_ddl import ResolvedDdl
+from exdbsql.engine.txn.certifying.write_set import WriteSet
 from exdbsql.schema.errors import ConflictError, IntegrityError, ProtocolError
 from logged_ddl import apply_prepared, execute_ddl, marked
 from tests.row_writes import writing

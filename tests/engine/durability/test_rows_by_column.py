@@ -8,7 +8,7 @@ import exdbsql
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.storage import Storage
-from exdbsql.replication.detachment import KeptTables
+from exdbsql.replication.detached.detachment import KeptTables
 from exdbsql.replication.state_machine import ReplicatedStateMachine
 from exdbsql.schema.types import column_batches
 from exdbsql.schema.types.codec import pack, unpack

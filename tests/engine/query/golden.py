@@ -35,7 +35,7 @@ from exdbsql.engine.query.functions.output_forms import with_names_of_oids
 from exdbsql.engine.query.prepare import Planner
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error
-from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.model.names.search_path import Names
 from exdbsql.schema.types.text_types import value_to_text
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.enum_value import EnumValue

@@ -12,7 +12,7 @@ from exdbsql.engine.mvcc.memory import table_scans
 from exdbsql.engine.mvcc.memory.store import MemoryStore
 from exdbsql.engine.mvcc.tables.shortcuts import Shortcuts
 from exdbsql.engine.query.dictionary import Dictionary
-from exdbsql.engine.txn import table_scan
+from exdbsql.engine.txn.reading import table_scan
 
 SCRIPT = """
 CREATE TABLE t (id integer PRIMARY KEY, g integer NOT NULL, a integer, d numeric(8, 2) NOT NULL);

@@ -6,7 +6,7 @@ import pytest
 
 import exdbsql
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.model.wire import table_from_wire, table_to_wire
+from exdbsql.schema.model.entries.wire import table_from_wire, table_to_wire
 
 pytestmark = pytest.mark.skipif(not any(map(ctypes.util.find_library, ("icui18n", "icucore"))), reason="needs ICU")
 

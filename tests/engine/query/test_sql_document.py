@@ -12,7 +12,7 @@ from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES, WINDOW_FU
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.prepare import Planner
 from exdbsql.schema.errors import Error
-from exdbsql.schema.model.domains import ELEMENT_CHECK, FIELD_CHECK
+from exdbsql.schema.model.objects.domains import ELEMENT_CHECK, FIELD_CHECK
 
 DOCS = Path(__file__).parents[3] / "docs" / "reference"
 FUNCTION_PAGE = (DOCS / "functions.md").read_text(encoding="utf-8")

@@ -11,7 +11,7 @@ from exdbsql.engine.durability.replay import Replay
 from exdbsql.engine.mvcc.memory import table_scans
 from exdbsql.engine.mvcc.memory.rows import MemoryRows
 from exdbsql.engine.query.dictionary import Dictionary
-from exdbsql.engine.txn.write_set import TableWrites, WriteSet
+from exdbsql.engine.txn.certifying.write_set import TableWrites, WriteSet
 from exdbsql.schema.errors import ConflictError, ProtocolError
 from exdbsql.schema.types.codec import pack, unpack
 from exdbsql.schema.types.column_decoding import unpack_chunk

@@ -12,11 +12,11 @@ import pytest
 from exdbsql.engine.database import Database
 from exdbsql.engine.mvcc.base.gc_tuning import BULK
 from exdbsql.engine.mvcc.tables import definition_compiler
-from exdbsql.engine.txn import certification
-from exdbsql.engine.txn.certification import WINDOW
+from exdbsql.engine.txn.certifying import certification
+from exdbsql.engine.txn.certifying.certification import WINDOW
+from exdbsql.engine.txn.certifying.write_set import TableWrites, WriteSet
+from exdbsql.engine.txn.integrity.table_code import SchemaCode
 from exdbsql.engine.txn.serializable import SerializableTransaction
-from exdbsql.engine.txn.table_code import SchemaCode
-from exdbsql.engine.txn.write_set import TableWrites, WriteSet
 from exdbsql.schema.errors import (
     ConflictError,
     DataError,

@@ -5,7 +5,7 @@ import pytest
 from exdbsql.cluster.features import STAGED_COMMITS
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.engine.query.prepare import Planner
-from exdbsql.engine.txn import history_summary
+from exdbsql.engine.txn.certifying import history_summary
 from exdbsql.replication.replicator import Replication
 from exdbsql.replication.state_machine import transaction_command
 from exdbsql.schema.errors import ConflictError

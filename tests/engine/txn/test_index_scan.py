@@ -12,7 +12,7 @@ from exdbsql.engine.mvcc.indexing import entries, grouped_entries
 from exdbsql.engine.mvcc.memory import index_reads, short_scan
 from exdbsql.engine.mvcc.memory import store as memory_store
 from exdbsql.engine.mvcc.tables import index, overlay
-from exdbsql.engine.txn import index_scan
+from exdbsql.engine.txn.reading import index_scan
 from tests.row_writes import writing
 
 DDL = "CREATE TABLE t (id integer PRIMARY KEY, a integer, b integer); CREATE INDEX t_ab ON t (a, b)"

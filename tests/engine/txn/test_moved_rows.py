@@ -5,10 +5,10 @@ import pytest
 import exdbsql
 from exdbsql.engine.database import Database
 from exdbsql.engine.query.prepare import Planner
-from exdbsql.engine.txn.moved_rows import moved_keys
+from exdbsql.engine.txn.certifying.moved_rows import moved_keys
+from exdbsql.engine.txn.certifying.write_set import WriteSet
 from exdbsql.engine.txn.row_locks import changed_rows, follow_moves
-from exdbsql.engine.txn.write_set import WriteSet
-from exdbsql.replication.early_data import put_together
+from exdbsql.replication.large.early_data import put_together
 from exdbsql.schema.isolation.lock_modes import UPDATED
 from exdbsql.schema.types import codec
 

@@ -17,7 +17,7 @@ from exdbsql.engine.mvcc.memory.store import MemoryStore
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.placement import settings
-from exdbsql.engine.txn.foreign_keys import Reference
+from exdbsql.engine.txn.integrity.foreign_keys import Reference
 from exdbsql.engine.txn.large.publication import spill_for_commit
 from tests.executed_lines import counting_lines
 

@@ -6,11 +6,11 @@ from typing import Any
 import pytest
 
 from exdbsql.engine.database import Database
-from exdbsql.engine.txn.reads import Reads
+from exdbsql.engine.txn.certifying.serialized_read_set import MAX_GUARDED, serialize_reads
+from exdbsql.engine.txn.certifying.write_set import WriteSet
+from exdbsql.engine.txn.reading.reads import Reads
 from exdbsql.engine.txn.serializable import SerializableTransaction
-from exdbsql.engine.txn.serialized_read_set import MAX_GUARDED, serialize_reads
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.engine.txn.write_set import WriteSet
 from exdbsql.schema.errors import ConflictError, IntegrityError, NotSupportedError
 from exdbsql.schema.isolation.isolation_levels import SERIALIZABLE
 from tests.row_writes import writing

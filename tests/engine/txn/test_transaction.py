@@ -9,7 +9,7 @@ import pytest
 from exdbsql.engine.database import Database
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.errors import ConflictError, IntegrityError, InterfaceError, NotSupportedError, OperationalError
-from exdbsql.schema.model.table import TableKind
+from exdbsql.schema.model.objects.table import TableKind
 from tests.row_writes import writing
 
 DDL = """

@@ -9,7 +9,7 @@ import pytest
 from exdbsql.engine.database import Database
 from exdbsql.engine.mvcc.base.sharing import Sharing
 from exdbsql.engine.query.dictionary import Dictionary
-from exdbsql.engine.txn.write_set import TableWrites, WriteSet
+from exdbsql.engine.txn.certifying.write_set import TableWrites, WriteSet
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.values.jsonb import Jsonb
 

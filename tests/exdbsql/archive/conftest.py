@@ -10,7 +10,7 @@ from click.testing import CliRunner
 import exdbsql
 from exdbsql.archive import archiver
 from exdbsql.archive.layout import as_time
-from exdbsql.engine.txn import state
+from exdbsql.engine.txn.shared import state
 from exdbsql.schema.distribution.hybrid_clock import wall_clock_us
 from exdbsql.shell.cli import main
 from waiting import eventually

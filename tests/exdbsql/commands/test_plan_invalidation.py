@@ -13,7 +13,7 @@ from exdbsql.engine.query.catalog.readers import CatalogReader
 from exdbsql.engine.query.semantics import plan_dependencies
 from exdbsql.engine.routines.plpgsql import LONG_BODY
 from exdbsql.schema.lexer.stored_names import temporary_name
-from exdbsql.schema.model.search_path import SearchPath
+from exdbsql.schema.model.names.search_path import SearchPath
 
 SCHEMA = """
 CREATE ROLE ann; CREATE SCHEMA first; GRANT ALL ON SCHEMA first TO ann;

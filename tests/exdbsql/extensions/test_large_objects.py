@@ -11,8 +11,8 @@ from exdbsql.database.database import Database
 from exdbsql.database.startup_schema import load_startup_schema
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.query.dictionary import Dictionary
-from exdbsql.replication.discarded_rows import save_replicated
-from exdbsql.schema.model.system_tables import LARGE_OBJECT_PAGES
+from exdbsql.replication.detached.discarded_rows import save_replicated
+from exdbsql.schema.model.objects.system_tables import LARGE_OBJECT_PAGES
 from exdbsql.shell.execution.dump import write_dump
 from waiting import eventually
 

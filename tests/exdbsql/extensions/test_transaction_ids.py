@@ -9,7 +9,7 @@ import exdbsql
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.query.dictionary import Dictionary
-from exdbsql.schema.model.system_tables import OUTCOMES, UPDATE_COUNTS
+from exdbsql.schema.model.objects.system_tables import OUTCOMES, UPDATE_COUNTS
 from waiting import eventually
 
 from ..real_nodes import nodes

@@ -4,7 +4,7 @@ import shutil
 import threading
 
 from exdbsql.engine.log.wal import WORKING_TABLES
-from exdbsql.replication import unshipped_rows
+from exdbsql.replication.detached import unshipped_rows
 from waiting import DEADLINE_S
 
 

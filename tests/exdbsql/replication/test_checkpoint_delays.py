@@ -5,7 +5,7 @@ from unittest.mock import Mock
 import pytest
 
 from exdbsql.engine.durability import disk_schedule
-from exdbsql.replication import stages
+from exdbsql.replication.large import stages
 
 
 @pytest.mark.parametrize(("size", "waits"), [(10, False), (stages.FEW_BYTES + 1, True)])

@@ -8,7 +8,7 @@ import pytest
 import exdbsql
 from exdbsql.cluster.host import runtime
 from exdbsql.engine.placement import settings
-from exdbsql.replication import local_changes
+from exdbsql.replication.detached import local_changes
 from exdbsql.shell.execution.dump import write_dump
 
 from ..backup.test_cluster_backup import restored

@@ -9,10 +9,10 @@ import pytest
 import exdbsql as exdb
 from exdbsql.engine.builds.builder import Builder
 from exdbsql.engine.ddl import exchange_waits
-from exdbsql.engine.replication import pieces
-from exdbsql.engine.replication.distributed import Exchange
-from exdbsql.engine.replication.installation import Installation
-from exdbsql.engine.replication.prepared_exchange import PreparedExchange
+from exdbsql.engine.distributed import pieces
+from exdbsql.engine.distributed.exchange import Exchange
+from exdbsql.engine.distributed.installation import Installation
+from exdbsql.engine.distributed.prepared_exchange import PreparedExchange
 from exdbsql.schema.threads.steps import BLOCKED
 from waiting import DEADLINE_S, eventually
 

@@ -16,8 +16,8 @@ from exdbsql.cluster.replica.membership_file import MembershipFile
 from exdbsql.common.address import Address
 from exdbsql.engine.database import Database
 from exdbsql.engine.query.dictionary import Dictionary
-from exdbsql.replication.detachment import KeptTables
-from exdbsql.replication.discarded_rows import write_script
+from exdbsql.replication.detached.detachment import KeptTables
+from exdbsql.replication.detached.discarded_rows import write_script
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.types import codec
 from exdbsql.server.service import SqlService

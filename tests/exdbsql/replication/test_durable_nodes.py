@@ -14,7 +14,7 @@ from exdbsql.cluster.host.node import ClusterNode
 from exdbsql.cluster.replica.replica import ReplicaConfig
 from exdbsql.engine.log.wal import CheckpointFile
 from exdbsql.engine.query.dictionary import Dictionary
-from exdbsql.replication.node_storage import NodeStorage
+from exdbsql.replication.durability.node_storage import NodeStorage
 from waiting import eventually
 
 from ..real_nodes import SCHEMA, Nodes, nodes

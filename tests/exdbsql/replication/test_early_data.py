@@ -9,10 +9,10 @@ import pytest
 import exdbsql as exdb
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.query.dictionary import Dictionary
+from exdbsql.engine.txn.certifying.write_set import WriteSet
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.engine.txn.write_set import WriteSet
-from exdbsql.replication import early_data
-from exdbsql.replication.early_data import (
+from exdbsql.replication.large import early_data
+from exdbsql.replication.large.early_data import (
     COMMIT,
     FROM_ROWS,
     KEPT_POSITIONS,

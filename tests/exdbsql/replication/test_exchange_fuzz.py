@@ -12,9 +12,9 @@ from exdbsql.cluster.exchange.coordinator import ExchangeCoordinator
 from exdbsql.cluster.exchange.participant import MANY
 from exdbsql.cluster.transport.wire import Frame
 from exdbsql.engine.database import Database
+from exdbsql.engine.distributed.shipments import form_of
 from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.engine.query.runtime.digests import table_digest
-from exdbsql.engine.replication.shipments import form_of
 from exdbsql.replication.exchange_store import ClusterExchangeStore
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error, ProtocolError

@@ -11,7 +11,7 @@ from exdbsql.cluster.host import exchange_calls
 from exdbsql.cluster.host.runtime import Runtime
 from exdbsql.cluster.threads.waits import Wait
 from exdbsql.common.address import Address
-from exdbsql.engine.replication.distributed import Exchange
+from exdbsql.engine.distributed.exchange import Exchange
 from exdbsql.schema.errors import Error
 from exdbsql.schema.threads.steps import BLOCKED
 from exdbsql.server.service import SqlService

@@ -1,6 +1,6 @@
 """The nodes that found a cluster need the same definitions, even in the clauses that a start-up schema can skip."""
 
-from exdbsql.schema.model.difference import SIDES
+from exdbsql.schema.model.printing.difference import SIDES
 
 from ..real_nodes import nodes
 

@@ -8,8 +8,8 @@ from exdbsql.engine.database import Database
 from exdbsql.engine.mvcc.tables import definition_compiler
 from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.engine.query.prepare import Planner
-from exdbsql.engine.txn import claims
-from exdbsql.engine.txn.write_set import WriteSet
+from exdbsql.engine.txn.certifying import claims
+from exdbsql.engine.txn.certifying.write_set import WriteSet
 from exdbsql.schema.errors import IntegrityError
 from logged_ddl import apply_prepared, execute_ddl
 

@@ -9,9 +9,10 @@ from exdbsql import EARLY_DATA_SEND
 from exdbsql.cluster.host.node import ClusterNode
 from exdbsql.cluster.replica.replica import ReplicaConfig
 from exdbsql.engine.placement import settings
-from exdbsql.engine.txn.write_set import TableWrites, WriteSet
-from exdbsql.replication import large_rows, replicator, stage_sender
+from exdbsql.engine.txn.certifying.write_set import TableWrites, WriteSet
+from exdbsql.replication import replicator
 from exdbsql.replication.incoming_state import IncomingState
+from exdbsql.replication.large import large_rows, stage_sender
 from exdbsql.schema.errors import Error
 
 from ..real_nodes import nodes

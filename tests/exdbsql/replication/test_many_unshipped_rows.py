@@ -6,7 +6,7 @@ from contextlib import contextmanager
 import pytest
 
 import exdbsql as exdb
-from exdbsql.replication import local_changes, unshipped_rows
+from exdbsql.replication.detached import local_changes, unshipped_rows
 from waiting import DEADLINE_S, eventually
 
 from .. import real_nodes

@@ -2,7 +2,7 @@
 
 import pytest
 
-from exdbsql.replication.node_local_writes import LocalWriteTokens, command_in, with_local_writes
+from exdbsql.replication.durability.node_local_writes import LocalWriteTokens, command_in, with_local_writes
 from exdbsql.schema.errors import ProtocolError
 
 

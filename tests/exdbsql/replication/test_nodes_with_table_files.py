@@ -10,7 +10,7 @@ from exdbsql.engine.disk import ticker
 from exdbsql.engine.disk.errors import disk_error
 from exdbsql.engine.durability import disk_schedule
 from exdbsql.engine.placement import settings
-from exdbsql.replication.node_storage import NodeStorage
+from exdbsql.replication.durability.node_storage import NodeStorage
 from exdbsql.replication.replicator import Replication
 from waiting import eventually
 

@@ -155,7 +155,7 @@ def test_an_in_doubt_serializable_commit_protects_only_its_reads(cluster, monkey
 
 
 def test_a_large_exchange_in_doubt_does_not_stop_checkpoints(cluster, monkeypatch):
-    monkeypatch.setattr("exdbsql.engine.replication.pieces.PIECE_ROWS", 5)
+    monkeypatch.setattr("exdbsql.engine.distributed.pieces.PIECE_ROWS", 5)
     cluster.connect(HUB).execute("INSERT INTO x SELECT n::text FROM generate_series(1, 50) n")
     source, target = (cluster.databases[node].engine.exchange for node in (HUB, SITE))
     list(target.prepare("incoming", [(HUB, list(source.read_changes(target.vectors(["x"]))))]))

@@ -10,8 +10,8 @@ from exdbsql.cluster.host.peer_calls import PeerCalls
 from exdbsql.cluster.locks.client import LockClient
 from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.cluster.transport.frames import PEER_CALL
-from exdbsql.replication import peer_sessions
-from exdbsql.replication.peer_sessions import PeerSessions
+from exdbsql.replication.peers import peer_sessions
+from exdbsql.replication.peers.peer_sessions import PeerSessions
 from exdbsql.schema.types import codec
 from waiting import DEADLINE_S, eventually
 

@@ -4,9 +4,9 @@ import psycopg
 import pytest
 
 import exdbsql
+from exdbsql.engine.distributed import pieces
+from exdbsql.engine.distributed.rejections import Rejections
 from exdbsql.engine.placement import settings
-from exdbsql.engine.replication import pieces
-from exdbsql.engine.replication.rejections import Rejections
 
 from ..auth.test_login_in_cluster import serving
 from ..real_nodes import nodes

@@ -13,7 +13,7 @@ from exdbsql.common.address import Address
 from exdbsql.engine.builds import builder
 from exdbsql.engine.ddl import altered_rows, rehearsal
 from exdbsql.engine.mvcc.builds.build import Build
-from exdbsql.replication import peer_builds, rehearsals
+from exdbsql.replication.large import peer_builds, rehearsals
 from exdbsql.schema.errors import Error
 from exdbsql.schema.threads.preemption import give_way
 from exdbsql.server.service import SqlService

@@ -24,7 +24,7 @@ from exdbsql.schema.errors import (
     NotClusterError,
     ProgrammingError,
 )
-from exdbsql.schema.model.difference import Sides
+from exdbsql.schema.model.printing.difference import Sides
 from exdbsql.schema.types import codec
 from tests.row_writes import writing
 from waiting import eventually

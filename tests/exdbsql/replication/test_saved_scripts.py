@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 import exdbsql as exdb
-from exdbsql.replication.discarded_rows import save_replicated
+from exdbsql.replication.detached.discarded_rows import save_replicated
 
 from ..real_nodes import nodes
 

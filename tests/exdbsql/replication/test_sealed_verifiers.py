@@ -5,9 +5,9 @@ import pytest
 import exdbsql
 from exdbsql.daemon.certificates import new_key, public_key_of
 from exdbsql.engine.ddl import resolution
+from exdbsql.replication.large.stage_sender import StageSender
+from exdbsql.replication.large.stages import DISCARD, PART, staging_command
 from exdbsql.replication.site_commands import SiteCommands
-from exdbsql.replication.stage_sender import StageSender
-from exdbsql.replication.stages import DISCARD, PART, staging_command
 from exdbsql.replication.state_machine import has_verifier
 from exdbsql.schema.credentials.keyring import Keyring
 from exdbsql.schema.credentials.passwords import make_verifier

@@ -6,7 +6,7 @@ import pytest
 
 import exdbsql
 from exdbsql.cluster.transport.discover import ask_who_is_there
-from exdbsql.replication.node_storage import NodeStorage
+from exdbsql.replication.durability.node_storage import NodeStorage
 from waiting import eventually
 
 from ..real_nodes import free_addresses, nodes

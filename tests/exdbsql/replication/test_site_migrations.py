@@ -313,7 +313,7 @@ def test_spilled_writes_follow_ddl(cluster, writer):
 
 @pytest.mark.slow
 def test_rows_on_disk_are_saved_in_flat_memory(cluster, monkeypatch):
-    monkeypatch.setattr("exdbsql.replication.local_changes.ORDERED_BYTES", 100_000)
+    monkeypatch.setattr("exdbsql.replication.detached.local_changes.ORDERED_BYTES", 100_000)
     engine, peaks = cluster.absent.engine, []
     cache_of(engine.disk).capacity = 100_000
     for count in (3000, 12000):

@@ -8,10 +8,10 @@ import pytest
 
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.disk.spilled_map import SpilledMap
+from exdbsql.engine.distributed import pieces
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.staged_batch import StagedBatch
 from exdbsql.engine.placement import settings
-from exdbsql.engine.replication import pieces
 from exdbsql.schema.errors import OperationalError
 
 from ..real_nodes import nodes

@@ -20,10 +20,11 @@ from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.staged_batch import StagedBatch
 from exdbsql.engine.placement import settings
 from exdbsql.engine.placement.placement import Placement
-from exdbsql.engine.txn.foreign_key_checks import subject_of
+from exdbsql.engine.txn.certifying.write_set import WriteSet
+from exdbsql.engine.txn.integrity.foreign_key_checks import subject_of
 from exdbsql.engine.txn.large.spilling import spill_table
-from exdbsql.engine.txn.write_set import WriteSet
-from exdbsql.replication import peer_builds, rehearsals, replicator, stage_sender, staged_rows
+from exdbsql.replication import replicator
+from exdbsql.replication.large import peer_builds, rehearsals, stage_sender, staged_rows
 from exdbsql.replication.state_machine import transaction_command
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error
@@ -128,8 +129,8 @@ def test_nodes_without_room_for_the_copies_use_temporary_files(tmp_path, monkeyp
     monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings())
     monkeypatch.setattr("exdbsql.open_database", partial(open_database, db_segment_size=500_000))
     monkeypatch.setattr("exdbsql.engine.txn.large.publication.MOST_UNSTAGED", 10)
-    monkeypatch.setattr("exdbsql.replication.stages.FEW_BYTES", 0)
-    monkeypatch.setattr("exdbsql.replication.stages._EXPANSION", 30)
+    monkeypatch.setattr("exdbsql.replication.large.stages.FEW_BYTES", 0)
+    monkeypatch.setattr("exdbsql.replication.large.stages._EXPANSION", 30)
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path if has_folder else tmp_path / "missing"))
     with nodes(tmp_path, ranks=(1, 1)) as made:
         made.databases[0].replication.prefer_level(4)
@@ -187,7 +188,7 @@ def test_rows_that_an_outdated_rehearsal_has_rejected_do_not_decide_the_entry(ma
     con.execute("INSERT INTO c SELECT generate_series(1, 600), 7")
     con.execute("ALTER TABLE c ADD FOREIGN KEY (t) REFERENCES t DEFERRABLE NOT VALID")
     monkeypatch.setattr(staged_rows.OutgoingRows, "rest", with_rejected)
-    monkeypatch.setattr("exdbsql.engine.txn.certification._is_undisturbed", lambda *_: False)
+    monkeypatch.setattr("exdbsql.engine.txn.certifying.certification._is_undisturbed", lambda *_: False)
     con.execute("UPDATE c SET id = -id")
     assert everywhere(made, "SELECT max(id) FROM c") == (-1,)
 
@@ -381,7 +382,7 @@ def test_early_data_exceeds_the_limit_below_feature_level_3(tmp_path, monkeypatc
     monkeypatch.setattr(replicator, "STAGED_COMMITS", 99)
     monkeypatch.setattr(replicator, "COMMAND_LIMIT", 5000)
     monkeypatch.setattr("exdbsql.cluster.host.node.COMMAND_LIMIT", 5000)
-    monkeypatch.setattr("exdbsql.replication.early_data.PART_BYTES", 2000)
+    monkeypatch.setattr("exdbsql.replication.large.early_data.PART_BYTES", 2000)
     monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings("disk", spill=100_000))
     with nodes(tmp_path, mode_mask=EARLY_DATA_SEND) as made:
         con, parts = made.connect(0), made.databases[0].replication.log._parts

@@ -7,8 +7,8 @@ import pytest
 
 from exdbsql.cluster.state_machine import Origin, Part
 from exdbsql.database.database import Database
-from exdbsql.engine.txn.write_set import WriteSet
-from exdbsql.replication.early_data import COMMIT, PART
+from exdbsql.engine.txn.certifying.write_set import WriteSet
+from exdbsql.replication.large.early_data import COMMIT, PART
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.types import codec
 

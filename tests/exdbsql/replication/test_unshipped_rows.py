@@ -6,7 +6,7 @@ import pytest
 
 from exdbsql.metrics import prometheus
 from exdbsql.monitoring.status import database_status
-from exdbsql.replication import unshipped_rows
+from exdbsql.replication.detached import unshipped_rows
 from waiting import eventually
 
 from .. import real_nodes

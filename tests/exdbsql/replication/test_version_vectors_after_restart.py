@@ -6,7 +6,7 @@ from exdbsql.cluster.core.entries import COMMAND, Entry
 from exdbsql.cluster.core.ready import Save
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.engine.query.dictionary import Dictionary
-from exdbsql.replication.node_storage import NodeStorage
+from exdbsql.replication.durability.node_storage import NodeStorage
 from exdbsql.replication.replicator import Replication
 from exdbsql.replication.state_machine import transaction_command
 from exdbsql.schema.ddl.parser import parse_ddl

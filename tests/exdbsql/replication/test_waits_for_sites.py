@@ -14,10 +14,10 @@ from exdbsql.engine.builds import builder
 from exdbsql.engine.builds.builder import Builds, Rehearsal
 from exdbsql.engine.builds.pacing import Pacing
 from exdbsql.engine.placement import settings
-from exdbsql.replication import peer_builds, rehearsals, site_lag, stage_sender
-from exdbsql.replication.peer_builds import SITE_POLL_S, SITE_START_S, SITES_PER_POLL, Announcement
-from exdbsql.replication.site_lag import LAG_S, SITE_GRACE_S, LagService, SiteLag
-from exdbsql.replication.stage_sender import LAG_PARTS
+from exdbsql.replication.large import peer_builds, rehearsals, site_lag, stage_sender
+from exdbsql.replication.large.peer_builds import SITE_POLL_S, SITE_START_S, SITES_PER_POLL, Announcement
+from exdbsql.replication.large.site_lag import LAG_S, SITE_GRACE_S, LagService, SiteLag
+from exdbsql.replication.large.stage_sender import LAG_PARTS
 from exdbsql.schema.errors import ClusterError
 from waiting import DEADLINE_S, eventually
 

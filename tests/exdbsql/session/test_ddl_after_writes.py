@@ -3,7 +3,7 @@
 import pytest
 
 import exdbsql
-from exdbsql.engine.txn import constraints
+from exdbsql.engine.txn.integrity import constraints
 
 
 @pytest.mark.parametrize(

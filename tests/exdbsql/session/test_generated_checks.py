@@ -9,8 +9,8 @@ import exdbsql
 from exdbsql.api import load_dictionary
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.txn.reads import Reads
-from exdbsql.engine.txn.table_code import SchemaCode
+from exdbsql.engine.txn.integrity.table_code import SchemaCode
+from exdbsql.engine.txn.reading.reads import Reads
 from exdbsql.replication.replicator import Replication
 from tests.exdbsql.conftest import ModelLog, ModelNode
 

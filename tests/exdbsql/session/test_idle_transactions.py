@@ -6,7 +6,7 @@ from contextlib import ExitStack, closing
 import pytest
 
 import exdbsql
-from exdbsql.engine.txn import idle_snapshots
+from exdbsql.engine.txn.shared import idle_snapshots
 from exdbsql.session.locking.priority import Losses
 from tests.interleaving import at_each_line, intruders
 
@@ -33,7 +33,7 @@ def outcome(con, sql):
 def release_always(monkeypatch, *, always=True):
     monkeypatch.setattr(idle_snapshots, "LEAST_CHANGES", 0 if always else 10**9)
     monkeypatch.setattr(idle_snapshots, "CHANGES_PER_SNAPSHOT", 0)
-    monkeypatch.setattr("exdbsql.engine.txn.state._PRUNE_EVERY", 1)
+    monkeypatch.setattr("exdbsql.engine.txn.shared.state._PRUNE_EVERY", 1)
 
 
 @pytest.fixture

@@ -17,7 +17,7 @@ from exdbsql.engine.mvcc.tables import definition_compiler
 from exdbsql.engine.query.definitions import row_functions
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.replication import commit_ids
-from exdbsql.replication.in_doubt_recovery import InDoubtRecovery
+from exdbsql.replication.durability.in_doubt_recovery import InDoubtRecovery
 from interleaving import at_each_collection, at_each_line, intruders
 from waiting import DEADLINE_S, eventually
 

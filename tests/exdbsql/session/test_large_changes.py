@@ -182,7 +182,7 @@ def test_a_range_passes_each_replaced_row_only_a_few_times(connect, monkeypatch,
     run(con := connect(), f"{TABLES};\nBEGIN;\nUPDATE t SET n = 0 WHERE id <> 900", 2000)
     counts, held = [], SpilledWrites.held
     monkeypatch.setattr(SpilledWrites, "held", lambda writes, keys: counts.append(len(keys)) or held(writes, keys))
-    monkeypatch.setattr("exdbsql.engine.txn.index_scan.GROWTH", 1)
+    monkeypatch.setattr("exdbsql.engine.txn.reading.index_scan.GROWTH", 1)
     rows = con.execute(f"SELECT id FROM t WHERE n >= 0 ORDER BY {order} LIMIT 1500").fetchall()
     assert [key for (key,) in rows] == sorted(range(1, 2001), reverse="DESC" in order)[:1500]
     assert sum(counts) < 20_000

@@ -9,7 +9,7 @@ import pytest
 import exdbsql
 from exdbsql.engine.history.weights import LogWeights
 from exdbsql.engine.txn.system import stream_events
-from exdbsql.schema.model.system_tables import EVENT_TABLES
+from exdbsql.schema.model.objects.system_tables import EVENT_TABLES
 from exdbsql.streaming import changes
 
 from ..durable import crashed, opened

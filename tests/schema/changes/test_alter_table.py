@@ -6,9 +6,9 @@ from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.errors import DatabaseError, NotSupportedError
-from exdbsql.schema.model.ddl_actions import AddColumn, DropColumn, SetDefault, SetNotNull, SetType
-from exdbsql.schema.model.ddl_statements import AlterTable
-from exdbsql.schema.model.table import CommentKey, Identity, IndexColumn
+from exdbsql.schema.model.objects.table import CommentKey, Identity, IndexColumn
+from exdbsql.schema.model.statements.ddl_actions import AddColumn, DropColumn, SetDefault, SetNotNull, SetType
+from exdbsql.schema.model.statements.ddl_statements import AlterTable
 from exdbsql.schema.types.codec import pack, unpack
 from exdbsql.schema.types.sql_types import BIGINT, INTEGER, TEXT
 

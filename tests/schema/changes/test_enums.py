@@ -8,7 +8,7 @@ from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.errors import DatabaseError, DataError, ProgrammingError
-from exdbsql.schema.model.ddl_statements import CreateType, DropType
+from exdbsql.schema.model.statements.ddl_statements import CreateType, DropType
 from exdbsql.schema.types.codec import pack, unpack
 from exdbsql.schema.types.sql_types import TEXT, array_of, enum_type
 from exdbsql.schema.types.type_names import parse_type

@@ -7,8 +7,8 @@ import pytest
 from exdbsql.schema.ddl.parser import is_ddl, parse_ddl
 from exdbsql.schema.errors import DatabaseError, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.statements import first_keywords
-from exdbsql.schema.model.ddl_statements import CreateIndex, CreateTable, DropIndex, DropTable
-from exdbsql.schema.model.table import Check, Column, IndexColumn, IndexDef, Table, TableKind, UniqueKey
+from exdbsql.schema.model.objects.table import Check, Column, IndexColumn, IndexDef, Table, TableKind, UniqueKey
+from exdbsql.schema.model.statements.ddl_statements import CreateIndex, CreateTable, DropIndex, DropTable
 from exdbsql.schema.types import sql_types as t
 
 

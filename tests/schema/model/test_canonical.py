@@ -7,8 +7,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from exdbsql.schema.lexer.tokens import tokenize
-from exdbsql.schema.model.canonical import called_function, canonical_text
-from exdbsql.schema.model.expressions import check_expression, referenced_columns, with_renamed_column
+from exdbsql.schema.model.text.canonical import called_function, canonical_text
+from exdbsql.schema.model.text.expressions import check_expression, referenced_columns, with_renamed_column
 
 OPERANDS = [
     "a",

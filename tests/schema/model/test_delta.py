@@ -12,9 +12,9 @@ from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.errors import ConflictError, Error, ProtocolError
-from exdbsql.schema.model import dependencies
-from exdbsql.schema.model.ddl_statements import AccessChange
 from exdbsql.schema.model.delta import apply_delta, apply_deltas, delta_between, delta_from_wire, delta_to_wire
+from exdbsql.schema.model.entries import dependencies
+from exdbsql.schema.model.statements.ddl_statements import AccessChange
 from exdbsql.schema.structures.copies import replace
 
 BASE = """

@@ -3,7 +3,7 @@
 import pytest
 
 from exdbsql.schema.errors import Error
-from exdbsql.schema.model.expressions import check_expression, default_expression, referenced_columns
+from exdbsql.schema.model.text.expressions import check_expression, default_expression, referenced_columns
 from exdbsql.schema.types.sql_types import BOOLEAN, INTEGER, NUMERIC, TEXT, TIMESTAMPTZ, SqlType
 
 

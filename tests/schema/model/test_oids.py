@@ -14,7 +14,7 @@ from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.dictionary_wire import dictionary_from_wire
 from exdbsql.schema.errors import ConflictError
 from exdbsql.schema.model.delta import apply_delta, delta_between, delta_from_wire, delta_to_wire
-from exdbsql.schema.model.oids import derived_oid
+from exdbsql.schema.model.entries.oids import derived_oid
 
 CREATE = "CREATE TABLE a (x int);"
 RENAME = CREATE + "ALTER TABLE a RENAME TO b;"

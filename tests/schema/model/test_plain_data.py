@@ -5,11 +5,11 @@ import json
 import pytest
 
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.model.partitions import Bound, Unbounded
-from exdbsql.schema.model.plain_data import fields_to_wire, from_wire, to_wire
-from exdbsql.schema.model.routines import Argument, Routine
-from exdbsql.schema.model.table import Check, Exclusion, ForeignKey, ReferentialAction, Sequence, UniqueKey
-from exdbsql.schema.model.wire import table_to_wire
+from exdbsql.schema.model.entries.wire import table_to_wire
+from exdbsql.schema.model.objects.partitions import Bound, Unbounded
+from exdbsql.schema.model.objects.plain_data import fields_to_wire, from_wire, to_wire
+from exdbsql.schema.model.objects.routines import Argument, Routine
+from exdbsql.schema.model.objects.table import Check, Exclusion, ForeignKey, ReferentialAction, Sequence, UniqueKey
 from exdbsql.schema.types.domain_types import DomainCheck
 from exdbsql.schema.types.sql_types import BIGINT
 

@@ -11,10 +11,10 @@ from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.identifiers import quote_name, quote_text
-from exdbsql.schema.model.ddl_statements import CreateIndex, CreateTable
-from exdbsql.schema.model.expressions import check_expression, default_expression
-from exdbsql.schema.model.printer import create_table_sql
-from exdbsql.schema.model.table import Check, Column, IndexColumn, IndexDef, Table, TableKind, UniqueKey
+from exdbsql.schema.model.objects.table import Check, Column, IndexColumn, IndexDef, Table, TableKind, UniqueKey
+from exdbsql.schema.model.printing.printer import create_table_sql
+from exdbsql.schema.model.statements.ddl_statements import CreateIndex, CreateTable
+from exdbsql.schema.model.text.expressions import check_expression, default_expression
 from exdbsql.schema.types import sql_types as t
 from exdbsql.schema.types.sql_types import SqlType
 

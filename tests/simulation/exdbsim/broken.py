@@ -18,8 +18,8 @@ from exdbsql.cluster.core.quorum import QuorumRule
 from exdbsql.cluster.replica.deduplication import _Settled
 from exdbsql.cluster.replica.replica import Replica
 from exdbsql.cluster.state_machine import Origin
-from exdbsql.engine.txn.certification import REWRITTEN
-from exdbsql.engine.txn.write_set import TableWrites, WriteSet
+from exdbsql.engine.txn.certifying.certification import REWRITTEN
+from exdbsql.engine.txn.certifying.write_set import TableWrites, WriteSet
 
 
 def verdict_by_local_state(replica: Replica) -> None:

@@ -11,11 +11,11 @@ from unittest.mock import patch
 from exdbsql.cluster.exchange.replies import Replies
 from exdbsql.engine.database import Database
 from exdbsql.engine.ddl import definitions
+from exdbsql.engine.distributed.exchange import Exchange
+from exdbsql.engine.distributed.prepared_exchange import Incoming
+from exdbsql.engine.distributed.row_merge import RowMerge
 from exdbsql.engine.mvcc.dots.memory_dots import MemoryDots
 from exdbsql.engine.mvcc.dots.version_vectors import Dots, KeyDots, merged
-from exdbsql.engine.replication.distributed import Exchange
-from exdbsql.engine.replication.prepared_exchange import Incoming
-from exdbsql.engine.replication.row_merge import RowMerge
 
 # ---- a dot is used twice ----
 

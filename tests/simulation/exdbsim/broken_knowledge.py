@@ -1,10 +1,10 @@
 """Planted bugs that `partial_replicas.py` must find: the arguments of `patch.object` for each."""
 
+from exdbsql.engine.distributed import row_merge, shipments
+from exdbsql.engine.distributed.causality import Causality
+from exdbsql.engine.distributed.row_merge import RowMerge
 from exdbsql.engine.mvcc.dots import version_vectors
 from exdbsql.engine.mvcc.dots.version_vectors import covers
-from exdbsql.engine.replication import row_merge, shipments
-from exdbsql.engine.replication.causality import Causality
-from exdbsql.engine.replication.row_merge import RowMerge
 from exdbsql.schema.distribution.knowledge import Knowledge
 
 _passed_on = Knowledge.passed_on

@@ -6,16 +6,16 @@ from exdbsql.cluster.exchange.operations import Operation
 from exdbsql.cluster.exchange.scatter import Scatter
 from exdbsql.cluster.exchange.tasks import Tasks
 from exdbsql.engine.compat import text_changes
+from exdbsql.engine.distributed import installation
+from exdbsql.engine.distributed.exchange_log import ExchangeLog
+from exdbsql.engine.distributed.installation import Installation
+from exdbsql.engine.distributed.merge_target import MergeTarget
 from exdbsql.engine.durability import image
 from exdbsql.engine.log.redo import Redo
 from exdbsql.engine.mvcc.base.reservations import Reservations
 from exdbsql.engine.mvcc.dots.dot_moves import DotsMove
 from exdbsql.engine.mvcc.staged_batch import StagedBatch
-from exdbsql.engine.replication import installation
-from exdbsql.engine.replication.exchange_log import ExchangeLog
-from exdbsql.engine.replication.installation import Installation
-from exdbsql.engine.replication.merge_target import MergeTarget
-from exdbsql.engine.txn.reads import Reads
+from exdbsql.engine.txn.reading.reads import Reads
 
 
 def _nothing(*arguments):

@@ -6,13 +6,13 @@ from contextlib import AbstractContextManager
 from unittest.mock import patch
 
 from exdbsql.cluster.exchange.coordinator import ExchangeCoordinator
+from exdbsql.engine.distributed.exchange_log import ExchangeLog
 from exdbsql.engine.durability.replay import Replay
 from exdbsql.engine.log.redo import Redo
-from exdbsql.engine.replication.exchange_log import ExchangeLog
+from exdbsql.replication.durability.in_doubt_recovery import InDoubtRecovery
+from exdbsql.replication.durability.node_local_writes import LocalWriteTokens
+from exdbsql.replication.durability.node_storage import NodeStorage
 from exdbsql.replication.exchange_store import ClusterExchangeStore
-from exdbsql.replication.in_doubt_recovery import InDoubtRecovery
-from exdbsql.replication.node_local_writes import LocalWriteTokens
-from exdbsql.replication.node_storage import NodeStorage
 
 # ---- R11: what was said to be prepared ----
 

@@ -16,7 +16,7 @@ from exdbsql.engine.ddl.resolution import resolve
 from exdbsql.engine.mvcc.moves import is_settled
 from exdbsql.engine.txn.commits import changes_of
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.replication import early_data, rehearsals
+from exdbsql.replication.large import early_data, rehearsals
 from exdbsql.replication.state_machine import transaction_command
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error

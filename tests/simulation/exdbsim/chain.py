@@ -20,7 +20,7 @@ from confined_network import ConfinedNetwork
 
 from exdbsim.scenario import Scenario, ScenarioNetwork
 from exdbsql.cluster.exchange import tasks
-from exdbsql.engine.replication import pieces
+from exdbsql.engine.distributed import pieces
 from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.errors import ConflictError
 

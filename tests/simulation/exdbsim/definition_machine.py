@@ -15,7 +15,7 @@ from exdbsql.cluster.state_machine import Origin
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error, IntegrityError
-from exdbsql.schema.model.access import SUPERUSER
+from exdbsql.schema.model.objects.access import SUPERUSER
 from exdbsql.schema.types import codec
 from logged_ddl import text_entry
 

@@ -19,11 +19,11 @@ from typing import Any
 
 from exdbsim.checks import Violation
 from exdbsql.engine.database import Database
+from exdbsql.engine.distributed.prepared_exchange import SETTLED_HERE
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots.version_vectors import Dot, covers, node_of, resolution_origin
 from exdbsql.engine.mvcc.tables.commit_dots import StoreDots
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE
 from exdbsql.engine.txn.commits import Changes
 
 BASE = 2

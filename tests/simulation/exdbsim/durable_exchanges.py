@@ -28,12 +28,12 @@ from exdbsim.folder_disk import FolderDisk
 from exdbsim.node import SimNode
 from exdbsql.cluster.core.phases import ENDED
 from exdbsql.engine.database import Database
+from exdbsql.engine.distributed.prepared_exchange import SETTLED_HERE
 from exdbsql.engine.durability import checkpoints
 from exdbsql.engine.log.wal import log as engine_log
 from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.query.dictionary import Dictionary
-from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.distribution.shipment import TableShipment

@@ -17,7 +17,7 @@ from exdbsql.cluster.replica.replica import Replica
 from exdbsql.cluster.replica.reports import read_transaction_id
 from exdbsql.cluster.state_machine import Origin, StateMachine, transaction_id
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.replication.node_storage import NodeStorage
+from exdbsql.replication.durability.node_storage import NodeStorage
 from exdbsql.schema.errors import CommitOutcomeUnknownError, Error, NoQuorumError
 
 Unheard = Callable[[object], object]

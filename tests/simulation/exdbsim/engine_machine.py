@@ -25,14 +25,14 @@ from exdbsql.engine.query.prepare import Planner
 from exdbsql.engine.query.runtime.digests import table_digest
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.replication.node_local_writes import OWN_PART
-from exdbsql.replication.node_storage import NodeStorage
+from exdbsql.replication.durability.node_local_writes import OWN_PART
+from exdbsql.replication.durability.node_storage import NodeStorage
 from exdbsql.replication.replicator import Replication
 from exdbsql.replication.state_machine import CLOSE, transaction_command
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error
-from exdbsql.schema.model.difference import Sides
-from exdbsql.schema.model.table import TableKind
+from exdbsql.schema.model.objects.table import TableKind
+from exdbsql.schema.model.printing.difference import Sides
 from exdbsql.schema.types import codec
 
 ACCOUNTS, PEOPLE, EACH = 6, 3, 100

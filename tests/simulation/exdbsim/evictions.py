@@ -12,8 +12,8 @@ from exdbsim.checks import Violation
 from exdbsim.scenario import MemoryLog, Scenario, ScenarioNetwork
 from exdbsql.cluster.exchange import tasks
 from exdbsql.engine.database import Database
+from exdbsql.engine.distributed import pieces
 from exdbsql.engine.query.dictionary import Dictionary
-from exdbsql.engine.replication import pieces
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.distribution.shipment import RowChoice
 from exdbsql.schema.errors import ConflictError

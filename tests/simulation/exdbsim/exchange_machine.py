@@ -7,7 +7,7 @@ from exdbsim.engine_machine import EXTRA, SCHEMA, EngineMachine, Work
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.engine.query.runtime.digests import table_digest
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.replication.node_local_writes import OWN_PART, command_in
+from exdbsql.replication.durability.node_local_writes import OWN_PART, command_in
 from exdbsql.schema.errors import Error
 
 TABLES = ("own", "shared")

@@ -8,7 +8,7 @@ from typing import Any
 from exdbsim.checks import Violation
 from exdbsim.dot_ledger import DotLedger, Place
 from exdbsql.engine.database import Database
-from exdbsql.engine.txn.write_set import key_from_wire
+from exdbsql.engine.txn.certifying.write_set import key_from_wire
 from exdbsql.replication.exchange_store import ClusterExchangeStore
 from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.distribution.shipment import TableShipment

@@ -297,8 +297,8 @@ class ExchangeWorld(World):
     def run(self) -> None:
         """Everything is small, so that much happens: shipments of several frames, logs of dots that are compacted, sweeps."""
         with (
-            patch("exdbsql.engine.replication.pieces.PIECE_ROWS", 2),
-            patch("exdbsql.engine.replication.prepared_exchange.exceeds_one_step", self.large_above.__lt__),
+            patch("exdbsql.engine.distributed.pieces.PIECE_ROWS", 2),
+            patch("exdbsql.engine.distributed.prepared_exchange.exceeds_one_step", self.large_above.__lt__),
             patch.object(ExchangeMachine, "schema", ExchangeMachine.schema + self.more_schema),
             patch.multiple(memory_dots, BLOCK_BITS=2, COMPACT_AT={2}),
             patch("exdbsql.cluster.exchange.coordinator.SWEEP_EVERY", 6),

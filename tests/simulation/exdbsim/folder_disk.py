@@ -21,9 +21,9 @@ from exdbsql.engine.durability.table_files import close_disk
 from exdbsql.engine.log import padding
 from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.query.dictionary import Dictionary
-from exdbsql.replication.node_storage import NodeStorage
+from exdbsql.replication.durability.node_storage import NodeStorage
 from exdbsql.schema.distribution.dot_set import Dot
-from exdbsql.schema.model.table import TableKind
+from exdbsql.schema.model.objects.table import TableKind
 
 EAGERNESS = 0.04
 """How likely a checkpoint is, whenever somebody asks whether one is wanted."""

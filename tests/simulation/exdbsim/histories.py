@@ -23,10 +23,10 @@ from exdbsql.engine.history.reader import HistoryGapError, Reader
 from exdbsql.engine.history.recorder import ARCHIVE, History
 from exdbsql.engine.history.segments import SegmentFiles
 from exdbsql.engine.query.dictionary import new_dictionary
-from exdbsql.replication.node_storage import NodeStorage
+from exdbsql.replication.durability.node_storage import NodeStorage
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import BusyError
-from exdbsql.schema.model.table import REPLICATED, TableKind
+from exdbsql.schema.model.objects.table import REPLICATED, TableKind
 
 
 class Follower:

@@ -12,7 +12,7 @@ from zlib import crc32
 
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.schema.errors import ConflictError
-from exdbsql.schema.model.difference import Sides
+from exdbsql.schema.model.printing.difference import Sides
 
 WINDOW = 40
 PIECE = 200

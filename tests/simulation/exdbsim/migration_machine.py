@@ -17,7 +17,7 @@ from exdbsim.engine_machine import OPENING, SCHEMA, EngineMachine, Work
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.engine.mvcc.tables import definition_compiler
 from exdbsql.engine.query.dictionary import Dictionary
-from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
+from exdbsql.engine.txn.altering.resolved_ddl import ResolvedDdl
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.errors import Error
 from exdbsql.schema.sqlstate import SNAPSHOT_TOO_OLD

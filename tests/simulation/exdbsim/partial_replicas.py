@@ -24,9 +24,9 @@ from exdbsim.replica_network import ReplicaNetwork
 from exdbsim.scenario import Scenario
 from exdbsql.cluster.exchange import tasks
 from exdbsql.commands.exchange_tables import ExchangeTables
+from exdbsql.engine.distributed import clearances, eviction, pieces
+from exdbsql.engine.distributed.resolution import Resolver
 from exdbsql.engine.mvcc.dots.version_vectors import covers, node_of
-from exdbsql.engine.replication import clearances, eviction, pieces
-from exdbsql.engine.replication.resolution import Resolver
 from exdbsql.schema.errors import ConflictError
 
 KEYS = 6

@@ -12,7 +12,7 @@ from exdbsim.engine_machine import SCHEMA, EngineMachine, Work
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.model.partition_tree import partitions_of
+from exdbsql.schema.model.partitioning.partition_tree import partitions_of
 
 _NAMES = ("p0", "p1", "p2")
 _CREATE = "CREATE TABLE {name} PARTITION OF parent FOR VALUES IN ({value})"

@@ -7,14 +7,14 @@ from unittest.mock import patch
 
 from exdbsim.durable_exchanges import DurableExchanges
 from exdbsim.staged_exchanges import StagedExchanges
+from exdbsql.engine.distributed.exchange_log import ExchangeLog
+from exdbsql.engine.distributed.prepared_exchange import PreparedExchange
 from exdbsql.engine.mvcc import moves
 from exdbsql.engine.mvcc.dots import dot_space
 from exdbsql.engine.placement import settings
 from exdbsql.engine.placement.placement import Placement
-from exdbsql.engine.replication.exchange_log import ExchangeLog
-from exdbsql.engine.replication.prepared_exchange import PreparedExchange
-from exdbsql.replication.node_storage import NodeStorage
-from exdbsql.schema.model.table import TableKind
+from exdbsql.replication.durability.node_storage import NodeStorage
+from exdbsql.schema.model.objects.table import TableKind
 
 OPTIONS = ("disk", "auto", "memory")
 

@@ -17,12 +17,12 @@ from unittest.mock import patch
 import exdbsql
 from exdbsim.checks import Violation
 from exdbsim.scenario import MemoryLog, Scenario, ScenarioNetwork
+from exdbsql.engine.distributed import pieces, resolution
+from exdbsql.engine.distributed.prepared_exchange import Incoming
+from exdbsql.engine.distributed.resolution import Resolver
 from exdbsql.engine.durability import image
 from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
 from exdbsql.engine.mvcc.tables import commit_dots
-from exdbsql.engine.replication import pieces, resolution
-from exdbsql.engine.replication.prepared_exchange import Incoming
-from exdbsql.engine.replication.resolution import Resolver
 from exdbsql.schema.distribution import hybrid_clock
 
 NODES, KEYS = 4, 4

@@ -17,8 +17,8 @@ from exdbsim.exchange_world import ExchangeWorld
 from exdbsql.cluster.exchange import tasks
 from exdbsql.cluster.exchange.gather import Gather
 from exdbsql.cluster.exchange.scatter import Scatter
-from exdbsql.engine.replication.installation import Installation
-from exdbsql.engine.replication.prepared_exchange import PreparedExchange
+from exdbsql.engine.distributed.installation import Installation
+from exdbsql.engine.distributed.prepared_exchange import PreparedExchange
 from exdbsql.schema.errors import ProtocolError
 
 ROLES = ("origin", "peer", "leader")

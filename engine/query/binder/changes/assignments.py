@@ -21,8 +21,8 @@ from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Source
 from exdbsql.schema import sqlstate
 from exdbsql.schema.lexer.identifiers import did_you_mean
-from exdbsql.schema.model.table import Column as TableColumn
-from exdbsql.schema.model.table import Identity, Table
+from exdbsql.schema.model.objects.table import Column as TableColumn
+from exdbsql.schema.model.objects.table import Identity, Table
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.sql_types import INTEGER, JSONB, TEXT, SqlType

@@ -17,7 +17,7 @@ from exdbsql.engine.query.semantics.padding_keys import padded_definition, unpad
 from exdbsql.engine.query.semantics.scope import Scope, Source, table_source
 from exdbsql.schema import sqlstate
 from exdbsql.schema.lexer.stored_names import bare_name
-from exdbsql.schema.model.table import IndexDef, Table, UniqueKey
+from exdbsql.schema.model.objects.table import IndexDef, Table, UniqueKey
 from exdbsql.schema.syntax import nodes as syntax
 
 

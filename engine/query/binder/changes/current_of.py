@@ -12,7 +12,7 @@ from exdbsql.engine.txn.routine_host import RoutineHost
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
-from exdbsql.schema.model.partition_tree import subtree_of
+from exdbsql.schema.model.partitioning.partition_tree import subtree_of
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BOOLEAN, TEXT
 

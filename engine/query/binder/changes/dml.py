@@ -49,9 +49,9 @@ from exdbsql.engine.query.semantics.outputs import convert_outputs
 from exdbsql.engine.query.semantics.scope import Scope, Source, SystemColumns, alias_of, table_source
 from exdbsql.engine.query.semantics.set_returning import SetCalls
 from exdbsql.schema import sqlstate
-from exdbsql.schema.model.domains import expanded
-from exdbsql.schema.model.partition_tree import subtree_of
-from exdbsql.schema.model.table import Table, View
+from exdbsql.schema.model.objects.domains import expanded
+from exdbsql.schema.model.objects.table import Table, View
+from exdbsql.schema.model.partitioning.partition_tree import subtree_of
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BOOLEAN, INTEGER, TEXT, XID
 

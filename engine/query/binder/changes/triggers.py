@@ -14,14 +14,14 @@ from exdbsql.engine.query.ir.statements import NEW_REL, OLD_REL, BoundTriggers, 
 from exdbsql.engine.query.semantics.collation_keys import collate_statement
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import table_source
-from exdbsql.schema.model import table as model
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.partition_references import keys_to_rows
-from exdbsql.schema.model.partition_tree import subtree_of
-from exdbsql.schema.model.row_types import row_type
-from exdbsql.schema.model.search_path import note_names
-from exdbsql.schema.model.table import ONLY_CHECKS, ReferentialAction, Table, TableKind, View
-from exdbsql.schema.model.triggers import Event
+from exdbsql.schema.model.names.search_path import note_names
+from exdbsql.schema.model.objects import table as model
+from exdbsql.schema.model.objects.row_types import row_type
+from exdbsql.schema.model.objects.table import ONLY_CHECKS, ReferentialAction, Table, TableKind, View
+from exdbsql.schema.model.objects.triggers import Event
+from exdbsql.schema.model.partitioning.partition_references import keys_to_rows
+from exdbsql.schema.model.partitioning.partition_tree import subtree_of
 from exdbsql.schema.syntax.parse import parse_statement
 
 _OF_MOVED_ROW: Final[tuple[Event, ...]] = ("UPDATE", "DELETE", "INSERT")

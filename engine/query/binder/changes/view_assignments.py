@@ -15,7 +15,7 @@ from exdbsql.engine.query.semantics.scope import Source
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.lexer.identifiers import did_you_mean
-from exdbsql.schema.model.table import Identity, Table
+from exdbsql.schema.model.objects.table import Identity, Table
 from exdbsql.schema.syntax import nodes as syntax
 
 

@@ -28,7 +28,7 @@ from exdbsql.engine.query.semantics.context import StatementContext, note_read
 from exdbsql.engine.query.semantics.scope import Source, Visible, alias_of, joined_source, renamed, schemas_of
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import NotSupportedError, OperationalError
-from exdbsql.schema.model.table import Table, View
+from exdbsql.schema.model.objects.table import Table, View
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BOOLEAN
 from exdbsql.schema.values.session_zone import in_utc

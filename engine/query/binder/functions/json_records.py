@@ -10,7 +10,7 @@ from exdbsql.engine.query.ir.expressions import Call, Const, Expr, null
 from exdbsql.engine.query.library.record_values import populate_record, populate_recordset
 from exdbsql.engine.query.semantics import operators
 from exdbsql.schema import sqlstate
-from exdbsql.schema.model.row_types import row_type
+from exdbsql.schema.model.objects.row_types import row_type
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import JSON, JSONB, RECORD
 

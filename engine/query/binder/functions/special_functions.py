@@ -12,9 +12,9 @@ from exdbsql.engine.query.ir.expressions import Call, Const, Expr, python_call, 
 from exdbsql.engine.query.ir.volatility import differs_per_call
 from exdbsql.engine.query.semantics import operators
 from exdbsql.schema import sqlstate
-from exdbsql.schema.model.oids import built_in_type_oid
-from exdbsql.schema.model.row_types import relation_of
-from exdbsql.schema.model.search_path import note_names
+from exdbsql.schema.model.entries.oids import built_in_type_oid
+from exdbsql.schema.model.names.search_path import note_names
+from exdbsql.schema.model.objects.row_types import relation_of
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import (
     BOOLEAN,

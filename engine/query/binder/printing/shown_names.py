@@ -13,10 +13,10 @@ from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import bare_name
-from exdbsql.schema.model.collate_clauses import collate_clauses
-from exdbsql.schema.model.references import Reference, references_in, replaced
-from exdbsql.schema.model.search_path import STORED_PATH, Names, shown_operator, with_shown_members
-from exdbsql.schema.model.stored_calls import calls_in, trees
+from exdbsql.schema.model.names.search_path import STORED_PATH, Names, shown_operator, with_shown_members
+from exdbsql.schema.model.text.collate_clauses import collate_clauses
+from exdbsql.schema.model.text.references import Reference, references_in, replaced
+from exdbsql.schema.model.text.stored_calls import calls_in, trees
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.tree import find_all
 from exdbsql.schema.types.type_names import names_folder_type

@@ -27,9 +27,9 @@ from exdbsql.engine.query.semantics.outputs import settle
 from exdbsql.engine.query.semantics.scope import Scope, alias_of, renamed, schemas_of, table_source
 from exdbsql.schema import sqlstate
 from exdbsql.schema.lexer.stored_names import QUERY_OF
-from exdbsql.schema.model.access import ObjectKey
-from exdbsql.schema.model.search_path import ALL_NAMES, note_names
-from exdbsql.schema.model.table import View
+from exdbsql.schema.model.names.search_path import ALL_NAMES, note_names
+from exdbsql.schema.model.objects.access import ObjectKey
+from exdbsql.schema.model.objects.table import View
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.versioning.overrides import bind_stored

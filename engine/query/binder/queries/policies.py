@@ -22,9 +22,9 @@ from exdbsql.engine.query.ir.statements import Change, Insert, Merge, WriteCheck
 from exdbsql.engine.query.semantics.scope import Scope, Source, SystemColumns, table_source
 from exdbsql.schema.errors import DatabaseError, invalid_object
 from exdbsql.schema.lexer.stored_names import bare_name
-from exdbsql.schema.model.policies import Policy
+from exdbsql.schema.model.objects.policies import Policy
+from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.model.row_security import is_restricted, policies_of, would_be_affected
-from exdbsql.schema.model.table import Table
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import parse_expression
 from exdbsql.schema.syntax.tree import find_all

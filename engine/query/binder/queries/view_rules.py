@@ -11,8 +11,8 @@ from exdbsql.engine.query.ir import plan as p
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.outputs import settle
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.search_path import note_names
-from exdbsql.schema.model.table import Table, View
+from exdbsql.schema.model.names.search_path import note_names
+from exdbsql.schema.model.objects.table import Table, View
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import Placeholders, parse_query, parse_statement
 from exdbsql.schema.threads.recursion import recursive

@@ -21,9 +21,9 @@ from exdbsql.engine.query.semantics.single_evaluation import may_be_repeated
 from exdbsql.engine.query.semantics.variables import VariableUses
 from exdbsql.engine.txn.routine_host import RoutineCall
 from exdbsql.schema.errors import DatabaseError
-from exdbsql.schema.model.named_routines import own_path
-from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.model.names.named_routines import own_path
+from exdbsql.schema.model.names.search_path import Names
+from exdbsql.schema.model.objects.routines import Routine
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import parse_statement
 from exdbsql.schema.syntax.tree import walk as syntax_nodes

@@ -20,7 +20,7 @@ from exdbsql.engine.txn.routine_host import RoutineCall
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DatabaseError
 from exdbsql.schema.lexer.identifiers import quote_name
-from exdbsql.schema.model.routines import Argument, Routine
+from exdbsql.schema.model.objects.routines import Argument, Routine
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import parse_expression
 from exdbsql.schema.types.domain_types import base_and_domain

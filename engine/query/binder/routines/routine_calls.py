@@ -21,10 +21,10 @@ from exdbsql.engine.txn.routine_host import RoutineCall
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DatabaseError, NotSupportedError
 from exdbsql.schema.lexer.stored_names import bare_name, split_name
-from exdbsql.schema.model.access import Requirement, schema_key
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.routine_types import user_type_name
-from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.objects.access import Requirement, schema_key
+from exdbsql.schema.model.objects.routine_types import user_type_name
+from exdbsql.schema.model.objects.routines import Routine
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import parse_expression
 from exdbsql.schema.types.domain_types import base_and_domain

@@ -15,8 +15,8 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DatabaseError
 from exdbsql.schema.extensions.manifests import Manifest
 from exdbsql.schema.lexer.stored_names import bare_name, overload_id
-from exdbsql.schema.model.routines import Argument, Routine
-from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.model.names.search_path import Names
+from exdbsql.schema.model.objects.routines import Argument, Routine
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import SqlType, array_of
 from exdbsql.schema.versioning.overrides import in_startup_schema

@@ -16,10 +16,10 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.extensions.manifests import Manifest, listing
 from exdbsql.schema.lexer.stored_names import bare_name, overload_id
-from exdbsql.schema.model.access import Requirement, schema_key
-from exdbsql.schema.model.routine_lookup import support_functions
-from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.search_path import Names, note_names
+from exdbsql.schema.model.names.routine_lookup import support_functions
+from exdbsql.schema.model.names.search_path import Names, note_names
+from exdbsql.schema.model.objects.access import Requirement, schema_key
+from exdbsql.schema.model.objects.routines import Routine
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.operators import implied_operations
 from exdbsql.schema.types.domain_types import base_and_domain

@@ -14,8 +14,8 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import IntegrityError
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.domains import ELEMENT_CHECK, FIELD_CHECK, as_table, has_zoned_domains
-from exdbsql.schema.model.table import Check, Table, TableKind
+from exdbsql.schema.model.objects.domains import ELEMENT_CHECK, FIELD_CHECK, as_table, has_zoned_domains
+from exdbsql.schema.model.objects.table import Check, Table, TableKind
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.composite_types import Composite

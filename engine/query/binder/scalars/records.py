@@ -18,7 +18,7 @@ from exdbsql.engine.query.semantics.partition_rows import as_parent_row, by_name
 from exdbsql.engine.query.semantics.scope import Source, Visible, field_referents
 from exdbsql.engine.query.semantics.single_evaluation import evaluated_once
 from exdbsql.schema import sqlstate
-from exdbsql.schema.model.row_types import relation_of, row_type
+from exdbsql.schema.model.objects.row_types import relation_of, row_type
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.catalog_types import NUMBERED_ELEMENT
 from exdbsql.schema.types.composite_types import Composite, wrong_field_count

@@ -23,7 +23,7 @@ from exdbsql.engine.query.ir.per_dictionary import PerDictionary
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema.lexer.stored_names import SYSTEM_SCHEMAS
-from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.model.names.search_path import Names
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.identifier_types import OID_ALIASES
 from exdbsql.schema.types.sql_types import OID, REGCLASS, TEXT, SqlType

@@ -11,7 +11,7 @@ from exdbsql.engine.query.semantics import operators
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.search_path import ALL_NAMES, note_names
+from exdbsql.schema.model.names.search_path import ALL_NAMES, note_names
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.partition_hash import key_hasher
 from exdbsql.schema.types.sql_types import BOOLEAN, INTEGER, OID, SqlType

@@ -14,7 +14,7 @@ from exdbsql.schema.errors import Error
 from exdbsql.schema.lexer.identifiers import quote_name, split_identifiers
 from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.model.names.search_path import Names
 from exdbsql.schema.types.sql_types import TEXT, SqlType
 from exdbsql.schema.values import object_names
 

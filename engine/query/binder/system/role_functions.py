@@ -12,10 +12,18 @@ from exdbsql.schema.catalogs.declarations import (
 from exdbsql.schema.changes.ownership import relation_key
 from exdbsql.schema.errors import ProgrammingError, invalid_argument
 from exdbsql.schema.lexer.identifiers import split_identifiers
-from exdbsql.schema.model.access import ON_COLUMNS, PRIVILEGES, PUBLIC, SYSTEM_COLUMNS, Access, ObjectKey, language_key
-from exdbsql.schema.model.object_errors import undefined_relation
-from exdbsql.schema.model.oids import NAMESPACES
-from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.model.entries.oids import NAMESPACES
+from exdbsql.schema.model.names.search_path import Names
+from exdbsql.schema.model.objects.access import (
+    ON_COLUMNS,
+    PRIVILEGES,
+    PUBLIC,
+    SYSTEM_COLUMNS,
+    Access,
+    ObjectKey,
+    language_key,
+)
+from exdbsql.schema.model.objects.object_errors import undefined_relation
 from exdbsql.schema.types.sql_types import NAME
 
 CURRENT_USER: Final = Call(NAME, False, "current_user", "txn.given_values.current_user", ())

@@ -28,7 +28,7 @@ from exdbsql.engine.query.library.row_versions import (
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Scope, Source, SystemColumns
 from exdbsql.schema import sqlstate
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax import tree
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, INTEGER, OID, TID, XID

@@ -7,9 +7,9 @@ from typing import Final, NamedTuple
 
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.semantics.context import StatementContext
-from exdbsql.schema.model.partition_tree import ancestors_of
-from exdbsql.schema.model.row_types import system_table
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.objects.row_types import system_table
+from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.partitioning.partition_tree import ancestors_of
 
 
 class Row(NamedTuple):

@@ -16,8 +16,8 @@ from exdbsql.engine.txn.routine_host import RoutineCall, Variable, Variables
 from exdbsql.schema.errors import DatabaseError, NotSupportedError
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.lexer.tokens import TokenKind, tokenize
-from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.model.names.search_path import Names
+from exdbsql.schema.model.objects.routines import Routine
 from exdbsql.schema.plpgsql import nodes
 from exdbsql.schema.plpgsql.parser import parse_body
 from exdbsql.schema.plpgsql.source import Heading

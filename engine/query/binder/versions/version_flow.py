@@ -33,7 +33,7 @@ from exdbsql.engine.query.ir.statements import Change, Insert, as_tuple
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.txn.routine_host import RoutineCall
 from exdbsql.schema.lexer.stored_names import stored_name
-from exdbsql.schema.model.row_types import system_table
+from exdbsql.schema.model.objects.row_types import system_table
 from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.sql_types import BOOLEAN, XID, SqlType
 

@@ -7,9 +7,9 @@ from exdbsql.engine.query.catalog.information_schema.descriptors import yes
 from exdbsql.engine.query.catalog.information_schema.visibility import EXCEPT_SELECT, owns, sees
 from exdbsql.engine.query.catalog.relations import is_required
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows
-from exdbsql.schema.model.access import ON_COLUMNS
-from exdbsql.schema.model.expressions import referenced_columns
-from exdbsql.schema.model.table import Check, ForeignKey, UniqueKey
+from exdbsql.schema.model.objects.access import ON_COLUMNS
+from exdbsql.schema.model.objects.table import Check, ForeignKey, UniqueKey
+from exdbsql.schema.model.text.expressions import referenced_columns
 
 
 def _not_null_checks(source: CatalogSource) -> Iterator[tuple[str, str, str]]:

@@ -11,7 +11,7 @@ from exdbsql.engine.query.catalog.information_schema.visibility import is_enable
 from exdbsql.engine.query.catalog.procedures import Procedures
 from exdbsql.engine.query.catalog.roles import acl_items
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, row
-from exdbsql.schema.model.access import DATABASE_OWNER, ON_COLUMNS, PUBLIC, Acl, ObjectKey, initial_acl
+from exdbsql.schema.model.objects.access import DATABASE_OWNER, ON_COLUMNS, PUBLIC, Acl, ObjectKey, initial_acl
 
 _View = Callable[[CatalogSource], NamedRows]
 

@@ -16,9 +16,9 @@ from exdbsql.engine.query.catalog.information_schema.visibility import owns, see
 from exdbsql.engine.query.catalog.relations import is_required
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, row
 from exdbsql.schema.lexer.stored_names import is_temporary_name
-from exdbsql.schema.model.access import ON_COLUMNS, ObjectKey
-from exdbsql.schema.model.expressions import referenced_columns
-from exdbsql.schema.model.table import Column, Sequence
+from exdbsql.schema.model.objects.access import ON_COLUMNS, ObjectKey
+from exdbsql.schema.model.objects.table import Column, Sequence
+from exdbsql.schema.model.text.expressions import referenced_columns
 from exdbsql.schema.types.sql_types import SqlType
 
 

@@ -18,7 +18,7 @@ from exdbsql.engine.query.catalog.procedures import Procedure, Procedures
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, row
 from exdbsql.engine.query.catalog.triggers import action_sql, user_triggers
 from exdbsql.schema.lexer.identifiers import MAX_NAME_BYTES
-from exdbsql.schema.model.access import ObjectKey
+from exdbsql.schema.model.objects.access import ObjectKey
 
 _MODES: Final = {"in": "IN", "variadic": "IN", "out": "OUT", "table": "OUT", "inout": "INOUT"}
 _BUILT_IN: Final = ObjectKey("function", "")

@@ -3,7 +3,7 @@
 from typing import Final
 
 from exdbsql.engine.query.catalog.source import CatalogSource
-from exdbsql.schema.model.access import PRIVILEGES, ObjectKey
+from exdbsql.schema.model.objects.access import PRIVILEGES, ObjectKey
 
 EXCEPT_SELECT: Final = tuple(one for one in PRIVILEGES["table"] if one != "SELECT")
 

@@ -17,7 +17,7 @@ from exdbsql.engine.query.ir.immutable import immutable
 from exdbsql.engine.query.ir.plan import Scan
 from exdbsql.engine.query.rules.common import Statistics
 from exdbsql.engine.query.semantics.context import StatementContext
-from exdbsql.schema.model.table import IndexDef, Table
+from exdbsql.schema.model.objects.table import IndexDef, Table
 
 _FEW_ROWS: Final = 1000
 _SHARE_OF_PARTIAL_INDEX: Final = 0.05

@@ -37,7 +37,7 @@ from exdbsql.engine.query.semantics.routine_bodies import SqlArguments, body_sta
 from exdbsql.engine.query.semantics.variables import VariableUses
 from exdbsql.engine.txn.routine_host import RoutineCall
 from exdbsql.schema.errors import DatabaseError
-from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.objects.routines import Routine
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import parse_statement
 from exdbsql.schema.types.composite_types import Composite

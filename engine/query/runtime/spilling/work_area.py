@@ -9,7 +9,7 @@ from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.disk.temporary_files import FileUsage
 from exdbsql.engine.txn.session_sequences import SessionValues
-from exdbsql.engine.txn.state import EngineState
+from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.memory.disposal import LARGE
 from exdbsql.schema.memory.gc_untracking import untrack, untrack_each

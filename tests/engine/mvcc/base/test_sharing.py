@@ -13,7 +13,7 @@ from exdbsql.engine.durability.image import image, load
 from exdbsql.engine.durability.replay import Replay
 from exdbsql.engine.log.redo import changes_to_wire, read
 from exdbsql.engine.query.dictionary import Dictionary
-from exdbsql.engine.txn.write_set import WriteSet, write_set_of
+from exdbsql.engine.txn.certifying.write_set import WriteSet, write_set_of
 from exdbsql.schema.types.codec import pack, unpack_tuples
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.interval import Interval

@@ -9,7 +9,7 @@ import pytest
 import exdbsql
 from exdbsql.engine.ddl.remote_ddl import _check_unchanged
 from exdbsql.engine.mvcc import old_snapshots
-from exdbsql.engine.txn import state
+from exdbsql.engine.txn.shared import state
 from exdbsql.monitoring.status import database_status
 from exdbsql.schema.errors import ConflictError
 from exdbsql.shell.render.status import status_lines

@@ -29,8 +29,8 @@ from exdbsql.engine.mvcc.tables.overlay import Overlay
 from exdbsql.engine.mvcc.tables.shortcuts import Shortcuts
 from exdbsql.engine.mvcc.tables.storage import View
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn.altered_table import AlteredTable
-from exdbsql.engine.txn.rebuilds import build_index, empty_index
+from exdbsql.engine.txn.altering.altered_table import AlteredTable
+from exdbsql.engine.txn.altering.rebuilds import build_index, empty_index
 from exdbsql.schema.errors import IntegrityError
 from exdbsql.schema.values.array import Array
 

@@ -10,7 +10,7 @@ from exdbsql.engine.query.catalog import source
 from exdbsql.schema.catalogs.declarations import (
     system_relations,
 )
-from exdbsql.schema.model.oids import derived_oid
+from exdbsql.schema.model.entries.oids import derived_oid
 from tests.executed_lines import lines_of
 from tests.sql_scripts import run_script
 

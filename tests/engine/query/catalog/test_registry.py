@@ -24,7 +24,7 @@ from exdbsql.schema.catalogs.declarations import (
     system_relations,
 )
 from exdbsql.schema.extensions.manifests import manifests
-from exdbsql.schema.model.domains import FIELD_CHECK
+from exdbsql.schema.model.objects.domains import FIELD_CHECK
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import INTEGER, TEXT
 

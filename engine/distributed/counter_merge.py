@@ -1,0 +1,201 @@
+"""Merges two versions of a row with counter columns (mvcc/dots/tallies.py). It replaces rules 2 to 4 of row_merge.py.
+
+1. The totals of both versions are joined, whatever the nodes have received. An eviction thus loses none.
+2. The other columns come from the version that alone has seen the other's edit, or has resolved more conflicts.
+3. A delete that has seen no total of a row concerns another row with that key. The row stays.
+4. Otherwise different edits conflict (resolution.py). A row that beats a delete keeps its counters.
+5. A result that equals one version keeps that dot, unless a node that lacks the result could skip it.
+6. Voters keep different foreign totals of a confined site's change (`with_own_totals`), so the result needs a new dot.
+7. A confined site does not make a change of its own by combining what voters have delivered.
+"""
+
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Final, NamedTuple
+
+from exdbsql.engine.distributed.causality import Causality
+from exdbsql.engine.distributed.prepared_exchange import SETTLED_HERE
+from exdbsql.engine.distributed.resolution import Resolver, Version
+from exdbsql.engine.mvcc.base.versions import Row
+from exdbsql.engine.mvcc.dots.conflict_log import DELETE
+from exdbsql.engine.mvcc.dots.tallies import NO_RUN, Counters, Run, Tally, Total
+from exdbsql.engine.mvcc.dots.version_vectors import node_of
+from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.schema.distribution.dot_set import Dot
+from exdbsql.schema.distribution.shipment import Change
+from exdbsql.schema.errors import DataError, OperationalError
+from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.sqlstate import PROGRAM_LIMIT_EXCEEDED
+
+MAX_OWN_BYTES: Final = 1 << 18
+"""The limit for the totals of a confined sender in one row."""
+_MAX_CLEARED_DIGITS: Final = 100
+
+
+class _Side(NamedTuple):
+    version: Version
+    tally: Tally
+
+
+class Merged(NamedTuple):
+    """The result for one key. The counters of `row` are not computed yet, and `dot` has no tally."""
+
+    row: Row | None
+    dot: Dot
+    tally: Tally
+
+
+class CounterMerge:
+    """Merges the rows of one table. `log` takes the loser, the winner and the rule of a conflict."""
+
+    def __init__(self, table: Table, resolver: Resolver, log: Callable[[Version, Version, str | None], None]) -> None:
+        self.counters = Counters(table)
+        self._resolver, self._log = resolver, log
+
+    def taken(self, source: Version) -> Merged:
+        """Return an incoming version that meets no other."""
+        return Merged(source.row, source.dot[:2], self.counters.received(source.dot))
+
+    def are_unrelated(self, mine: Dot, dot: Dot) -> bool:
+        """Whether a stored and an incoming version descend from different inserts."""
+        return Tally.of(mine).totals.keys().isdisjoint(self.counters.received(dot).totals)
+
+    def merged(self, target: Version, source: Version, here: Causality, there: Causality) -> Merged | None:
+        """Return None if the user has to choose a side."""
+        ours, theirs = _Side(target, Tally.of(target.dot)), _Side(source, self.counters.received(source.dot))
+        tally = _joined(ours.tally, theirs.tally)
+        if (winner := self._successor(ours, theirs)) is None:
+            if (winner := self._resolve(ours, theirs)) is None:
+                return None
+            tally = tally._replace(rulings=tally.rulings + 1)
+            if winner.version.row and not (target.row and source.row):
+                tally = _counting_as(tally, winner.tally)
+        elif winner.version.row is None:
+            loser = ours if winner is theirs else theirs
+            if loser.version.row and tally.deleted() != tally:
+                self._log(loser.version, winner.version, DELETE)
+        row = winner.version.row
+        tally = (tally if row else tally.deleted())._replace(edit=winner.tally.edit)
+        is_ours, is_theirs = (
+            one.tally[:3] == tally[:3] and not self.counters.is_edit(one.version.row, row) for one in (ours, theirs)
+        )
+        mine, dot = target.dot[:2], source.dot[:2]
+        is_known_there = mine in there.knowledge.received or there.may_skip(mine)
+        if is_theirs and not here.has_seen(dot, source.row) and (not is_ours or is_known_there or dot > mine):
+            return Merged(source.row, dot, tally)  # Its numerics have the scale that the sender shows.
+        return Merged(row, mine if is_ours and (is_theirs or not is_known_there) else SETTLED_HERE, tally)
+
+    def overruling(self, mine: Dot | None, discarded: Dot) -> Dot:
+        """Return the pending dot with which this node's row, or its absence, undoes a change."""
+        ours = Tally.of(mine)
+        tally = _counting_as(_joined(ours, self.counters.received(discarded)), ours)
+        return *SETTLED_HERE[:2], tally._replace(rulings=tally.rulings + 1).to_bytes()
+
+    def _successor(self, ours: _Side, theirs: _Side) -> _Side | None:
+        """Apply rules 2 and 3."""
+        has_seen = ours.tally.has_seen_edit(theirs.tally)
+        if has_seen != theirs.tally.has_seen_edit(ours.tally):
+            return ours if has_seen else theirs
+        if has_seen and ours.tally.rulings != theirs.tally.rulings:
+            return max(ours, theirs, key=lambda one: one.tally.rulings)
+        if not self.counters.is_edit(ours.version.row, theirs.version.row):
+            return max(ours, theirs, key=lambda one: one.tally.edit)
+        if not ((ours.version.row and theirs.version.row) or ours.tally.totals.keys() & theirs.tally.totals.keys()):
+            return ours if ours.version.row else theirs
+        return None
+
+    def _resolve(self, ours: _Side, theirs: _Side) -> _Side | None:
+        """The policy compares the edits, so a later change of a counter does not make a row newer."""
+        has_order = ours.tally.edit != theirs.tally.edit
+        target, source = (
+            Version(self.counters.without_values(version.row), (tally.edit[1][0], tally.edit[0] * has_order))
+            for version, tally in (ours, theirs)
+        )
+        if (resolution := self._resolver.resolve(target, source)) is None:
+            return None
+        winner, loser = (ours, theirs) if resolution.winner is target else (theirs, ours)
+        self._log(loser.version, winner.version, None)
+        return winner
+
+
+def submitted(made: Merged, mine: Dot | None, site: int) -> Merged:
+    """Apply rule 6."""
+    if mine and Tally.of(mine) == made.tally:
+        return made._replace(dot=mine[:2])
+    return made if all(node_of(run[0]) == site for run in made.tally.totals) else made._replace(dot=SETTLED_HERE)
+
+
+def delivered(made: Merged, mine: Dot, dot: Dot, site: int) -> Merged:
+    """Apply rule 7."""
+    if made.dot != SETTLED_HERE or node_of(mine[0]) == site:
+        return made
+    sent = Tally.of(dot).totals
+    has_news = any(node_of(run[0]) == site and total != sent.get(run) for run, total in made.tally.totals.items())
+    return made if has_news else made._replace(dot=dot[:2])
+
+
+def by_author(version: Version) -> Version:
+    """Return a row under the dot of its edit. A later dot may be that of a voter which only merged it."""
+    counter, (origin, _) = (tally := Tally.of(version.dot)).edit
+    return Version(version.row, (origin, counter, tally.to_bytes())) if version.row and counter else version
+
+
+def _joined(ours: Tally, theirs: Tally) -> Tally:
+    totals = dict(ours.totals)
+    for run, total in theirs.totals.items():
+        if (own := totals.setdefault(run, total)) != total:
+            totals[run] = own.joined(total)
+    return ours._replace(totals=totals, rulings=max(ours.rulings, theirs.rulings))
+
+
+def _counting_as(tally: Tally, kept: Tally) -> Tally:
+    return tally._replace(totals={run: total.counting_as(kept.totals.get(run)) for run, total in tally.totals.items()})
+
+
+def _cleared(sent: Total, known: Total) -> Total:
+    """Take a site's word for the earlier total that it has deleted. Its own totals could add any amount as well."""
+    is_earlier = sent.cleared_at < known.version and sent.overrides <= known.overrides + 1
+    return sent if is_earlier and max(map(len, sent.cleared)) <= _MAX_CLEARED_DIGITS else known.deleted()
+
+
+def with_own_totals(
+    store: StoredTable, change: Change, is_own: Callable[[int], bool], latest: int, *, may_delete: bool
+) -> Change:
+    """Return a confined sender's change, such that it alters no total of another origin. It needs the commit lock.
+
+    Such totals are not an error, because the sender may have them from another voter. They also arrive from there.
+
+    Args:
+        is_own, latest: the sender's origins, and the highest counter that it may have used.
+        may_delete: whether it may clear the totals that this node has, as a delete before an insert does.
+
+    Raises:
+        ProtocolError: the totals are malformed.
+        OperationalError: 54000, the sender has too many.
+    """
+    if not store.definition.counters or store.distributed is None:
+        return change
+    counters, (key, row, origin, counter) = Counters(store.definition), change[:4]
+    sent, stored = counters.received(change[2:]), Tally.of(store.distributed.get(key))
+    totals: dict[Run, Total] = {}
+    for run, total in sent.totals.items():
+        known = stored.totals.get(run)
+        if is_own(run[0]) and max(total.version, total.cleared_at) <= latest:
+            totals[run] = total._replace(overrides=min(total.overrides, (known.overrides if known else 0) + 1))
+        elif known is not None:
+            cleared = total if total[2:] <= known[2:] else _cleared(total, known) if may_delete else known
+            totals[run] = Total._make(min(total[:2], known[:2]) + cleared[2:])
+    kept = {run: total for run, total in {**stored.totals, **totals}.items() if node_of(run[0]) == node_of(origin)}
+    if len(Tally(kept).to_bytes()) > MAX_OWN_BYTES:
+        message = f"the counter totals of one node exceed {MAX_OWN_BYTES >> 10} kB in a row of table {store.name}"
+        raise OperationalError(message, sqlstate=PROGRAM_LIMIT_EXCEEDED)
+    tally = Tally(totals, sent.edit, min(sent.rulings, stored.rulings + 1))
+    if not tally.has_seen_edit(tally):  # The edit is another node's too.
+        present = store.newest(key) if stored.totals else row
+        if row and not present:  # It does not continue this node's tombstone.
+            return key, row, origin, counter, Tally(totals).to_bytes()
+        row, tally = present, Tally(totals, stored.edit if tally.has_seen_edit(stored) else (0, NO_RUN))
+    if row and len(row) == len(store.definition.columns):  # Row policies must see the values that count.
+        with suppress(DataError):  # The merge reports it.
+            row = counters.with_values(row, _joined(stored, tally))
+    return key, row, origin, counter, tally.to_bytes()

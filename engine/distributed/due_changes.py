@@ -1,0 +1,53 @@
+"""Asks for changes again, in a table where the newest change wins (R10 in docs/internals/consensus.md).
+
+A node keeps nothing of a row that it has evicted or that a filter excludes. If it has or gets an older version of that
+row, it must hear of the newer one again. A new dot would achieve that, but it would also beat later changes.
+The node therefore marks the old dot as *due*, until a shipment has *repeated* it.
+
+In any table, a confined site also marks the versions that the hub has withdrawn, or that another voter's have displaced.
+"""
+
+from collections.abc import Iterable, Sequence
+
+from exdbsql.engine.distributed.prepared_exchange import Incoming
+from exdbsql.schema.distribution.dot_set import NO_DOTS, Dot, DotSet
+from exdbsql.schema.distribution.knowledge import MAX_RANGES, WITHDRAWN, Knowledge
+
+
+def note_repeated(incoming: Incoming, row_filter: str | None, shipped: Knowledge) -> None:
+    """A shipment repeats the dots that were due at its request, as far as its source knows them."""
+    for text, due in shipped.due.items():
+        if row_filter in (None, text):
+            incoming.repeated[text] = incoming.repeated.get(text, DotSet()) | (due & shipped.offered)
+
+
+def request_newer(
+    incoming: Incoming, others: Sequence[Incoming], row_filter: str | None, own: Knowledge, seen: DotSet, oldest: int
+) -> None:
+    """Mark the changes that may beat the rows just taken, whose least counter is `oldest`.
+
+    The changes that their source has `seen` cannot. `others` are the other pending exchanges of the table.
+    """
+    forgotten = [(row_filter or "", own.received), *own.filtered.items()]
+    forgotten += [item for other in others for item in other.gained.filtered.items()]
+    for text, dots in forgotten:
+        if due := dots - own.held - seen - DotSet.up_to(dict.fromkeys(dots.edges, oldest - 1)):
+            incoming.gained |= Knowledge(due={text: due})
+            for other in others:
+                other.repeated.pop(text, None)
+
+
+def note_withdrawn(incoming: Incoming, own: Knowledge, removed: Sequence[Dot]) -> None:
+    """Mark the received dots that a policy hides. Too many ranges would be widened, and bring back evicted rows."""
+    if due := DotSet.of(removed) & own.received:
+        united = due | own.due.get(WITHDRAWN, NO_DOTS) | incoming.gained.due.get(WITHDRAWN, NO_DOTS)
+        if united == united.widened(MAX_RANGES):
+            incoming.gained |= Knowledge(due={WITHDRAWN: due})
+
+
+def note_returned(incoming: Incoming, own: Knowledge, delivered: Iterable[Dot]) -> None:
+    """Remove the marks of `note_withdrawn` from the rows that the hub shows again."""
+    if due := own.due.get(WITHDRAWN):
+        incoming.repeated[WITHDRAWN] = incoming.repeated.get(WITHDRAWN, NO_DOTS) | DotSet.of(
+            filter(due.__contains__, delivered)
+        )

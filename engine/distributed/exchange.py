@@ -1,0 +1,643 @@
+"""The storage side of SCATTER and GATHER on DISTRIBUTED tables.
+
+`prepare` merges and validates incoming rows, and reserves keys and unique values. Several sources are merged in
+sequence. In a durable database, `keep` logs the prepared state so that it survives a restart. `finish` applies the
+outcome (R11, atomic exchange). All three run in steps, and release the commit lock after each.
+
+`Exchange` implements the cluster's ``ExchangeStore`` structurally, without importing it.
+"""
+
+from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, closing, nullcontext, suppress
+from functools import partial
+from itertools import groupby
+from operator import attrgetter
+from shutil import disk_usage
+from tempfile import gettempdir
+from typing import TYPE_CHECKING, Final, TypeVar, cast
+
+from exdbsql.engine.ddl.index_problems import review_table
+from exdbsql.engine.disk.spilled_map import SpilledMap
+from exdbsql.engine.distributed import quarantine, shipments, tombstones
+from exdbsql.engine.distributed.clearances import Clearances
+from exdbsql.engine.distributed.eviction import Counts, Eviction, LockFreeRows, Receipts
+from exdbsql.engine.distributed.exchange_checks import check_constraints
+from exdbsql.engine.distributed.exchange_conflicts import Conflicts
+from exdbsql.engine.distributed.exchange_log import ExchangeLog
+from exdbsql.engine.distributed.filter_cache import FilterCache
+from exdbsql.engine.distributed.installation import Installation, overflowing_tables
+from exdbsql.engine.distributed.missed_changes import report_missed, report_replaced
+from exdbsql.engine.distributed.pieces import piece_rows
+from exdbsql.engine.distributed.prepared_exchange import Incoming, PreparedExchange
+from exdbsql.engine.distributed.rejections import Rejections, report_quarantined
+from exdbsql.engine.distributed.row_merge import RowMerge
+from exdbsql.engine.distributed.sites.deliveries import Delivery
+from exdbsql.engine.distributed.sites.rights import SiteRights
+from exdbsql.engine.distributed.sites.submissions import Submission
+from exdbsql.engine.log.redo import take_in
+from exdbsql.engine.mvcc.dots.conflict_log import DISCARD
+from exdbsql.engine.mvcc.dots.version_vectors import Dots, node_of, resolution_origin
+from exdbsql.engine.mvcc.garbage import Garbage
+from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.engine.txn.commits import release
+from exdbsql.schema.distribution.knowledge import Knowledge, site_filter
+from exdbsql.schema.distribution.shipment import Condition, Inventory, Phase, Progress, RowFilter, TableShipment
+from exdbsql.schema.errors import IntegrityError, OperationalError, ProgrammingError
+from exdbsql.schema.model.objects.admissions import Admission
+from exdbsql.schema.sqlstate import FOREIGN_KEY_VIOLATION, UNIQUE_VIOLATION, WRONG_OBJECT_TYPE
+from exdbsql.schema.threads.steps import BLOCKED, BYTES_PER_ROW, Steps, run_steps
+
+if TYPE_CHECKING:
+    from exdbsql.engine.txn.shared.state import EngineState
+
+T = TypeVar("T")
+Shipped = Sequence[tuple[int, Iterable[TableShipment]]]
+Pieces = Generator[TableShipment | None, None, None]
+KeysOf = Callable[[str], Iterable[TableShipment] | None]
+
+_WHAT_HELPS: Final = {
+    FOREIGN_KEY_VIOLATION: "Name all tables that refer to each other in one operation. If you did, one node deleted a row that another node references:"
+    " restore that row or delete the referencing rows, and retry. A row filter must include the referenced rows."
+    " If the receiver has evicted one, UPDATE it on the sender to send it again.",
+    UNIQUE_VIOLATION: "Two nodes have the same unique value in different rows. Change one of the rows and retry.",
+}
+"""By SQLSTATE, in an exchange."""
+
+
+class Exchange:
+    """The DISTRIBUTED tables of one node. One thread at a time runs steps; any thread may call the other methods.
+
+    Attributes:
+        log: writes and replays the records of prepared exchanges.
+        pause: lets the caller's thread or fiber wait briefly, while another one runs steps.
+        compile_filter: compiles the text of a row filter for a table, under the commit lock.
+        lock_free_rows: locks those of some rows that no session has locked. The session layer sets it.
+    """
+
+    def __init__(self, database: "EngineState") -> None:
+        self.pause: Callable[[], None] = lambda: None
+        self.compile_filter: Callable[[StoredTable, str], RowFilter] = FilterCache(database).compile
+        self.lock_free_rows: LockFreeRows = lambda space, keys: nullcontext(keys)
+        self.site_rights = SiteRights(database)
+        self._database = database
+        self._pending: dict[str, PreparedExchange] = {}
+        self.log = ExchangeLog(database, self._pending, self._drop)
+        self._installation: Installation | None = None
+        self._garbage: list[Garbage] = []
+        self._clearances: dict[int, Clearances] = {}
+
+    def distributed_tables(self) -> dict[str, int]:
+        """The ids of all DISTRIBUTED tables by name, in order of creation."""
+        stores = sorted(self._database.tables_by_id.items())
+        return {store.name: table_id for table_id, store in stores if store.distributed is not None}
+
+    def count_unknown_to(self, table: str, vector: Mapping[int, int], row_filter: str | None = None) -> int:
+        """The number of rows and tombstones that a shipment has to read; 0 if the table is gone."""
+        with self._database.commit_lock:
+            store = self._database.tables.get(table)
+            if store is None or store.distributed is None:
+                return 0
+            late = self._database.late_dots.count(store.distributed)
+            return late + shipments.count_lacking(store.distributed, Knowledge.of(vector), row_filter)
+
+    def vectors(self, tables: Sequence[str]) -> dict[str, Knowledge]:
+        """The knowledge of each table.
+
+        Raises:
+            ProgrammingError: 42P01 a table is unknown; 42809 it is not DISTRIBUTED.
+        """
+        with self._database.commit_lock:
+            return {name: self._dots(name)[1].knowledge for name in tables}
+
+    def read_changes(self, wanted: Mapping[str, Mapping[int, int]], filters: Mapping[str, str] | None = None) -> Pieces:
+        """Yield the changes that each table's vector does not cover, from one snapshot. None means: ask again later.
+
+        Raises:
+            ProgrammingError: as `vectors`.
+        """
+        while True:
+            with self._database.commit_lock:
+                if not self._cost_of_waiting():
+                    selections = [
+                        self._select(name, known, (filters or {}).get(name)) for name, known in wanted.items()
+                    ]
+                    reader = self._database.begin(read_only=True)
+                    break
+            yield None
+        try:
+            for selection in selections:
+                yield from selection.read(reader)
+        finally:
+            reader.end()
+
+    def _select(self, table: str, vector: Mapping[int, int], text: str | None) -> shipments.Selection:
+        store, dots = self._dots(table)
+        row_filter = None if text is None else self.compile_filter(store, text)
+        return shipments.select(self._database, store, dots, Knowledge.of(vector), text, row_filter)
+
+    def is_confined(self, node_id: int) -> bool:
+        """Whether a node is or was a confined site."""
+        return self.site_rights.admission(node_id) is not None
+
+    def deliver(
+        self, site_id: int, wanted: Mapping[str, Mapping[int, int]], filters: Mapping[str, str], keys_of: KeysOf
+    ) -> Pieces:
+        """Like `read_changes`, for a confined site. See ``ExchangeStore.deliver``."""
+        listed: dict[str, Iterable[TableShipment] | None] = {}
+        with ExitStack() as stack:
+            while True:
+                with self._database.commit_lock:
+                    if None not in listed.values() and not self._cost_of_waiting():
+                        site = self._database.dictionary.access.admissions[site_id]
+                        made = {
+                            name: self._delivery(site, name, known, filters.get(name)) for name, known in wanted.items()
+                        }
+                        listed = {name: None for name, one in made.items() if one.needs_keys} | listed
+                        if None not in listed.values():
+                            view = stack.enter_context(self.site_rights.view(site))
+                            break
+                listed = {name: keys or keys_of(name) for name, keys in listed.items()}
+                if not listed or None in listed.values() or self.is_installing:
+                    yield None
+            for name, delivery in made.items():
+                yield from delivery.read(view, listed.get(name) or ())
+
+    def _delivery(self, site: Admission, table: str, vector: Mapping[int, int], text: str | None) -> Delivery:
+        (store, dots), text = self._dots(table), site_filter(text)
+        right, row_filter = self.site_rights.of(site, store, "SELECT"), self.compile_filter(store, text)
+        return Delivery(self._database, store, dots, site.node_id, right, Knowledge.of(vector), text, row_filter)
+
+    def read_keys(self, table: str) -> Pieces:
+        """Yield the keys and dots of a table. For one that is gone, the piece has a form that fails the exchange."""
+        while True:
+            with self._database.commit_lock:
+                if not self._cost_of_waiting():
+                    pieces = shipments.keys_of(self._database, table)
+                    break
+            yield None
+        yield from pieces
+
+    def map_on_disk(self, table: str, cost: int) -> SpilledMap | None:
+        """Return an empty map on disk, or None if a shipment of `cost` narrow rows for this table stays in memory."""
+        placement, store = self._database.placement, self._database.tables.get(table)
+        if store is None or cost * BYTES_PER_ROW <= placement.spill_bytes:
+            return None
+        return SpilledMap(self._database.disk) if store.is_on_disk or placement.allows_disk(store.definition) else None
+
+    def free_disk_bytes(self) -> int:
+        """The free space for the maps of `map_on_disk`."""
+        return disk_usage(self._database.disk.temporary_folder() or gettempdir()).free
+
+    def _locked(
+        self, steps: Steps[T], check: Callable[[], None] = lambda: None, between: Callable[[], None] = lambda: None
+    ) -> Steps[T]:
+        """Run `check` and each step under the commit lock, while no installation is in progress, and `between` without."""
+        while True:
+            with self._database.commit_lock:
+                if not (cost := self._cost_of_waiting()):
+                    check()
+                    try:
+                        cost = next(steps)
+                    except StopIteration as end:
+                        return cast(T, end.value)
+            between()
+            yield cost
+
+    def _cost_of_waiting(self) -> int:
+        """Under the commit lock, return 0 if all dots match the visible rows. Otherwise help to get there.
+
+        A step of that help costs as much as a piece, so that it ends the task's turn.
+        """
+        if not self.is_installing:
+            return 0
+        return piece_rows() if self._database.record_late_dots() else BLOCKED
+
+    def prepare(self, operation: str, shipped: Shipped, keep: str | None = None) -> Steps[list[dict[str, int]]]:
+        """Validate incoming rows by R10 and the constraints, and reserve their keys until `finish`.
+
+        A caller that abandons the steps must call `finish` too.
+
+        Args:
+            operation: its name.
+            shipped: each source with its pieces, grouped by table.
+            keep: "source" or "target", the side that wins a conflict. With None, each table's policy decides.
+
+        Returns:
+            By source, how many rows and tombstones each table will take.
+
+        Raises:
+            ConflictError: a row was changed on both sides (not retryable) or is being changed, or a table is altered.
+            IntegrityError: a row would break a constraint here, and its table has no quarantine.
+            OperationalError: 54000, a quarantine is full.
+            ProgrammingError: as `vectors`.
+        """
+        has_quarantine = any(one.on_error == "quarantine" for one in self._database.dictionary.tables.values())
+        sites = self._absent_sites(*(source for source, _ in shipped))
+        rejections = Rejections(len(shipped) if has_quarantine or sites else 0, sites=sites)
+        return (yield from self._prepare(operation, shipped, keep, rejections))
+
+    def _absent_sites(self, *sources: int) -> Collection[int]:
+        """The sites for rule 12 of row_merge.py: all, unless this node or a source is one."""
+        sites = self._database.dictionary.access.admissions
+        return () if any(node in sites for node in (node_of(self._database.origin), *sources)) else sites
+
+    def prepare_quarantined(
+        self,
+        operation: str,
+        conditions: Mapping[str, Condition | None],
+        senders: Collection[int] | None,
+        keep: str | None,
+    ) -> Steps[Counts]:
+        """Like `prepare`, for quarantined changes. See ``ExchangeStore.prepare_quarantined``."""
+        with self._database.commit_lock:
+            chosen = {
+                name: quarantine.Selection(self._database, *self._dots(name), condition, senders, keep == DISCARD)
+                for name, condition in conditions.items()
+            }
+            shipped = [shipment for one in chosen.values() for shipment in one.shipments()]
+
+        def steps() -> Steps[Counts]:
+            rejections = Rejections(len(shipped), in_any_table=True, is_retry=True, sites=self._absent_sites())
+            yield from self._prepare(operation, shipped, keep, rejections)
+            left = self.quarantined(operation)
+            with self._database.commit_lock:
+                for name, one in chosen.items():
+                    left.setdefault(name, 0)
+                    if keep == DISCARD and not one.store.dropped:
+                        one.forget_others(self._pending[operation].incoming_for(one.store))
+                    else:
+                        left[name] += len(one.others)
+            return {name: len(one.merged) + len(one.others) - left[name] for name, one in chosen.items()}, left
+
+        return steps()
+
+    def _begin(self, operation: str, shipped: Shipped, rejections: Rejections) -> PreparedExchange:
+        with self._database.commit_lock:
+            self._drop(operation)
+            self._pending[operation] = PreparedExchange(source=shipped[0][0] if shipped else -1, rejections=rejections)
+            return self._pending[operation]
+
+    def _prepare(
+        self, operation: str, shipped: Shipped, keep: str | None, rejections: Rejections
+    ) -> Steps[list[dict[str, int]]]:
+        pending = self._begin(operation, shipped, rejections)
+        if rejections.sources:
+            shipped = [
+                (source, quarantine.Recording(pieces, pending) if isinstance(pieces, Iterator) else pieces)
+                for source, pieces in shipped
+            ]
+        try:
+            while True:
+                taken = yield from self._validate(pending, shipped, keep)
+                if not pending.rejections:
+                    break
+                yield from self._abort(operation, pending)
+                pending = self._begin(operation, shipped, pending.rejections.for_next_attempt())
+            for store in overflowing_tables(self._database, pending):
+                yield from self._database.placement.move_steps(store)
+            yield from pending.stage()
+        except Exception as error:
+            if isinstance(error, IntegrityError):
+                error.hint = error.hint or _WHAT_HELPS.get(error.sqlstate)
+            yield from self._abort(operation, pending)
+            raise
+        return taken
+
+    def _validate(self, pending: PreparedExchange, shipped: Shipped, keep: str | None) -> Steps[list[dict[str, int]]]:
+        conflicts = Conflicts(node_of(self._database.origin))
+        check, submissions = partial(_check_tables, pending), list[Submission]()
+        steps = self._merge(pending, shipped, keep, conflicts, submissions)
+        taken = yield from self._locked(steps, check, lambda: submissions[-1].test_ahead() if submissions else None)
+        for submission in submissions:
+            if not pending.rejections.has_new_refusals:  # Otherwise the next attempt knows what depends on them.
+                yield from submission.check_postponed()
+        if not pending.rejections.has_new_refusals:
+            yield from self._locked(self._check(pending, conflicts), check)
+        return taken
+
+    def _merge(
+        self,
+        pending: PreparedExchange,
+        shipped: Shipped,
+        keep: str | None,
+        conflicts: Conflicts,
+        submissions: list[Submission],
+    ) -> Steps[list[dict[str, int]]]:
+        taken: list[dict[str, int]] = []
+        for source, tables in shipped:
+            counts: dict[str, int] = {}
+            for table, shipment in groupby(tables, attrgetter("table")):
+                store, dots = self._dots(table)
+                pending.watch([store])
+                submission = None
+                if keep != DISCARD and (site := self.site_rights.admission(source)):
+                    submissions.append(
+                        submission := Submission(self._database, self.site_rights, site, pending, store, dots)
+                    )
+                merge = RowMerge(
+                    self._database,
+                    self,
+                    pending,
+                    pending.incoming_for(store),
+                    dots,
+                    source,
+                    keep,
+                    conflicts,
+                    submission,
+                )
+                counts[table] = yield from merge.run(shipment, shipments.form_of(store, self._database.dictionary))
+            taken.append(counts)
+        return taken
+
+    def _check(self, pending: PreparedExchange, conflicts: Conflicts) -> Steps[None]:
+        if conflicts.count:
+            raise conflicts.to_error()
+        if conflicts.reserved is not None:
+            raise conflicts.reserved
+        for incoming in pending.live():
+            quarantine.leave_gaps(incoming, pending.rejections)
+        yield from quarantine.reject_cascades(pending, self._database.links)
+        yield from check_constraints(pending, self._database.links)
+        yield from quarantine.reject_dependents(pending, self._database.links)
+        self._review_indexes(pending)
+
+    def incoming_to(self, store: StoredTable) -> list[Incoming]:
+        """The pending changes of all operations to a table. The caller holds the commit lock."""
+        return [pending.incoming[store] for pending in self._pending.values() if store in pending.incoming]
+
+    def _review_indexes(self, pending: PreparedExchange) -> None:
+        """Keep queries from using an index whose expression has failed for an incoming row."""
+        for one in pending.live():
+            review_table(self._database, one.store, ())
+
+    def progress(self, operation: str) -> Progress | None:
+        """The progress of an operation between `prepare` and the end of `finish`."""
+        pending = self._pending.get(operation)
+        return None if pending is None else pending.progress
+
+    def replaced(self, operation: str) -> dict[str, int]:
+        """By table, the rows that a prepared operation replaces with writes to evicted keys, without the zeros."""
+        pending = self._pending.get(operation)
+        return {one.store.name: one.replaced for one in pending.live() if one.replaced} if pending else {}
+
+    def quarantined(self, operation: str) -> dict[str, int]:
+        """By table, the changes that a prepared operation sets aside, without the zeros."""
+        pending = self._pending.get(operation)
+        return {one.store.name: one.quarantined for one in pending.live() if one.quarantined} if pending else {}
+
+    def finish(self, operation: str, commit: bool) -> Steps[None]:
+        """Apply the rows of a prepared operation, visible all at once, or drop them. An unknown operation is ignored.
+
+        The caller must run all steps.
+
+        Raises:
+            OperationalError: 53100, 58030: the disk write fails. A kept operation then stays prepared for the next
+                incarnation.
+        """
+        pending = self._pending.get(operation)
+        if pending is None:
+            return
+        if not commit:
+            yield from self._abort(operation, pending)
+            return
+        for one in pending.live():
+            if one.replaced:
+                report_replaced(one.store.name, node_of(self._database.origin), one.replaced)
+            if any(one.conflicts.quarantine):  # new or changed entries
+                report_quarantined(one.store.name, node_of(self._database.origin), one.quarantined)
+            if one.evicted_unheard:
+                report_missed(one.store.name, one.evicted_unheard - one.gained.received)
+        was_kept = pending.is_kept
+        try:
+            installation = yield from self._locked(self._commit(operation, pending))
+        except Exception:
+            if not was_kept:
+                yield from self._abort(operation, pending)
+            raise
+        if installation is not None:
+            yield from self._install(installation)
+            with self._database.commit_lock:
+                self._review_indexes(pending)
+            yield from self._release(pending)
+            with self._database.commit_lock:
+                self._drop(operation)
+            self._garbage += installation.garbage.values()
+        self._database.prune()
+
+    def free_garbage(self) -> None:
+        """Free a part of the row versions that large exchanges have replaced."""
+        self._garbage = [one for one in self._garbage if one.free_some()]
+        if self._database.late_dots.runs and not self._database.late_dots.committers:  # after an interrupt
+            with self._database.commit_lock:
+                self._database.record_late_dots()
+
+    def _commit(self, operation: str, pending: PreparedExchange) -> Steps[Installation | None]:
+        """Publish a small exchange, or log the commit of a large one and begin its installation."""
+        database = self._database
+        if not pending.is_large:
+            self._publish(pending)
+            self._review_indexes(pending)
+            self.log.write_end(operation, pending)
+            self._drop(operation)
+            return None
+        if not pending.is_kept:
+            yield from self.log.write_prepared(operation, pending)
+        for store in overflowing_tables(
+            self._database, pending
+        ):  # after a restart, or after DDL has interrupted the move
+            database.placement.move_now(store)
+        first_dots = {
+            one.store.definition.id: one.next_dot(resolution_origin(database.origin)) for one in pending.live()
+        }
+        self.log.write_commit(operation, first_dots)
+        pending.is_kept = False
+        self._installation = Installation(database, pending, first_dots)
+        return self._installation
+
+    def _install(self, installation: Installation) -> Steps[None]:
+        while True:
+            with self._database.commit_lock:
+                cost = installation.step()
+                if cost is None:
+                    if self._installation is installation:
+                        self._installation = None
+                    return
+            yield cost
+
+    @property
+    def is_installing(self) -> bool:
+        """Whether tables hold rows and dots of an exchange that is not visible yet, or lack the dots of a commit."""
+        installation = self._installation
+        return bool(self._database.late_dots.runs) or (installation is not None and not installation.is_done)
+
+    def installs_into(self, store: StoredTable) -> bool:
+        """Whether a table awaits the end of an exchange, or the dots of a large commit."""
+        is_late = any(dots is store.distributed for dots, _, _ in self._database.late_dots.runs)
+        return is_late or (self._installation is not None and self._installation.includes(store))
+
+    def long_work_on(self, stores: Collection[StoredTable]) -> dict[str, Progress]:
+        """Return the progress of the large operations that change one of the tables. The caller holds the commit lock.
+
+        The unrecorded dots of large commits count as an operation with an empty name.
+        """
+        found = {
+            name: pending.progress
+            for name, pending in self._pending.items()
+            if pending.is_large and any(store in stores for store in pending.incoming)
+        }
+        late = self._database.late_dots
+        if left := sum(late.count(store.distributed) for store in stores if store.distributed is not None):
+            found[""] = Progress(Phase.APPLYING, late.recorded, left)
+        return found
+
+    def complete_installation(self) -> None:
+        """Run the rest of an installation now. The caller holds the commit lock."""
+        while self._database.record_late_dots():
+            pass
+        if self._installation is not None:
+            self._installation.complete()
+
+    def _abort(self, operation: str, pending: PreparedExchange) -> Steps[None]:
+        with self._database.commit_lock:
+            with suppress(OperationalError):  # the next incarnation asks for the outcome once more, and drops it
+                self.log.write_end(operation, pending)
+            pending.is_kept = False
+        yield from self._release(pending)
+        for one in list(pending.incoming.values()):
+            yield from one.free()
+        with self._database.commit_lock:
+            self._drop(operation)
+
+    def _release(self, pending: PreparedExchange) -> Steps[None]:
+        while pending.reserved_in:
+            with self._database.commit_lock:
+                cost = pending.reserved_in[-1].reserved.release_some(pending)
+                if not cost:
+                    pending.reserved_in.pop()
+            yield cost
+
+    def _publish(self, pending: PreparedExchange) -> None:
+        database = self._database
+        live = pending.live()
+        made = [(one.store, one.dots_for(resolution_origin(database.origin))) for one in live]
+        merges = [(one.store, one.final_knowledge(), one.floor, one.vanished(), one.conflicts) for one in live]
+        database.publish(pending.changes(), database.head[1], made, merges)
+        for store, knowledge, floor, vanished, conflicts in merges:
+            take_in(store.distributed, knowledge, floor, vanished, conflicts)
+
+    # Prepared operations of a durable database
+
+    def keep(self, operation: str) -> Steps[bool]:
+        """Log a prepared exchange, or return False if logging is off. The caller syncs.
+
+        Raises:
+            OperationalError: 53100, 58030: the disk write fails.
+        """
+        pending = self._pending.get(operation)
+        return pending is not None and (yield from self._locked(self.log.write_prepared(operation, pending)))
+
+    @property
+    def delays_checkpoint(self) -> bool:
+        """Whether a checkpoint would have to encode or install a large exchange in one step."""
+        return bool(self._pending) and any(
+            pending.is_large and (pending.is_kept or pending.progress.phase >= Phase.LOGGING)
+            for pending in list(self._pending.values())
+        )
+
+    @property
+    def only_awaits_outcomes(self) -> bool:
+        """Whether every prepared exchange is logged, and none is being installed."""
+        return not self.is_installing and all(pending.is_kept for pending in list(self._pending.values()))
+
+    def kept(self) -> dict[str, int]:
+        """Return the source node of each logged prepared exchange."""
+        with self._database.commit_lock:
+            return {name: pending.source for name, pending in self._pending.items() if pending.is_kept}
+
+    def drop_kept(self) -> None:
+        """Drop logged exchanges that will get no outcome or no longer match the database."""
+        for operation in self.kept():
+            run_steps(self.finish(operation, False))
+
+    # Eviction and tombstones
+
+    @property
+    def is_logging(self) -> bool:
+        """Whether a sync of the log makes the present rows durable."""
+        return self._database.redo is not None
+
+    def inventories(self, tables: Sequence[str]) -> Steps[dict[str, Inventory]]:
+        """What this node has of each table. Raises as `vectors`."""
+        while True:
+            with self._database.commit_lock:
+                if not (cost := self._cost_of_waiting()):
+                    return {name: tombstones.inventory_of(self._database, *self._dots(name)) for name in tables}
+            yield cost
+
+    def plan_eviction(self, conditions: Mapping[str, Condition | None]) -> Callable[[Receipts], Steps[Counts]]:
+        """Bind conditions to the present tables, and return the function that evicts. Raises as `vectors`."""
+        with self._database.commit_lock:
+            eviction = Eviction(self._database, self, [(*self._dots(name), one) for name, one in conditions.items()])
+
+        def evict(receipts: Receipts) -> Steps[Counts]:
+            with closing(eviction.run(receipts)) as steps:
+                counts = yield from self._locked(steps, eviction.check_tables)
+            self._database.prune()
+            return counts
+
+        return evict
+
+    def sweep(
+        self,
+        table: str,
+        asked_at: Mapping[int, int],
+        members: Mapping[int, Inventory | None],
+        neighbours: Collection[int],
+    ) -> Steps[None]:
+        """Forget the tombstones that no member needs. See ``ExchangeStore.sweep``."""
+        database, (store, dots) = self._database, self._dots(table)
+        self._clearances = {one: kept for one, kept in self._clearances.items() if one in database.tables_by_id}
+        clearances = self._clearances.setdefault(store.definition.id, Clearances())
+        steps = tombstones.sweep(database, store, clearances, Knowledge.of(asked_at).bound, members, neighbours)
+        return self._locked(steps, partial(tombstones.check_unaltered, store, dots))
+
+    def tombstones(self, table: str) -> int:
+        """How many deleted rows of a table are remembered. Cheap."""
+        store, dots = self._dots(table)
+        if not self._database.commit_lock.locked():
+            with self._database.commit_lock:
+                if len(dots.items()) == store.count() and not (self.is_installing or store.dropped):
+                    dots.swept = dict(dots.vector)  # the next sweep need not read the present rows
+        return max(len(dots.items()) - store.count(), 0)
+
+    def forget_tombstones(self, table: str, members: Iterable[Mapping[int, int]]) -> Steps[int]:
+        """Drop the tombstones that the vectors of *all* members, this node's among them, cover; how many.
+
+        Raises:
+            ProgrammingError: as `vectors`.
+        """
+        store, dots = self._dots(table)
+        steps = tombstones.forget(self._database, store, members)
+        return self._locked(steps, partial(tombstones.check_unaltered, store, dots))
+
+    def _dots(self, name: str) -> tuple[StoredTable, Dots]:
+        store = self._database.table(name)
+        if store.distributed is None:
+            raise ProgrammingError(
+                f"table {name} is {store.kind.value}, not DISTRIBUTED",
+                sqlstate=WRONG_OBJECT_TYPE,
+                hint="SCATTER and GATHER work on DISTRIBUTED tables.",
+            )
+        return store, store.distributed
+
+    def _drop(self, operation: str) -> None:
+        pending = self._pending.pop(operation, None)
+        if pending is not None:
+            release(pending.reserved_in, pending)
+
+
+def _check_tables(pending: PreparedExchange) -> None:
+    """Raise ConflictError if DDL has invalidated the earlier steps of a validation."""
+    for store, indexes in pending.watched.items():
+        if store.dropped or store.checked_indexes != indexes:
+            raise shipments.altered_table(store.name, pending.source)

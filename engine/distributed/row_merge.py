@@ -1,0 +1,558 @@
+"""Decides which incoming rows a DISTRIBUTED table takes, and reserves their keys.
+
+Rows from a source S are merged at a target T by these rules (R10, version-vector merge):
+
+1. If both rows or tombstones have the same dot, nothing changes.
+2. If S's version supersedes T's (causality.py), or T has neither row nor tombstone, T takes the incoming row.
+3. If T's version supersedes the incoming one, T keeps its row.
+4. Otherwise the changes are concurrent. The operation aborts unless resolution.py chooses a winner. A new dot for the
+   winner is numbered at the commit. T's row also needs one if S might never be sent it again.
+   Under "newest", S asks for it instead (due_changes.py).
+   A user's change that continues an alias of T's row wins without a conflict (mvcc/dots/dot_aliases.py).
+5. T's knowledge gains the dots that S holds, under the shipment's row filter if it has one.
+6. Under a filter, a tombstone or an excluded row affects only a row of T that passes the filter. An excluded row that
+   supersedes it removes it without a tombstone.
+7. If the version that supersedes a row is a blind write (causality.py), the row is logged as a loser. Under
+   ``strict_conflicts``, rule 4 applies instead. A blind write that wins keeps its dot, so its node can change it again.
+8. A version that T has written and lost in a restore would supersede all that T has evicted since. It returns as a
+   branch (mvcc/dots/version_vectors.py), so rule 7 applies to it.
+9. To discard a quarantined change, T's version wins against it with a new dot, as under ON CONFLICT KEEP TARGET.
+10. Versions of a row with counter columns are combined (counter_merge.py).
+11. A confined site's changes pass sites/submissions.py first, and lose against a row that its role may not change.
+    The site itself leaves conflicts between other nodes to the hub, and gives the hub's winner no new dot.
+12. Each voter judges a site's change alone, so it can clash with another voter's rows. Between trusted nodes, a
+    conflict or violation in which one row has a site as its author therefore goes to the quarantine, in any table.
+
+Other commits run between the pieces. A decision to take a row stays valid because its key is reserved in the same step.
+A decision to skip one stays valid because T's knowledge only grows.
+"""
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import partial
+from typing import TYPE_CHECKING, Final, Protocol
+
+from exdbsql.engine.distributed import due_changes, shipments
+from exdbsql.engine.distributed.causality import Causality, without_displaced
+from exdbsql.engine.distributed.counter_merge import CounterMerge, by_author, delivered, submitted
+from exdbsql.engine.distributed.exchange_conflicts import Conflicts
+from exdbsql.engine.distributed.merge_target import MergeTarget
+from exdbsql.engine.distributed.missed_changes import doubtful_dots, evicted_unheard
+from exdbsql.engine.distributed.pieces import cost_of, piece_rows, pieces
+from exdbsql.engine.distributed.prepared_exchange import SETTLED_HERE, Incoming, PreparedExchange
+from exdbsql.engine.distributed.quarantine import Withholding
+from exdbsql.engine.distributed.resolution import KEEP_SOURCE, Resolution, Resolver, Version, are_separate_writes
+from exdbsql.engine.distributed.sites.rights import SiteRights, row_of_key
+from exdbsql.engine.distributed.sites.submissions import Submission
+from exdbsql.engine.distributed.spilled_changes import Piece
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.dots.conflict_log import AMOUNT, DISCARD, EVICTED, MERGE, POLICY, REINSERT
+from exdbsql.engine.mvcc.dots.tallies import Tally
+from exdbsql.engine.mvcc.dots.version_vectors import (
+    Dots,
+    branch_from,
+    covers,
+    is_branch,
+    is_other_lineage,
+    is_written_on,
+    node_of,
+)
+from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.engine.txn.integrity import constraints
+from exdbsql.schema.distribution.dot_set import Dot, DotSet
+from exdbsql.schema.distribution.hybrid_clock import is_timestamp
+from exdbsql.schema.distribution.knowledge import NO_KNOWLEDGE, WITHDRAWN, Knowledge, is_site_filter, merged
+from exdbsql.schema.distribution.shipment import (
+    EXCLUDED,
+    Change,
+    ChangeColumns,
+    RowFilter,
+    ScratchMap,
+    TableShipment,
+    columns_of,
+)
+from exdbsql.schema.errors import DataError, ProtocolError
+from exdbsql.schema.model.objects.conflict_policy import NEWEST_WINS
+from exdbsql.schema.threads.steps import BYTES_PER_ROW, Steps
+from exdbsql.schema.types.codec import is_identical
+
+if TYPE_CHECKING:
+    from exdbsql.engine.txn.shared.state import EngineState
+
+_DISK_STEP_ROWS: Final = 250
+"""A conflict reads its row, which takes longer on disk."""
+_COUNTER_STEP_ROWS: Final = 64
+"""Merging the totals of a row takes longer still."""
+
+
+class Exchanges(Protocol):
+    """What a merge uses of ``distributed.Exchange``."""
+
+    compile_filter: Callable[[StoredTable, str], RowFilter]
+    site_rights: SiteRights
+
+    def incoming_to(self, store: StoredTable) -> list[Incoming]: ...
+
+
+class RowMerge:
+    """Merges one source's shipment of one table into a pending exchange. Each step needs the commit lock."""
+
+    def __init__(
+        self,
+        database: "EngineState",
+        exchanges: Exchanges,
+        pending: PreparedExchange,
+        incoming: Incoming,
+        dots: Dots,
+        source: int,
+        keep: str | None,
+        conflicts: Conflicts,
+        submission: Submission | None,
+    ) -> None:
+        self._submission = submission
+        self._database = database
+        self._exchanges = exchanges
+        self._pending = pending
+        self._incoming = incoming
+        self._store = incoming.store
+        self._dots = dots
+        self._source = source
+        self._keep = keep
+        self._resolver = Resolver(incoming.store.definition, keep)
+        table = incoming.store.definition
+        self._counting = CounterMerge(table, self._resolver, self._log_conflict) if table.counters else None
+        self._newest_wins = table.on_conflict == NEWEST_WINS and not table.counters
+        self._is_strict = incoming.store.definition.strict_conflicts
+        self._has_level_3 = database.sends_keys or not database.in_cluster
+        self._conflicts = conflicts
+        self._compile = partial(exchanges.compile_filter, incoming.store)
+        self._theirs = Causality(source, NO_KNOWLEDGE, self._compile)
+        self._filter: str | None = None
+        self._target = MergeTarget(database, pending, incoming, dots, conflicts)
+        self._withholding = Withholding(database, pending, incoming, dots, source)
+        self._vouched: DotSet | None = None  # by default, all that the source holds
+        self._count = 0
+        self._present: ScratchMap | None = None  # the keys of a complete shipment
+
+    def run(self, shipment: Iterable[TableShipment], form: str) -> Steps[int]:
+        """Merge all pieces, which must have this `form`. Return the number of rows and tombstones taken."""
+        incoming, submission = self._incoming, self._submission
+        for number, sent in enumerate(shipment):
+            if sent.form != form:
+                raise shipments.altered_table(self._store.name, self._source)
+            piece = submission.screened(sent, self._exchanges.incoming_to(self._store)) if submission else sent
+            if number == 0:
+                self._begin(piece)
+            changes = piece.changes
+            if changes and changes[0][2] == shipments.COMPLETE_ORIGIN:
+                floor = {int(origin): int(counter) for origin, counter in changes[0][1] or ()}
+                if self._filter is None:
+                    incoming.floor = merged(incoming.floor, floor)
+                    theirs = self._theirs.knowledge  # Without these dots, each shipment would be complete again.
+                    self._gain(theirs.passed_on(None, theirs.held & DotSet.up_to(floor)))
+                changes, self._present = changes[1:], self._pending.new_map()
+            if self._counting is None and bytes in map(type, columns_of(changes).lineages):
+                raise ProtocolError(f"received counter totals for table {self._store.name}, which has no counters")
+            if self._present is not None:
+                self._present.update((change[0], None) for change in changes)
+            count = self._pending.advance(len(changes))
+            self._gain_single_dots(changes)
+            size = _COUNTER_STEP_ROWS if self._counting else _DISK_STEP_ROWS if self._store.is_on_disk else count + 1
+            for at in range(0, count or 1, size):
+                some = self._withholding.remaining(changes[at : at + size], self._theirs, self._filter)
+                if self._keep == DISCARD:
+                    yield self._overrule(some, DISCARD)
+                    continue
+                if submission and some:
+                    yield from submission.look_ahead(some, self._target)
+                    some, losers = submission.permitted(some, self._target)
+                    if losers:
+                        self._overrule(losers, POLICY)
+                if self._filter is not None:
+                    some = self._apply_filter(some, self._filter)
+                yield max(count, self._merge(columns_of(some)) if some else 0)
+            if submission and sent.more:  # Even a piece without new rows can take long to decode.
+                yield piece_rows()
+            yield from self._spill_if_large()
+        yield from self._target.add_dots()
+        if self._present is not None:
+            yield from self._remove_absent(self._present)
+        return self._count
+
+    def _begin(self, piece: TableShipment) -> None:
+        self._theirs = Causality(self._source, Knowledge.of(piece.vector), self._compile)
+        self._filter = piece.row_filter
+        self._check_overlap()
+        theirs = self._theirs.knowledge
+        self._incoming.senders.add(self._source)
+        if self._filter is None and theirs.is_partial:
+            doubtful = doubtful_dots(theirs, node_of(self._database.origin), self._target.knowledge())
+            self._vouched = theirs.held - doubtful
+        self._gain(theirs.passed_on(self._filter, self._vouched))
+        if self._filter is None and self._theirs.knowledge.evicted:
+            unheard = evicted_unheard(self._source, self._theirs.knowledge, self._dots.knowledge)
+            self._incoming.evicted_unheard |= unheard
+        due_changes.note_repeated(self._incoming, self._filter, self._theirs.knowledge)
+
+    def _gain(self, gain: Knowledge) -> None:
+        self._incoming.gained |= self._submission.limited(gain) if self._submission else gain
+
+    def _has_dropped(self, ours: Causality, dot: Dot, row: Row | None) -> bool:
+        """Whether this node has had a version that it lacks. For a confined site, a policy may only have hidden it."""
+        if is_site_filter(self._filter) and not (dot in ours.knowledge.received or covers(ours.knowledge.evicted, dot)):
+            return False
+        return dot not in ours.knowledge.due.get(WITHDRAWN, ()) and ours.has_seen(dot, row)
+
+    def _check_overlap(self) -> None:
+        """A filter reserves no key for an excluded row, so no other exchange may bring an earlier version meanwhile."""
+        for other in self._exchanges.incoming_to(self._store):
+            if other is not self._incoming and (self._filter is not None or other.gained.filtered):
+                known = self._dots.knowledge
+                for text in (None, *other.gained.filtered):
+                    shared = other.gained.under(text) & self._theirs.knowledge.held
+                    if shared - known.under(text) - known.under(self._filter):
+                        self._conflicts.reserved = constraints.pending_conflict(self._store, "a filtered row")
+
+    def _gain_single_dots(self, changes: Sequence[Change]) -> None:
+        """A partial replica also ships rows outside the ranges that it holds. They need not travel again."""
+        theirs = self._theirs.knowledge
+        if theirs.is_partial and changes:
+            columns = columns_of(changes)
+            dots = list(zip(columns.origins, columns.counters, strict=True))
+            if not (theirs.held if self._vouched is None else self._vouched).includes_all(dots):
+                self._gain(theirs.passed_on(self._filter, DotSet.of(dots)))
+
+    def _ours(self) -> Causality:
+        return Causality(
+            node_of(self._database.origin),
+            without_displaced(self._target.knowledge(), self._store.definition),
+            self._compile,
+        )
+
+    def _apply_filter(self, changes: Sequence[Change], text: str) -> list[Change]:
+        """Apply rule 6, and return the changes that remain to be merged.
+
+        A row that was changed here while it left the filter there stays, unless the source is to win. The conflict
+        arises when it is shipped back, where both rows are at hand.
+        """
+        remaining = [change for change in changes if type(change[1]) is tuple]
+        rowless = [change for change in changes if type(change[1]) is not tuple]
+        ours, left, contested, withdrawn = self._ours(), {}, [], []
+        for change, mine in zip(rowless, self._target.dots_of([change[0] for change in rowless]), strict=True):
+            key, dot = change[0], change[2:]
+            if self._newest_wins and self._store.reserved.key_taken(key, self._pending):
+                contested.append(dot)  # another exchange may be bringing an older version
+            if mine is None or not ours.matches(text, row := self._target.row_of(key)):
+                continue
+            if change[1] is None and is_site_filter(text) and self._theirs.holds(mine, row):
+                left[key] = mine  # The eviction of a tombstone would keep older rows from arriving.
+            elif change[1] is not EXCLUDED:
+                remaining.append(change)
+            elif mine[:2] == dot and is_site_filter(text):  # The hub withdraws this version.
+                left[key] = mine
+                withdrawn.append(dot)
+            elif self._counting is not None:  # The row stays while the source may lack one of its totals.
+                if self._theirs.holds(mine, row):
+                    left[key] = mine
+            elif self._theirs.supersedes(dot, None, mine, row):
+                if self._theirs.is_blind_write(dot, mine, row):
+                    if self._is_strict and self._keep != KEEP_SOURCE:
+                        continue
+                    self._log_replaced(Version(row, mine), Version(None, dot))
+                left[key] = mine
+            elif self._keep == KEEP_SOURCE and mine != SETTLED_HERE and not ours.supersedes(mine, row, dot, None):
+                self._log_conflict(Version(row, mine), Version(None, dot))
+                left[key] = mine
+            elif self._newest_wins and dot[1] >= mine[1]:
+                contested.append(dot)  # it will win without a new dot, so it has to come again
+        self._remove(left)
+        due_changes.note_withdrawn(self._incoming, ours.knowledge, withdrawn)
+        due_changes.note_returned(self._incoming, ours.knowledge, (change[2:] for change in remaining))
+        if contested:
+            self._incoming.gained |= Knowledge(due={text: DotSet.of(contested)})
+        return remaining
+
+    def _spill_if_large(self) -> Steps[None]:
+        pending = self._pending
+        if pending.should_spill(self._incoming, self._database.placement):
+            yield from self._target.add_dots()
+            yield from pending.spill(self._incoming, self._database.disk)
+            if isinstance(present := self._present, dict):
+                self._present = pending.new_map()
+                for items in pieces(present.items()):
+                    self._present.update(items)
+                    yield len(items)
+
+    def _merge(self, changes: ChangeColumns) -> int:
+        incoming, store = self._incoming, self._store
+        keys, rows, origins, counters = changes.keys, changes.rows, changes.origins, changes.counters
+        present = rows if all(rows) else [row for row in rows if row is not None]
+        if set(map(len, present)) - {len(store.definition.columns)}:
+            raise ProtocolError(f"received a row with the wrong number of columns for table {store.name}")
+        ours = self._ours()
+        known = ours.knowledge.bound
+        origin = origins[0]
+        is_new_run = origins.count(origin) == len(origins) and min(counters) > known.get(origin, 0)
+        if self._counting is not None:
+            _check_dots(min(*origins, *counters))
+            keys = self._merge_counters(self._counting, changes, ours)
+        elif is_new_run and not self._returns((origin, counters[0]), ours) and self._replaces(keys):
+            _check_dots(origin)
+            self._target.add_run(changes)
+            self._count += len(keys)
+        else:
+            _check_dots(min(*origins, *counters))
+            keys = self._merge_each(changes, ours)
+        self._target.reserve(keys)
+        if keys and self._newest_wins:
+            others = [other for other in self._exchanges.incoming_to(store) if other is not incoming]
+            if others or ours.knowledge.is_partial:
+                seen = self._theirs.knowledge.received
+                due_changes.request_newer(incoming, others, self._filter, ours.knowledge, seen, min(counters))
+        cost = cost_of(rows)
+        self._pending.note_size(incoming, len(rows), cost)
+        return cost
+
+    def _overrule(self, changes: Sequence[Change], rule: str) -> int:
+        """Apply rule 9, and return the cost."""
+        keys, incoming = [change[0] for change in changes], self._incoming
+        rows = list(map(self._target.row_of, keys))
+        for change, row, mine in zip(changes, rows, incoming.dots_of(keys), strict=True):
+            self._log_conflict(Version(change[1] or None, change[2:]), Version(row, (self._database.origin, 0)), rule)
+            incoming.settled += not mine or mine[:2] != SETTLED_HERE
+        dots = [SETTLED_HERE] * len(keys)
+        if self._counting is not None:
+            for at, (change, mine) in enumerate(zip(changes, self._target.dots_of(keys), strict=True)):
+                dots[at] = self._counting.overruling(mine, change[2:])
+                self._log_amounts(change[0], mine, change[2:], Tally.of(dots[at]))
+        incoming.add(Piece(keys, rows, dots))
+        self._target.reserve(keys)
+        self._pending.note_size(incoming, len(rows), cost := cost_of(rows))
+        return cost
+
+    def _returns(self, dot: Dot, ours: Causality) -> bool:
+        """Whether rule 8 applies to an incoming version."""
+        return bool(ours.knowledge.evicted) and is_written_on(ours.node_id, dot) and self._database.has_level_4()
+
+    def _replaces(self, keys: Sequence[Key]) -> bool:
+        """Whether the source has seen every version that this node has of these rows."""
+        if self._target.earlier and any(self._incoming.dots_of(keys)):
+            return False
+        stored = list(filter(None, self._dots.get_many(keys)))
+        needs_times = stored and self._newest_wins and self._submission  # `_is_later` refutes a false vector.
+        return not needs_times and self._theirs.knowledge.holds_all(stored)
+
+    def _merge_each(self, changes: ChangeColumns, ours: Causality) -> Sequence[Key]:
+        """Apply the rules row by row. Return the keys that get a new row or dot."""
+        incoming, theirs = self._incoming, self._theirs
+        needs_rows = bool(ours.knowledge.filtered or theirs.knowledge.filtered)
+        taken: list[tuple[Key, Row | None, Dot]] = []
+        absent: list[Dot] = []
+        own_dots = self._target.dots_of(changes.keys)
+        for key, row, dot, mine in zip(changes.keys, changes.rows, changes.dots(), own_dots, strict=True):
+            if mine and mine[:2] == dot[:2]:
+                continue
+            own_row = self._target.row_of(key) if mine and (needs_rows or is_other_lineage(dot, mine)) else None
+            if mine is None and self._has_dropped(ours, dot, row):
+                absent.append(dot)
+            elif mine is None or (theirs.supersedes(dot, row, mine, own_row) and not self._is_later(mine, dot)):
+                if mine and theirs.is_blind_write(dot, mine, own_row):
+                    self._settle(key, Version(row, dot), mine, taken, blind=dot)
+                else:
+                    taken.append((key, row, dot))
+                    self._count += 1
+            elif not self._is_later(dot, mine) and (
+                dot in ours.knowledge.received or ours.supersedes(mine, own_row, dot, row)
+            ):
+                if ours.is_blind_write(mine, dot, row) and not ours.has_seen(dot, row):
+                    self._settle(key, Version(row, dot), mine, taken, blind=mine)
+            else:
+                self._settle(key, Version(row, dot), mine, taken)
+        if self._filter is None:
+            self._note_evicted(DotSet.of(absent) - ours.knowledge.received)
+        if not taken:
+            return ()
+        for at, (key, row, dot) in enumerate(taken):
+            if self._returns(dot, ours):
+                taken[at] = key, row, (*dot[:2], branch_from(dot))
+        piece = Piece(*zip(*taken, strict=True))
+        incoming.add(piece)
+        return piece.keys
+
+    def _merge_counters(self, counting: CounterMerge, changes: ChangeColumns, ours: Causality) -> Sequence[Key]:
+        """Apply rule 10. Return the keys that get a new row or dot."""
+        incoming, taken, absent = self._incoming, [], []
+        own_dots = self._target.dots_of(changes.keys)
+        for key, row, dot, mine in zip(changes.keys, changes.rows, changes.dots(), own_dots, strict=True):
+            if mine is None and self._has_dropped(ours, dot, row):
+                absent.append(dot)
+                continue
+            theirs = Version(row, dot)
+            if mine and counting.are_unrelated(mine, dot):
+                own = by_author(Version(self._target.row_of(key), mine))
+                if (winner := self._protected(own, by_author(theirs))) is not None:
+                    incoming.settled += mine[:2] != SETTLED_HERE
+                    taken.append((key, winner.row, counting.overruling(winner.dot, dot if winner is own else mine)))
+                    continue
+            if mine is None or (self._may_miss_delete(mine) and counting.are_unrelated(mine, dot)):
+                made = counting.taken(theirs)
+            elif joined := counting.merged(Version(self._target.row_of(key), mine), theirs, ours, self._theirs):
+                made = joined
+            else:
+                self._report(key, mine, dot, is_blind_write=False)
+                continue
+            if self._submission:
+                made = submitted(made, mine, self._source)
+            elif mine and is_site_filter(self._filter):
+                made = delivered(made, mine, dot, ours.node_id)
+            was_settled = mine is not None and mine[:2] == SETTLED_HERE
+            if (new := (*(SETTLED_HERE if was_settled else made.dot)[:2], made.tally.to_bytes())) != mine:
+                incoming.settled += made.dot == SETTLED_HERE and not was_settled
+                incoming.size += len(new[2])
+                self._log_amounts(key, mine, dot, made.tally)
+                try:
+                    taken.append((key, made.row and counting.counters.with_values(made.row, made.tally), new))
+                except DataError as error:
+                    error.detail = f"The changes of {constraints.key_text(self._store, key)} add up to that value."
+                    is_of_site = self._pending.rejections.has_site(origin for origin, _ in made.tally.totals)
+                    self._pending.rejections.add(self._store, key, error, depends=is_of_site)
+                    taken.append((key, made.row, new))  # The next attempt omits it.
+        if self._filter is None:
+            self._note_evicted(DotSet.of(absent) - ours.knowledge.received)
+        if taken:
+            incoming.add(Piece(*zip(*taken, strict=True)))
+        self._count += len(taken)
+        return [key for key, _, _ in taken]
+
+    def _may_miss_delete(self, mine: Dot) -> bool:
+        """Whether the source may have deleted this version, and has removed the tombstone."""
+        return self._present is not None and mine in self._theirs.knowledge.held
+
+    def _settle(
+        self,
+        key: Key,
+        theirs: Version,
+        mine: Dot,
+        taken: list[tuple[Key, Row | None, Dot]],
+        blind: Dot | None = None,
+    ) -> None:
+        """Add the resolution of a conflict to `taken`, or report it. `blind` is one of the two dots, for rule 7."""
+        incoming = self._incoming
+        ours, aliases = self._target.version_of(key, mine), self._target.aliases_of(key, mine)
+        if (winner := self._protected(ours, theirs)) is not None:
+            incoming.settled += mine != SETTLED_HERE
+            incoming.needs_timestamps = True
+            taken.append((key, winner.row, SETTLED_HERE))
+            return
+        is_delivered = is_site_filter(self._filter) and mine != SETTLED_HERE and not self._newest_wins
+        if is_delivered and node_of(mine[0]) != node_of(self._database.origin):
+            incoming.gained |= Knowledge(due={self._filter or "": DotSet.of([mine])})  # It may be the later one.
+            taken.append((key, *theirs))
+            self._count += 1
+            return
+        continued = [alias for alias in aliases if self._theirs.continues(theirs.dot, alias)]
+        is_successor = any(ours.row is None or not is_other_lineage(theirs.dot, alias) for alias in continued)
+        later, earlier = (ours, theirs) if blind == mine else (theirs, ours)
+        is_replaced = not (self._is_strict or is_successor) and bool(blind or continued)
+        if is_replaced:
+            winner, loser, keeps_dot = Resolution(later, earlier, keeps_dot=False)
+            self._log_replaced(earlier, later)
+        elif resolution := self._resolver.resolve(ours, theirs, is_successor):
+            winner, loser, keeps_dot = resolution
+            if loser is not None:
+                self._log_conflict(loser, winner)
+            elif not (is_successor or theirs.dot in aliases) and are_separate_writes(ours, theirs):
+                self._log_conflict(theirs, ours, MERGE)
+        else:
+            self._report(key, mine, theirs.dot, is_blind_write=bool(blind or continued))
+            return
+        if (blind and winner is later) or (is_delivered and winner is theirs):
+            if winner is theirs:
+                taken.append((key, *theirs))
+                self._count += 1
+            return
+        if loser is None or is_replaced:
+            incoming.needs_timestamps = self._has_level_3
+        names = [mine, *aliases] if is_identical(winner.row, ours.row) else []
+        self._count += not names
+        names += [theirs.dot] if loser is not theirs else []
+        is_missed = winner is not theirs and not self._newest_wins and self._theirs.may_skip(mine)
+        dot = SETTLED_HERE if not keeps_dot or mine == SETTLED_HERE or is_missed else winner.dot
+        if self._has_level_3 and not self._newest_wins:  # what an operator keeps is a change of this node
+            incoming.conflicts.aliases.set(key, dot, () if loser and self._keep and not is_replaced else names)
+        if dot == SETTLED_HERE:
+            if theirs.row is None and winner.row is not None:  # the size of the shipment does not tell of this row
+                incoming.size += cost_of([winner.row]) * BYTES_PER_ROW
+            incoming.settled += mine != SETTLED_HERE
+            taken.append((key, winner.row, SETTLED_HERE))
+        elif winner is theirs:
+            taken.append((key, *theirs))
+
+    def _report(self, key: Key, mine: Dot, theirs: Dot, *, is_blind_write: bool) -> None:
+        """Abort the exchange for a conflict, or apply rule 12."""
+        rejections = self._pending.rejections
+        sets_aside = not self._submission and rejections.is_by_site(self._store, mine, theirs)
+        conflicts = Conflicts(self._conflicts.node_id) if sets_aside else self._conflicts
+        conflicts.add(self._store, key, self._source, mine[:2], theirs, is_blind_write=is_blind_write)
+        if sets_aside:
+            rejections.refuse(self._source, self._store, {key: conflicts.to_error()}, depends=True)
+
+    def _protected(self, ours: Version, theirs: Version) -> Version | None:
+        """Return the one of two concurrent versions that wins by rule 11, and log the other."""
+        forbids = partial(self._exchanges.site_rights.forbids, self._store, self._keep)
+        if (is_ours := forbids(theirs, ours)) == forbids(ours, theirs):
+            if not (is_ours and self._newest_wins) or node_of(ours.dot[0]) == node_of(theirs.dot[0]):
+                return None
+            is_ours = (ours.dot[1], ours.dot[0]) < (theirs.dot[1], theirs.dot[0])  # as if both had reached one voter
+        winner, loser = (ours, theirs) if is_ours else (theirs, ours)
+        self._log_conflict(loser, winner, POLICY)
+        return winner
+
+    def _is_later(self, dot: Dot, other: Dot) -> bool:
+        """Whether time proves that `other` does not supersede `dot`, whatever a partial replica has heard of."""
+        return self._newest_wins and SETTLED_HERE not in (dot, other) and is_timestamp(dot[1]) and dot[1] >= other[1]
+
+    def _log_conflict(self, loser: Version, winner: Version, rule: str | None = None) -> None:
+        if self._has_level_3:
+            self._incoming.conflicts.add(self._resolver.describe(loser, winner, self._database.clock_us(), rule))
+
+    def _log_amounts(self, key: Key, mine: Dot | None, theirs: Dot, result: Tally) -> None:
+        """The deleting node thus lists each dropped amount once, whichever node has dropped it."""
+        if self._counting and mine and any(total.cleared_at for total in result.totals.values()):
+            row = row_of_key(self._store.definition, key)
+            if amounts := self._counting.counters.dropped(row, Tally.of(mine), result):
+                self._log_conflict(Version(amounts, theirs), Version(None, mine), AMOUNT)
+
+    def _log_replaced(self, row: Version, blind: Version) -> None:
+        self._incoming.replaced += 1
+        self._log_conflict(row, blind, EVICTED if is_branch(blind.dot) else REINSERT)
+
+    def _remove_absent(self, present: ScratchMap) -> Steps[None]:
+        """Delete the rows that the source has seen and that its complete shipment lacks."""
+        for keys in pieces(self._target.all_keys()):
+            absent = [key for key in keys if key not in present]
+            held = self._theirs.knowledge.held
+            gone = {
+                key: dot for key, dot in zip(absent, self._target.dots_of(absent), strict=True) if dot and dot in held
+            }
+            if (text := self._filter) is not None:
+                gone = {key: dot for key, dot in gone.items() if self._theirs.matches(text, self._target.row_of(key))}
+            self._remove(gone)
+            yield len(keys)
+            yield from self._spill_if_large()
+
+    def _remove(self, gone: Mapping[Key, Dot]) -> None:
+        """Remove rows without leaving tombstones."""
+        removed = self._target.remove(gone)
+        if gone and self._filter is not None:
+            self._count += removed
+            self._note_evicted(DotSet.of(gone.values()) & self._dots.knowledge.received)
+
+    def _note_evicted(self, dots: DotSet) -> None:
+        """These changes count as received, but a filter has removed their rows. This node cannot pass them on."""
+        if dots:
+            self._incoming.gained |= Knowledge(evicted=dots.bound)
+
+
+def _check_dots(least: int) -> None:
+    if least < 0:
+        raise ProtocolError("received a change with a negative origin or counter")

@@ -1,0 +1,301 @@
+"""Judges the changes that a confined site sends.
+
+1. Only the site's own origins count, in its changes and in the knowledge that the hub gains. What it claims to have seen
+   of other origins decides only about rows that it may change anyway.
+2. No dot names two rows, and no timestamp is far ahead of the hub's clock.
+3. A change is an INSERT, UPDATE or DELETE of the hub's row, under the grants and policies of the site's role. It is
+   judged before the merge, so a refused change can neither win nor lose a conflict.
+4. WITH CHECK sees the incoming rows of other tables, such as a new parent. It then runs after the merge.
+5. A subquery may scan a table, so it runs without the commit lock, unless the hub's row has changed meanwhile.
+"""
+
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from functools import cache, partial
+from itertools import compress, groupby, takewhile
+from operator import itemgetter, lt, not_
+from typing import TYPE_CHECKING, Final
+
+from exdbsql.engine.distributed.counter_merge import with_own_totals
+from exdbsql.engine.distributed.merge_target import MergeTarget
+from exdbsql.engine.distributed.pieces import piece_rows
+from exdbsql.engine.distributed.prepared_exchange import Incoming, PreparedExchange
+from exdbsql.engine.distributed.sites.rights import Right, SiteRights, row_of_key
+from exdbsql.engine.distributed.sites.row_checks import checked_keys, violations
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.dots.tallies import Tally
+from exdbsql.engine.mvcc.dots.version_vectors import Dots, covers_all, node_of
+from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.engine.txn.integrity.constraints import key_text, pending_conflict
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.distribution.dot_set import NO_DOTS, Dot, DotSet
+from exdbsql.schema.distribution.hybrid_clock import latest_plausible
+from exdbsql.schema.distribution.knowledge import Knowledge, is_site_filter, site_filter
+from exdbsql.schema.distribution.shipment import (
+    EXCLUDED,
+    MAX_PIECE_BYTES,
+    Change,
+    ChangeColumns,
+    ScratchMap,
+    TableShipment,
+    columns_of,
+)
+from exdbsql.schema.errors import DataError, Error, NotSupportedError, OperationalError, ProgrammingError, ProtocolError
+from exdbsql.schema.model.objects.admissions import Admission
+from exdbsql.schema.model.partitioning.partition_tree import ancestors_of
+from exdbsql.schema.sqlstate import DATETIME_FIELD_OVERFLOW, PROGRAM_LIMIT_EXCEEDED
+from exdbsql.schema.threads.steps import Steps
+from exdbsql.schema.types.codec import is_identical, pack, unpack_tuples
+
+if TYPE_CHECKING:
+    from exdbsql.engine.txn.shared.state import EngineState
+
+MAX_ORIGINS: Final = 10_000
+"""The origins of one site in one table. Each start of the site adds up to two, and every vector keeps them."""
+
+
+class Submission:
+    """One site's shipment of one table. All methods but `test_ahead` and `check_postponed` need the commit lock."""
+
+    def __init__(
+        self,
+        database: "EngineState",
+        rights: SiteRights,
+        site: Admission,
+        pending: PreparedExchange,
+        store: StoredTable,
+        dots: Dots,
+    ) -> None:
+        self._rights, self._site, self._pending, self._store, self._dots = rights, site, pending, store, dots
+        self._dictionary = database.dictionary
+        others = (counter for origin, counter in dots.vector.items() if node_of(origin) != site.node_id)
+        self._latest = latest_plausible(database.clock_us(), max(others, default=0))
+        self._claimed: Knowledge | None = None
+        self._last: dict[int, int] = {}  # by origin, the last counter so far
+        self._postponed: list[tuple[Right, ScratchMap]] = []
+        self._untested: list[tuple[Right, dict[Key, Row]]] = []
+        self._tested: dict[Right, tuple[dict[Key, Row], dict[Key, Error]]] = {}
+
+    def _is_own(self, origin: int) -> bool:
+        """Whether the site may introduce changes of an origin."""
+        return 0 <= origin < 1 << 63 and (self._site.relays or node_of(origin) == self._site.node_id)
+
+    def limited(self, gain: Knowledge) -> Knowledge:
+        """Return the part of a gain that rules 1 and 2 allow."""
+        bound = {one: min(at, self._latest) for one, at in gain.bound.items() if at > 0 and self._is_own(one)}
+        node, marks = self._site.node_id, {}
+        if (mark := gain.bookmarks.get(node)) and type(mark.epoch) is bytes:
+            marks[node] = mark._replace(vector={one: min(at, mark.vector.get(one, 0)) for one, at in bound.items()})
+        return Knowledge(bound, gain.gaps & DotSet.up_to(bound), bookmarks=marks)
+
+    def screened(self, piece: TableShipment, pending: Sequence[Incoming]) -> TableShipment:
+        """Return a piece with only the site's own new changes. `pending` has all unfinished exchanges of the table."""
+        if piece.row_filter is not None:
+            raise NotSupportedError("a row filter cannot select the rows that a confined site sends")
+        if self._claimed is None:
+            self._claimed = self._accepted(Knowledge.of(piece.vector))
+        changes, known = columns_of(piece.changes), self._dots.knowledge
+        own = set(filter(self._is_own, set(changes.origins)))
+        changes = changes.only(list(map(own.__contains__, changes.origins)))
+        if changes and min(changes.counters) <= max(known.bound.get(origin, 0) for origin in own):
+            received = known.under(None)
+            changes = changes.only([dot not in received for dot in changes.dots()])
+        if changes:
+            changes = replace(changes, keys=checked_keys(self._store, changes.keys, changes.rows))
+            self._check_dots(changes, self._claimed, pending)
+            if self._store.definition.counters:
+                changes = columns_of(self._with_own_totals(changes))
+        return replace(piece, vector=self._claimed, changes=changes)
+
+    def _accepted(self, claimed: Knowledge) -> Knowledge:
+        own = {origin: self._latest for origin in (*claimed.bound, *self._dots.vector) if self._is_own(origin)}
+        if len(own) > MAX_ORIGINS and not self._site.relays:
+            raise OperationalError(
+                f"node {self._site.node_id} has changed table {self._store.name} under more than {MAX_ORIGINS} origins",
+                sqlstate=PROGRAM_LIMIT_EXCEEDED,
+                hint="Replace the site with one that has a new node ID.",
+            )
+        filtered = {text if is_site_filter(text) else site_filter(text): one for text, one in claimed.filtered.items()}
+        return replace(
+            claimed, filtered=filtered, due={text: due & DotSet.up_to(own) for text, due in claimed.due.items()}
+        )
+
+    def _check_dots(self, changes: ChangeColumns, claimed: Knowledge, pending: Sequence[Incoming]) -> None:
+        """A sender ships each origin's dots in ascending order, so a repeated one is found without a set of all."""
+        mine = self._pending.incoming[self._store]
+        end = 0
+        for origin, run in groupby(changes.origins):
+            part = slice(end, end := end + len(list(run)))
+            counters, keys = changes.counters[part], changes.keys[part]
+            edges = (self._last.get(origin, 0), *counters, claimed.bound.get(origin, 0) + 1)
+            self._last[origin] = counters[-1]
+            if not all(map(lt, edges, edges[1:])) or self._names_other_rows(origin, counters, keys):
+                raise ProtocolError(f"received a repeated or unannounced dot for table {self._store.name}")
+            if any(
+                one is not mine and one.gained.bound.get(origin, 0) >= counters[0] > self._dots.vector.get(origin, 0)
+                for one in pending
+            ):
+                raise pending_conflict(self._store, "a row")
+
+    def _names_other_rows(self, origin: int, counters: Sequence[int], keys: Sequence[Key]) -> bool:
+        block: Mapping[int, Key] = {}
+        end = 0  # of that block
+        for at, key in zip(takewhile(self._dots.vector.get(origin, 0).__ge__, counters), keys, strict=False):
+            if at > end:
+                _, block = next(self._dots.storage.blocks_between({origin: at - 1}, {origin: at}), (origin, {}))
+                end = max(block, default=at)
+            if block.get(at, key) != key:
+                return True
+        return False
+
+    def look_ahead(self, some: Sequence[Change], target: MergeTarget) -> Steps[None]:
+        """Apply rule 5. Collect the hub's rows for `test_ahead`, which runs between two steps."""
+        changes = columns_of(some)
+        self._tested.clear()
+        for command, deletes in (("UPDATE", False), ("DELETE", True)):
+            with suppress(NotSupportedError, ProgrammingError):  # An unusable policy counts only if a change needs it.
+                if (right := self._rights.of(self._site, self._store, command)).inputs:
+                    keys = compress(changes.keys, ((row is None) == deletes for row in changes.rows))
+                    if rows := {key: row for key in keys if (row := target.row_of(key))}:
+                        self._untested.append((right, rows))
+        if self._untested:
+            yield piece_rows()
+
+    def test_ahead(self) -> None:
+        """Test the rows of `look_ahead`."""
+        while self._untested:
+            right, rows = self._untested.pop()
+            with self._rights.view(self._site) as view:
+                self._tested[right] = rows, _refused(right, view, rows)
+
+    def _refused_now(self, right: Right, view: Transaction, rows: dict[Key, Row]) -> dict[Key, Error]:
+        tested, errors = self._tested.get(right, ({}, {}))
+        new = {key: row for key, row in rows.items() if not is_identical(row, tested.get(key))} if tested else rows
+        return {key: one for key, one in errors.items() if key in rows and key not in new} | _refused(right, view, new)
+
+    def permitted(self, some: Sequence[Change], target: MergeTarget) -> tuple[Sequence[Change], Sequence[Change]]:
+        """Apply rule 3. Return the changes that pass and those that lose against a delete, and refuse the others."""
+        changes = columns_of(some)
+        if EXCLUDED in changes.rows:
+            large = {one[0]: _too_large(self._store, one[0]) for one in changes if one[1] is EXCLUDED}
+            self._pending.rejections.refuse(self._site.node_id, self._store, large)
+            changes = changes.only([key not in large for key in changes.keys])
+        judges_tombstones = None in changes.rows and self._judges_tombstones()
+        tests = {
+            kind: dict[Key, Row]()
+            for kind in (("INSERT", True), ("UPDATE", False), ("UPDATE", True), ("DELETE", False))
+        }
+        inserted, replaced, updated, deleted = tests.values()
+        without_edit = (
+            {one[0] for one in changes if not Tally.of(one[2:]).edit[0]} if self._store.definition.counters else ()
+        )
+        errors = {key: _from_the_future() for key in compress(changes.keys, map(self._latest.__lt__, changes.counters))}
+        late, winning = set[Key](), cache(self._winning_deletes)
+        for key, row, dot in zip(changes.keys, changes.rows, target.dots_of(changes.keys), strict=True):
+            old = dot and target.row_of(key)
+            if old is None and row is not None:
+                if dot and key not in errors and winning()(dot):
+                    late.add(key)
+                    continue
+                inserted[key] = row
+                if dot and key in without_edit:  # This voter has yet to get the new row of a deleted key.
+                    errors[key] = pending_conflict(self._store, key_text(self._store, key))
+            elif old is not None and row is not None:
+                replaced[key], updated[key] = old, row
+            elif old is not None or judges_tombstones:
+                deleted[key] = old or row_of_key(self._store.definition, key)
+        losers = changes.only([key in late for key in changes.keys]) if late else ()
+        changes = changes.only([key not in late for key in changes.keys]) if late else changes
+        with self._rights.view(self._site) as view:
+            for (command, is_new), rows in filter(itemgetter(1), tests.items()):
+                right = self._rights.of(self._site, self._store, command, is_new=is_new)
+                if is_new and right.inputs:
+                    self._postpone(right, rows)
+                else:
+                    errors = self._refused_now(right, view, rows) | errors
+            errors = violations(self._store, view, changes.keys, changes.rows) | errors
+        self._pending.rejections.refuse(self._site.node_id, self._store, errors)
+        return changes.only([key not in errors for key in changes.keys]) if errors else changes, losers
+
+    def _with_own_totals(self, changes: Sequence[Change]) -> list[Change]:
+        """A change from the future is refused, and keeps its own totals for a retry."""
+        may_delete = self._rights.of(self._site, self._store, "DELETE").is_granted
+        return [
+            one[:4]
+            if one[1] is EXCLUDED
+            else with_own_totals(self._store, one, self._is_own, max(self._latest, one[3]), may_delete=may_delete)
+            for one in changes
+        ]
+
+    def _judges_tombstones(self) -> bool:
+        """Whether a key decides about the delete of a row that the hub lacks. Otherwise `SiteRights.forbids` does later."""
+        right = self._rights.of(self._site, self._store, "DELETE")
+        return right.is_by_key and not any(one.distributed for one in right.inputs)
+
+    def _winning_deletes(self) -> Callable[[Dot], bool]:
+        """A tombstone wins against an update, if the role could not insert the row again.
+
+        A site that has seen the delete may have a newer row from another voter, so this voter must first catch up.
+        It has not while it has gaps: the versions that a quarantined change replaces count as received.
+        A retry cannot tell, because the quarantine does not keep the site's vector.
+        """
+        right = partial(self._rights.of, self._site, self._store)
+        if (
+            self._pending.rejections.is_retry
+            or right("INSERT", is_new=True).is_granted
+            or not right("UPDATE").is_granted
+        ):
+            return lambda _: False
+        assert self._claimed is not None
+        foreign = {one: last for one, last in self._claimed.bound.items() if node_of(one) != self._site.node_id}
+        known = self._dots.knowledge
+        unsure = NO_DOTS if not known.gaps and covers_all(known, foreign) else self._claimed.offered
+        return lambda dot: dot not in unsure
+
+    def _postpone(self, right: Right, rows: dict[Key, Row]) -> None:
+        kept = self._postponed[-1][1] if self._postponed else {}
+        kept = self._pending.new_map() if isinstance(kept, dict) else kept
+        kept.update([(len(self._postponed), pack(list(rows.items())))])
+        self._postponed.append((right, kept))
+
+    def _root_of(self, store: StoredTable) -> int:
+        return (store.definition, *ancestors_of(self._dictionary, store.definition))[-1].id
+
+    def check_postponed(self) -> Steps[None]:
+        """Apply rule 4, without the commit lock."""
+        inputs = {store for right, _ in self._postponed for store in right.inputs}
+        inputs -= {store for store in inputs if self._root_of(store) == self._root_of(self._store)}
+        depends = self._pending.rejections.has_entries(*inputs)
+        with self._rights.view(self._site) as view:
+            for incoming in self._pending.live():
+                for piece in incoming.pieces() if incoming.store in inputs else ():
+                    view.write(incoming.store, piece.writes())
+                    yield len(piece.keys)
+            for number, (right, kept) in enumerate(self._postponed):
+                rows = dict(unpack_tuples(kept.get(number, b"")))
+                self._pending.rejections.refuse(
+                    self._site.node_id, self._store, _refused(right, view, rows), depends=depends
+                )
+                yield piece_rows()
+
+
+def _refused(right: Right, view: Transaction, rows: dict[Key, Row]) -> dict[Key, Error]:
+    return {key: right.refusal() for key in compress(rows, map(not_, right.allows(view, list(rows.values()))))}
+
+
+def _too_large(store: StoredTable, key: Key) -> Error:
+    return OperationalError(
+        f"a confined site cannot send a row of more than {MAX_PIECE_BYTES >> 20} MB: "
+        f"{key_text(store, key):.200} of table {store.name}",
+        sqlstate=PROGRAM_LIMIT_EXCEEDED,
+        hint="Shorten or delete the row on the site, or set on_error = 'quarantine' to send the other rows.",
+    )
+
+
+def _from_the_future() -> Error:
+    return DataError(
+        "the time of a change is ahead of the hub's clock",
+        sqlstate=DATETIME_FIELD_OVERFLOW,
+        hint="Correct the site's clock. The hub accepts the change when its own clock has reached that time.",
+    )

@@ -1,0 +1,110 @@
+"""Lets pruning pass the snapshots of READ COMMITTED transactions that are between two statements.
+
+The next statement of such a transaction takes a new snapshot. The old one serves only to find the written rows that
+others have changed. When old versions accumulate, the pruning thread finds these *stale* keys and *releases* the snapshot.
+
+1. The transaction keeps its version and log position, so its conflicts and its certification stay the same. A stale key
+   is a conflict for as long as the transaction has a write to it.
+2. A released transaction calls `refresh` before it reads again, also at its commit.
+3. The pruning thread holds the commit lock. It sets `Transaction.released`, and then tests whether the session is idle.
+   A session becomes busy, and then tests `released`. If that is set, it waits for the lock before it changes its writes.
+4. Cursors, unfinished results, exported snapshots and open large objects keep their versions.
+5. After DDL, `refresh` may decline to move the snapshot. The pruning thread therefore moves it instead, but only if
+   waiting locks protect the tables and `refresh` would do the same.
+"""
+
+from contextlib import suppress
+from typing import TYPE_CHECKING, Final
+
+from exdbsql.engine.mvcc.tables.overlay import changed_among
+from exdbsql.engine.txn.transaction import Released, Transaction
+from exdbsql.schema.errors import Error
+from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
+
+if TYPE_CHECKING:
+    from exdbsql.engine.txn.shared.state import EngineState
+
+LEAST_CHANGES: Final = 48
+CHANGES_PER_SNAPSHOT: Final = 16
+"""A release visits every snapshot. It waits for so many changed rows, so its cost for each is constant."""
+
+_MANY_INTERVALS: Final = 8
+
+
+class IdleSnapshots:
+    """Decides when to release. `written_rows` counts since the last release, and the rest is the state after it."""
+
+    def __init__(self) -> None:
+        self.written_rows = self._version = self._rows = self._holders = 0
+
+    def release_if_due(self, database: "EngineState") -> None:
+        """Release the idle snapshots and prune again. The caller holds the commit lock, and has just pruned."""
+        snapshots, rows = database.snapshots, _rows_with_versions(database)
+        interval = LEAST_CHANGES + CHANGES_PER_SNAPSHOT * len(snapshots.holders)
+        self._rows = min(self._rows, rows)
+        has_fewer_holders = len(snapshots.holders) < self._holders
+        is_due = (
+            max(rows - self._rows, self.written_rows) >= interval
+            or database.rebuilt_at > self._version
+            or (
+                has_fewer_holders and (rows > _MANY_INTERVALS * interval or database.rebuilt_at > snapshots.least_floor)
+            )
+        )
+        if not is_due or database.in_force is None:
+            return
+        floors = [database.head[0]]
+        for holder in list(snapshots.holders):
+            if (floor := snapshots.holders.get(holder)) is not None:
+                floors.append(max(floor, _release(database, holder)) if isinstance(holder, Transaction) else floor)
+        snapshots.least_floor = max(snapshots.least_floor, min(floors))
+        database.prune_tables()
+        self.written_rows = 0
+        self._version, self._rows, self._holders = database.head[0], _rows_with_versions(database), len(snapshots)
+
+
+def _rows_with_versions(database: "EngineState") -> int:
+    return sum([store.version_count() for store in database.unpruned])
+
+
+def _release(database: "EngineState", txn: Transaction) -> int:
+    """Release a snapshot if that is possible. Return the version up to which it has been released, or -1."""
+    version = database.head[0]
+    if txn.isolation != READ_COMMITTED or not hasattr(txn, "locker"):
+        return -1
+    if txn.is_aborted and txn.locker.is_idle:
+        return version
+    released = txn.released = txn.released or Released()
+    is_idle = txn.locker.is_idle
+    snapshot, has_ddl, has_writes = txn.snapshot, bool(txn.catalog or txn.emptied), txn.has_writes
+    # A transaction without writes does not wait. If it has taken a new snapshot meanwhile, `released` is gone.
+    if not is_idle or txn.released is not released or txn.descriptors or database.snapshots.keeps(snapshot):
+        return released.version
+    with suppress(Error):  # The transaction keeps its versions, and meets the conflict or the disk error itself.
+        if snapshot == version or (
+            _move(database, txn) if has_ddl else not has_writes or _note_stale_keys(txn, released)
+        ):
+            released.version = version
+    return released.version
+
+
+def _note_stale_keys(txn: Transaction, released: Released) -> bool:
+    since = max(txn.snapshot, released.version)
+    for overlay in txn.overlays:
+        store = overlay.store
+        if store.dropped:  # `follow_remote_ddl` compares its rows with those of its replacement.
+            return False
+        if store.changed_at > since and (keys := changed_among(store, since, overlay.writes)):
+            released.stale.setdefault(store, {}).update(dict.fromkeys(keys))
+    return True
+
+
+def _move(database: "EngineState", txn: Transaction) -> bool:
+    """Rule 5. A catalog that must follow other DDL does so before `refresh`, without waiting."""
+    is_current = txn.catalog is None or txn.catalog.base is database.dictionary
+    if not (txn.takes_locks and is_current) or txn.newer_rows or not txn.may_move():
+        return False
+    if txn.has_one_snapshot:
+        txn.has_one_snapshot, txn.first_snapshot = False, txn.snapshot
+    txn.position = database.head[1]
+    txn.snapshot = database.head[0]  # This comes last, because a statement that sees it does not wait.
+    return True
