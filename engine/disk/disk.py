@@ -28,7 +28,7 @@ from exdbsql.engine.disk.errors import DiskError, disk_error
 from exdbsql.engine.disk.garbage import WORTH_BYTES, Usage
 from exdbsql.engine.disk.key_space import BATCH_KEYS, PREFIX_BYTES, Claim, KeySpace, prefix_of
 from exdbsql.engine.disk.range_cache import RangeCache
-from exdbsql.engine.disk.renewal import Renewal, confine_unopened_files
+from exdbsql.engine.disk.rebuild import Rebuild, confine_unopened_files
 from exdbsql.engine.disk.reserve import Reserve
 from exdbsql.engine.disk.rocks import LONGEST_DELAY_S, Cursor, Rocks
 from exdbsql.engine.disk.saved_files import TABLE_FILE, Files, Inventory, list_files, restore_files
@@ -50,11 +50,11 @@ DEFAULT_MEMORY: Final = 256 << 20
 QUICK_FLUSH_BYTES: Final = 2 << 20
 LONGEST_FLUSH_S: Final = 5.0
 _FLUSH_POLL_S: Final = 0.001
-_RENEWAL_WAIT_S: Final = 30.0
+_REBUILD_WAIT_S: Final = 30.0
 
 _LAST_NUMBER: Final = 256**PREFIX_BYTES - 1
 _ROOM_TEST_BYTES: Final = 256 << 10
-_RESERVED_BUFFERS: Final = 3
+_RESERVED_MEMTABLES: Final = 3
 
 _WRITE_S: Final = 20e-6
 _KEY_S: Final = 5e-6
@@ -67,12 +67,12 @@ class Disk:
 
     Attributes:
         folder: the working folder, which is emptied on opening and removed on closing. None selects a temporary one.
-        memory_bytes: for caches and write buffers. RocksDB gets half, key ranges an eighth, and decoded rows the rest.
+        memory_bytes: for caches and memtables. RocksDB gets half, key ranges an eighth, and decoded rows the rest.
         is_open: whether anything has used the disk.
         work_s: estimates the time to repeat all writes so far.
         large_commit_at: in a cluster, when the latest large commit began its last step.
         prepared_at: when a build, a move or the preparation of a large commit last paused for other commits.
-        is_saving: a checkpoint is flushing the buffers or capturing the state.
+        is_saving: a checkpoint is flushing the memtables or capturing the state.
         is_committing: whether a write may belong to a logged commit, which may use the reserved free space.
         is_applying: a running node is applying a log entry. That may also use the reserve, and waits for space.
         is_closing: ends that wait.
@@ -106,9 +106,9 @@ class Disk:
         self._dropped: deque[Usage] = deque()
         self._cursors: weakref.WeakSet[Cursor] = weakref.WeakSet()
         self._tickers = [Ticker("flushes", self._resume, supervisor), Ticker("compaction", self.free_space, supervisor)]
-        self.scrub, self._renewal = Scrub(self.damaged_files), Renewal()
+        self.scrub, self._rebuild = Scrub(self.damaged_files), Rebuild()
         self.scrubbing = Task("scrub", self._scrub, supervisor)
-        self._renewing = Ticker("renewal", self._renew, supervisor)
+        self._rebuilding = Ticker("renewal", self._rebuild_step, supervisor)  # The metrics show this released name.
         self._removals: dict[weakref.ref[Rocks], Callable[[], object]] = {}
         self._remove: weakref.finalize[..., Disk] | None = None
         self._close_at_exit = partial(_close, weakref.ref(self))
@@ -177,7 +177,7 @@ class Disk:
             ticker.start()
         if not is_reader:
             self.scrubbing.start(FIRST_PASS_S)
-            self._renewing.start()
+            self._rebuilding.start()
         return self._rocks
 
     def _remove_when_unused(self, rocks: Rocks) -> None:
@@ -234,20 +234,20 @@ class Disk:
             else:
                 self.require_room()
             usage.unchecked_bytes = 0
-        usage.size += not usage.size  # a renewal that begins during the first write must copy the space
+        usage.size += not usage.size  # a rebuild that begins during the first write must copy the space
         rocks = self.rocks
         try:
             size, deletions = rocks.write(usage.start, pairs)
         except DiskError:
             if not (rocks.has_failed and self._is_logged()):
                 raise
-            size, deletions = self._await_renewal(rocks).write(usage.start, pairs)
+            size, deletions = self._await_rebuild(rocks).write(usage.start, pairs)
         usage.unchecked_bytes += size
         self.count_written(number, len(pairs) - deletions, size, deletions)
 
-    def _await_renewal(self, failed: Rocks) -> Rocks:
-        """Return the database in use. After `_RENEWAL_WAIT_S`, a recovery from the log is likely to be quicker."""
-        end = monotonic() + _RENEWAL_WAIT_S
+    def _await_rebuild(self, failed: Rocks) -> Rocks:
+        """Return the database in use. After `_REBUILD_WAIT_S`, a recovery from the log is likely to be quicker."""
+        end = monotonic() + _REBUILD_WAIT_S
         while (
             self.rocks is failed and monotonic() < end and not (self.damaged_files.has_copy_failed or self.is_closing)
         ):
@@ -274,21 +274,21 @@ class Disk:
         return self._files
 
     @property
-    def buffered_bytes(self) -> int:
+    def flush_room_bytes(self) -> int:
         """The free space that flushes and small compactions need. None of them writes more than all the data."""
         if (rocks := self._rocks) is None:
             return 0
         data = self.unflushed_bytes() + self.file_bytes()
-        return _RESERVED_BUFFERS * max(min(rocks.buffers.size, data), _ROOM_TEST_BYTES)
+        return _RESERVED_MEMTABLES * max(min(rocks.memtables.size, data), _ROOM_TEST_BYTES)
 
     def require_writable(self) -> None:
         """Raise DiskError until RocksDB has recovered from an error of its threads."""
         self.rocks.write(b"", [])
-        self.require_buffers()
+        self.require_memtables()
 
-    def require_buffers(self) -> None:
-        """Raise DiskError while the write buffers are full and cannot be flushed."""
-        if (rocks := self._rocks) is not None and (failure := rocks.buffers.failure) and rocks.has_unflushed():
+    def require_memtables(self) -> None:
+        """Raise DiskError while the memtables are full and cannot be flushed."""
+        if (rocks := self._rocks) is not None and (failure := rocks.memtables.failure) and rocks.has_unflushed():
             raise disk_error(failure)
 
     def require_room(self, more_bytes: int = 0) -> None:
@@ -310,11 +310,11 @@ class Disk:
     def _resume(self) -> bool:
         """This has a ticker of its own, because a compaction can wait for the flush."""
         if (rocks := self._rocks) is not None:
-            if (failure := rocks.buffers.failure) is not None and classify(failure) is Fault.NO_SPACE:
+            if (failure := rocks.memtables.failure) is not None and classify(failure) is Fault.NO_SPACE:
                 self.reserve.lend("flush", self.unflushed_bytes())
             else:
                 self.reserve.take_back("flush")
-            rocks.buffers.resume()
+            rocks.memtables.resume()
             self.reserve.has_room()
         return False
 
@@ -384,10 +384,10 @@ class Disk:
     def _scrub(self) -> float | None:
         return self.scrub.step(self._rocks) if self.failure is None else None
 
-    def _renew(self) -> bool:
+    def _rebuild_step(self) -> bool:
         for unused in [rocks for rocks in self._removals if rocks() is None]:
             self._removals.pop(unused)()
-        return self._renewal.step(self)
+        return self._rebuild.step(self)
 
     def filled_ranges(self) -> list[tuple[bytes, bytes]]:
         """Return the start and stop of each key space that may have keys."""
@@ -425,24 +425,24 @@ class Disk:
     # Copies
 
     def flush(self) -> None:
-        """Write the buffers to files, which shortens the next `save`."""
+        """Write the memtables to files, which shortens the next `save`."""
         if self.is_open:
             self.rocks.flush()
 
     def flush_ahead(self) -> bool:
-        """Flush large buffers in the background, and return whether any are left.
+        """Flush large memtables in the background, and return whether any are left.
 
-        A `save` and an ingestion flush the buffers while commits wait. Their callers first repeat this call.
+        A `save` and an ingestion flush the memtables while commits wait. Their callers first repeat this call.
         """
         with suppress(DiskError):  # The later flush reports it.
             if self.unflushed_bytes() > QUICK_FLUSH_BYTES:
-                if not (buffers := self.rocks.buffers).waiting():
-                    buffers.begin_flush()
-                return buffers.failure is None
+                if not (memtables := self.rocks.memtables).waiting():
+                    memtables.begin_flush()
+                return memtables.failure is None
         return False
 
     def flush_steps(self) -> Steps[None]:
-        """Repeat `flush_ahead` for a limited time, because others can fill the buffers again."""
+        """Repeat `flush_ahead` for a limited time, because others can fill the memtables again."""
         end = monotonic() + LONGEST_FLUSH_S
         while self.flush_ahead() and monotonic() < end:
             sleep(_FLUSH_POLL_S)
@@ -501,7 +501,7 @@ class Disk:
         return 0 if self._rocks is None else self._rocks.figure("live-sst-files-size")
 
     def unflushed_bytes(self) -> int:
-        """Return the size of the write buffers' contents."""
+        """Return the size of the memtables' contents."""
         return 0 if (rocks := self._rocks) is None else rocks.figure("cur-size-all-mem-tables")
 
     # The end
@@ -524,9 +524,9 @@ class Disk:
                 cursor.close()
         if rocks is not None:
             rocks.stop()  # also ends a compaction of the ticker
-        for task in (*self._tickers, self.scrubbing, self._renewing):
+        for task in (*self._tickers, self.scrubbing, self._rebuilding):
             task.stop()
-        for work in self.scrub, self._renewal:
+        for work in self.scrub, self._rebuild:
             with suppress(ValueError):  # a finalizer has called this method within one of its steps
                 work.close()
         for remove in self._removals.values():

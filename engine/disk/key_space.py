@@ -49,7 +49,7 @@ class Claim:
 class KeySpace:
     """A handle of a key space. One thread at a time may write, and any thread may read.
 
-    A *frozen* handle reads the state of one moment, and keeps the files and write buffers of that moment. `fork` may
+    A *frozen* handle reads the state of one moment, and keeps the files and memtables of that moment. `fork` may
     freeze a handle during a read, so each read tests for that afterwards.
 
     Attributes:

@@ -1,6 +1,6 @@
 """The free space that a database keeps, so that it can make room again when its disk fills.
 
-1. The *reserve* has room for the next checkpoint, for the write buffers of tables on disk, and for small log records.
+1. The *reserve* has room for the next checkpoint, for the memtables of tables on disk, and for small log records.
    A cluster node adds a margin for the commits that are in flight.
 2. While less is available, the database has a *shortage*. :mod:`exdbsql.engine.txn.shared.disk_faults` then refuses
    writes.
@@ -136,7 +136,7 @@ class Reserve:
 
     def _measure(self) -> None:
         total, _, free = shutil.disk_usage(self._folder())
-        wal, needed = self._log, self._disk.buffered_bytes
+        wal, needed = self._log, self._disk.flush_room_bytes
         self.available, self._valid_to = free, _VALID_BYTES
         if wal is not None:
             self._valid_to += wal.end

@@ -22,8 +22,8 @@ from exdbsql.engine.disk.binding import HAS_ROCKSDB
 from exdbsql.engine.disk.damage import DamagedFiles, table_file_in
 from exdbsql.engine.disk.errors import DiskError, disk_error, is_damage
 from exdbsql.engine.disk.manifest import Listed, write_manifest, write_sequences
+from exdbsql.engine.disk.memtables import Memtables
 from exdbsql.engine.disk.saved_files import TABLE_FILE, link_file, restore_files
-from exdbsql.engine.disk.write_buffers import WriteBuffers
 from exdbsql.schema.files.faults import DAMAGE, Fault, classify
 from exdbsql.schema.sqlstate import IO_ERROR
 from exdbsql.schema.threads.locks import new_lock, new_reentrant_lock
@@ -47,10 +47,10 @@ _UNCOMPACTED_FILES: Final = 100
 """More files in level 0 delay writes. The default is too low for the long compaction after a large ingestion."""
 _BLOOM_BITS: Final = 10
 _VIEW_BYTES: Final = 1 << 20
-_BUFFERS: Final = 2
-_BUFFERS_AFTER_FAILURE: Final = 8
-"""While flushes fail, so many buffers take the commits that are logged already."""
-_TESTS_PER_BUFFER: Final = 16
+_MEMTABLES: Final = 2
+_MEMTABLES_AFTER_FAILURE: Final = 8
+"""While flushes fail, so many memtables take the commits that are logged already."""
+_TESTS_PER_MEMTABLE: Final = 16
 _BASE_OPTIONS: Final = """\
 [Version]
 rocksdb_version=8.0.0
@@ -61,7 +61,7 @@ paranoid_checks=false
 avoid_flush_during_shutdown=true
 [CFOptions "default"]
 """
-"""These leave all waits for a flush to :mod:`.write_buffers`. The binding can read one of them only from a file."""
+"""These leave all waits for a flush to :mod:`.memtables`. The binding can read one of them only from a file."""
 _LISTED_FILE: Final = re.compile(r"^ (\d+):\d+\[(\d+) \.\. (\d+)\]", re.MULTILINE)
 """A file's number and its range of sequence numbers, which the binding does not list."""
 _BACKGROUND_ERROR: Final = re.compile(r"background (?:compaction|flush) error: (.*?),? ?Accumulated .* counts: (\d+)\n")
@@ -81,8 +81,8 @@ class TableFile(NamedTuple):
     values: int | None
 
 
-def buffer_bytes(memory_bytes: int) -> int:
-    """Return the size of each of the two write buffers."""
+def memtable_bytes(memory_bytes: int) -> int:
+    """Return the size of each of the two memtables."""
     return min(memory_bytes // 4, _FILE_BYTES)
 
 
@@ -95,7 +95,7 @@ def _base_options(folder: Path) -> "rocksdict.Options":
 
 
 def _options(memory_bytes: int, base: "rocksdict.Options | None" = None) -> "rocksdict.Options":
-    """Half of the memory caches blocks, with their indexes and filters. The other half buffers writes."""
+    """Half of the memory caches blocks, with their indexes and filters. The other half holds the memtables."""
     table = rocksdict.BlockBasedOptions()
     table.set_format_version(_FORMAT_VERSION)
     table.set_checksum_type(rocksdict.ChecksumType.xxh3())
@@ -110,8 +110,8 @@ def _options(memory_bytes: int, base: "rocksdict.Options | None" = None) -> "roc
     options = base or rocksdict.Options(raw_mode=True)
     options.set_block_based_table_factory(table)
     options.set_compression_type(rocksdict.DBCompressionType.lz4())
-    options.set_write_buffer_size(buffer_bytes(memory_bytes))
-    options.set_max_write_buffer_number(1_000_000)  # `Rocks._limit_buffers` has the limit.
+    options.set_write_buffer_size(memtable_bytes(memory_bytes))
+    options.set_max_write_buffer_number(1_000_000)  # `Rocks._limit_memtables` has the limit.
     options.set_target_file_size_base(_FILE_BYTES)
     options.set_level_zero_slowdown_writes_trigger(_UNCOMPACTED_FILES)
     options.set_level_zero_stop_writes_trigger(2 * _UNCOMPACTED_FILES)
@@ -187,7 +187,7 @@ class Rocks:
 
     is_running = False
     has_failed = False
-    """RocksDB refuses all writes, as after a failed sync of its manifest. Only a renewal or a recovery helps."""
+    """RocksDB refuses all writes, as after a failed sync of its manifest. Only a rebuild or a recovery helps."""
     after_write: "Callable[[Callable[[Rocks], object]], None] | None" = None
     """Receives a function that repeats the write on another database."""
     patience_s: Callable[[], float] = staticmethod(lambda: LONGEST_DELAY_S)
@@ -213,7 +213,7 @@ class Rocks:
             _read_only(folder, memory_bytes) if is_read_only else _call(rocksdict.Rdict, str(folder), options)
         )
         self.is_running = not is_read_only
-        self.buffers = WriteBuffers(self._database, folder, buffer_bytes(memory_bytes))
+        self.memtables = Memtables(self._database, folder, memtable_bytes(memory_bytes))
         self._untested_bytes = 0
         self._saving = new_reentrant_lock()
         self._delayed_since = 0.0
@@ -292,13 +292,13 @@ class Rocks:
         if overdue > self._reported_errors:
             self._reported_errors = overdue
             if overdue > self._errors_without_space:
-                self.error(self.buffers.failure or OSError(f"a flush or a compaction in {self.folder} has failed"))
+                self.error(self.memtables.failure or OSError(f"a flush or a compaction in {self.folder} has failed"))
         if self.damaged_paths():  # This also lifts the limits on files that await a compaction.
             with suppress(Exception):  # the option applies even if RocksDB cannot write its file
                 self._database.set_options({"disable_auto_compactions": "true"})
 
     def _own_log(self) -> str:
-        """An unreadable log counts as empty, because it must not prevent the renewal that replaces it."""
+        """An unreadable log counts as empty, because it must not prevent the rebuild that replaces it."""
         try:
             return (self.folder / "LOG").read_text("utf-8", "replace")
         except OSError as problem:
@@ -322,21 +322,21 @@ class Rocks:
                 if (after_write := self.after_write) is not None:
                     after_write(methodcaller("write", prefix, pairs))
                 self._untested_bytes += size
-                if self._untested_bytes * _TESTS_PER_BUFFER > self.buffers.size:
-                    self._limit_buffers()
+                if self._untested_bytes * _TESTS_PER_MEMTABLE > self.memtables.size:
+                    self._limit_memtables()
                 return size, deletions
 
-    def _limit_buffers(self) -> None:
-        buffers, self._untested_bytes, began = self.buffers, 0, monotonic()
-        buffers.wait_below(_BUFFERS)
-        while (failure := buffers.failure) and self.has_unflushed(_BUFFERS_AFTER_FAILURE):
+    def _limit_memtables(self) -> None:
+        memtables, self._untested_bytes, began = self.memtables, 0, monotonic()
+        memtables.wait_below(_MEMTABLES)
+        while (failure := memtables.failure) and self.has_unflushed(_MEMTABLES_AFTER_FAILURE):
             if monotonic() > began + self.patience_s() or not self.is_running:
                 raise disk_error(failure)
             sleep(_DELAY_S)
 
-    def has_unflushed(self, buffers: int = _BUFFERS) -> bool:
-        """Whether the unflushed writes exceed the size of so many buffers."""
-        return self.figure("cur-size-all-mem-tables") > buffers * self.buffers.size
+    def has_unflushed(self, memtables: int = _MEMTABLES) -> bool:
+        """Whether the unflushed writes exceed the size of so many memtables."""
+        return self.figure("cur-size-all-mem-tables") > memtables * self.memtables.size
 
     def delete_range(self, start: bytes, stop: bytes) -> None:
         """Delete a range. `compact` frees its space."""
@@ -372,7 +372,7 @@ class Rocks:
             return disk_error(problem)
         error = DiskError(f"could not write table files: {problem}", sqlstate=IO_ERROR)
         self.has_failed = True
-        self.buffers.stop(str(problem))
+        self.memtables.stop(str(problem))
         if (damaged := self.damaged) is not None:
             damaged.report(self.folder, error.message, is_unwritable=True)
         return error
@@ -400,8 +400,8 @@ class Rocks:
         _call(self._database.compact_range, start, stop, options)
 
     def flush(self) -> None:
-        """Write the buffers to files."""
-        self.buffers.flush()
+        """Write the memtables to files."""
+        self.memtables.flush()
 
     def save(self, folder: Path) -> None:
         """Create a folder with a synced copy of the database, by hard links where possible."""
@@ -425,7 +425,7 @@ class Rocks:
 
     def stop(self) -> None:
         """End the background work. The files close with the last reference to this object and its cursors."""
-        self.buffers.stop()
+        self.memtables.stop()
         self._database.cancel_all_background(True)
         self.is_running = False
 

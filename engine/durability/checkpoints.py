@@ -393,7 +393,7 @@ class Checkpoints:
             self._ticker.start()
         disk = self._database.disk
         # These failures have their own reports. That of a flush knows the cause, which may be only a quota.
-        is_reported = disk.failure or self._log.has_failed or (disk.is_open and disk.rocks.buffers.failure)
+        is_reported = disk.failure or self._log.has_failed or (disk.is_open and disk.rocks.memtables.failure)
         if classify(error) is Fault.FAILED and not is_reported:
             unfinished = self._log.folder / "*.checkpoint.new"
             disk.damaged_files.report(

@@ -60,4 +60,4 @@ class OldSnapshots:
             self._postponements = 0
             for store in stores:
                 store.end_generation()
-        self._disk.rocks.buffers.begin_flush()  # A pinned buffer then stops growing.
+        self._disk.rocks.memtables.begin_flush()  # A pinned memtable then stops growing.

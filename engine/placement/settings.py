@@ -18,7 +18,7 @@ class StorageSettings:
     Attributes:
         default: the place of the tables whose own option is ``auto``.
         budget: the bytes for the tables in memory of a durable database.
-        cache: the bytes for caches and write buffers of the tables on disk.
+        cache: the bytes for caches and memtables of the tables on disk.
         spill: the bytes that one transaction, sort or grouping holds before it spills.
     """
 

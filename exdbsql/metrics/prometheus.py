@@ -78,7 +78,7 @@ class _StatusCollector(Collector):
         add("oldest_snapshot_seconds", age_s, "The age of the transaction with the oldest snapshot.")
         if (disk := status.disk) is not None:
             add("disk_file_bytes", disk.file_bytes, "The size of the table files.")
-            add("disk_cache_bytes", disk.cache_bytes, "The memory for caches and write buffers of tables on disk.")
+            add("disk_cache_bytes", disk.cache_bytes, "The memory for caches and memtables of tables on disk.")
             add("disk_cache_hits_total", disk.cache_hits, "Rows of tables on disk that the row cache supplied.")
             add("disk_cache_misses_total", disk.cache_misses, "Rows of tables on disk that the row cache lacked.")
 

@@ -119,7 +119,7 @@ class DiskStatus:
 
     Attributes:
         file_bytes: the size of the table files, without those that only a checkpoint keeps.
-        cache_bytes: the memory for caches and write buffers.
+        cache_bytes: the memory for caches and memtables.
         cache_hits, cache_misses: the rows that were read by key from the cache of decoded rows, and past it.
     """
 

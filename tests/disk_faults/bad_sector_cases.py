@@ -10,7 +10,7 @@ from test_containment_of_damage import create, opened, short_ticks_and_default_b
 
 import exdbsql
 from exdbsql.backup.salvage import salvage
-from exdbsql.engine.disk import damage, renewal
+from exdbsql.engine.disk import damage, rebuild
 from exdbsql.engine.disk.sorted_files import SortedFiles
 from exdbsql.engine.log.wal import GAP, WriteAheadLog
 from exdbsql.monitoring.status import database_status
@@ -26,7 +26,7 @@ from waiting import eventually
 def short_waits(monkeypatch):
     monkeypatch.setattr(bad_sectors, "RETRY_S", 0.01)
     monkeypatch.setattr(bad_sectors, "CONFIRMATION_S", 0.05)
-    monkeypatch.setattr(renewal, "RETRY_S", 0.5)
+    monkeypatch.setattr(rebuild, "RETRY_S", 0.5)
 
 
 def bad_sector(folder, pattern, needle=b""):
@@ -131,7 +131,7 @@ def test_a_manifest_whose_sync_has_failed_is_given_up(tmp_path, monkeypatch):
     create(tmp_path, 1)
     with opened(tmp_path) as (con, disk), failing(files := disk.files, "sync", "manifest", only=0):
         con.execute("INSERT INTO late VALUES (2)")
-        disk.rocks.buffers.begin_flush()
+        disk.rocks.memtables.begin_flush()
         eventually(lambda: disk.files != files and condition(con) == ("healthy", True))
         con.execute("INSERT INTO late VALUES (3)")
         assert con.execute("SELECT sum(id) FROM late").fetchall() == [(6,)]
@@ -140,16 +140,16 @@ def test_a_manifest_whose_sync_has_failed_is_given_up(tmp_path, monkeypatch):
 def fail_a_flush(con, disk, error):
     con.execute("INSERT INTO late VALUES (2)")
     with failing(disk.files, "write", "*/@(*.sst|LOG)", error=error):
-        disk.rocks.buffers.begin_flush()
+        disk.rocks.memtables.begin_flush()
         eventually(lambda: disk.rocks.figure("background-errors") > 1)
 
 
 def test_the_end_of_a_full_disk_is_no_failure(tmp_path):
     create(tmp_path, 1)
     with opened(tmp_path) as (con, disk):
-        disk._renewing.stop()
+        disk._rebuilding.stop()
         fail_a_flush(con, disk, errno.ENOSPC)
-        eventually(lambda: not disk.rocks.buffers.waiting())
+        eventually(lambda: not disk.rocks.memtables.waiting())
         (disk.files / "LOG").write_text("")  # The disk had no room for the causes.
         for may_lack_space in True, False, False:
             disk.rocks.report_background_errors(may_lack_space)
@@ -177,15 +177,15 @@ def test_an_ingestion_that_is_repeated_after_an_interrupt_is_no_failure(tmp_path
         assert (files.ingest(), files.ingest(), condition(con)) == (True, False, ("healthy", True))
 
 
-def test_a_bad_sector_in_the_log_of_rocksdb_prevents_no_renewal(tmp_path, monkeypatch):
+def test_a_bad_sector_in_the_log_of_rocksdb_prevents_no_rebuild(tmp_path, monkeypatch):
     monkeypatch.setattr(damage, "FAILURE_S", 0.1)
     create(tmp_path, 1)
     with opened(tmp_path) as (con, disk):
-        disk._renewing.stop()
+        disk._rebuilding.stop()
         fail_a_flush(con, disk, errno.EIO)
         with failing(files := disk.files, "read", "*/LOG"):
             disk.damaged_files.report(files, "a table file is damaged")
-            eventually(lambda: not disk._renew() and disk.files != files and condition(con) == ("healthy", True))
+            eventually(lambda: not disk._rebuild_step() and disk.files != files and condition(con) == ("healthy", True))
 
 
 @pytest.mark.parametrize(

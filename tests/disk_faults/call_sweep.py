@@ -30,7 +30,7 @@ from time import sleep
 import failing_calls
 
 import exdbsql
-from exdbsql.engine.disk import damage, renewal, ticker
+from exdbsql.engine.disk import damage, rebuild, ticker
 from exdbsql.engine.disk.scrub import Scrub
 from exdbsql.engine.durability import disk_schedule
 from exdbsql.engine.history import recorder
@@ -68,7 +68,7 @@ def shorten_waits():
     settings.DEFAULT = settings.StorageSettings(cache=4 << 20, spill=20_000)
     ticker.TICK_S = bad_sectors.RETRY_S = bad_sectors.CONFIRMATION_S = 0.1
     damage.FAILURE_S, wal.REFUSED_WRITE_S = 1.5, 0.3  # RocksDB pauses for a second after an error.
-    renewal.RETRY_S = disk_schedule._AFTER_FAILURE_S = recorder.RETRY_S = 0.2
+    rebuild.RETRY_S = disk_schedule._AFTER_FAILURE_S = recorder.RETRY_S = 0.2
     disk_schedule._AFTER_LARGE_COMMIT_S = staged_batch.FEW_ROWS = 0
 
 

@@ -50,7 +50,7 @@ def test_the_damage_ends_with_its_table(tmp_path, removal, restarts):
         con.execute("INSERT INTO early VALUES (0)")
         assert "lost" in disk.damage
         if restarts:
-            disk._renewing.stop()
+            disk._rebuilding.stop()
         con.execute(removal)
         eventually(lambda: restarts or not disk.damage)
     with opened(folder) as (con, disk):

@@ -414,7 +414,7 @@ class NodeStorage:
         engine = self.engine
         hard = (save.term, save.voted_for, save.voted_incarnation)
         if save.entries and engine.disk.is_open:  # an entry cannot wait as safely while it is applied
-            engine.disk.require_buffers()
+            engine.disk.require_memtables()
         with engine.commit_lock:
             self._log.append(save_record(save), can_wait=bool(save.entries))
         if save.entries or hard != self._hard or save.first_index != self._next_index:

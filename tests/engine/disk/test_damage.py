@@ -5,7 +5,7 @@ from random import Random
 
 import pytest
 
-from exdbsql.engine.disk import renewal
+from exdbsql.engine.disk import rebuild
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.disk.scrub import REST_S
@@ -19,7 +19,7 @@ PER_BLOCK = 40
 @pytest.fixture
 def disk(tmp_path):
     with closing(Disk(tmp_path / "work")) as disk:
-        disk._renewing.stop()  # The tests take the steps.
+        disk._rebuilding.stop()  # The tests take the steps.
         disk.scrubbing.stop()
         yield disk
 
@@ -95,35 +95,35 @@ def test_a_compaction_reports_damage(disk):
     pairs = fill(space := disk.new_space(), range(100)) | fill(space, range(50))
     path = damage(disk, pairs[bytes(4)])
     disk.rocks.compact(b"\0", b"\xff")
-    eventually(lambda: (disk._renew(), disk.damage)[1])  # RocksDB logs the cause after it has counted the error.
+    eventually(lambda: (disk._rebuild_step(), disk.damage)[1])  # RocksDB logs the cause after it has counted the error.
     assert str(path) in disk.damage
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_a_renewal_keeps_concurrent_writes_and_frozen_states(disk, monkeypatch, seed):
-    monkeypatch.setattr(renewal, "_STEP_S", 0)
+def test_a_rebuild_keeps_concurrent_writes_and_frozen_states(disk, monkeypatch, seed):
+    monkeypatch.setattr(rebuild, "_STEP_S", 0)
     random, kept, lost = Random(seed), disk.new_space(), disk.new_space()
     pairs = fill(kept, range(3000))
     path = damage(disk, fill(lost, range(500))[(250).to_bytes(4)])
     frozen, before = kept.pinned(), dict(pairs)
     assert readable(lost)[1]
-    while disk._renew():
+    while disk._rebuild_step():
         pass
     assert disk.damage
     del lost
     disk.delete_released()
-    while disk._renew():
+    while disk._rebuild_step():
         writes = {random.randrange(3100).to_bytes(4): random.choice([None, random.randbytes(9)]) for _ in range(200)}
         kept.write(writes.items())
         pairs |= writes
     assert not disk.damage
     assert pairs != before
     assert readable(kept) == ({key: value for key, value in pairs.items() if value}, [])
-    disk._renew()
+    disk._rebuild_step()
     assert path.exists()
     assert readable(frozen) == (before, [])
     del frozen
-    disk._renew()
+    disk._rebuild_step()
     assert not path.exists()
 
 
@@ -137,7 +137,7 @@ def test_a_damaged_manifest_is_not_saved(disk, tmp_path, place):
     path.write_bytes(data)
     with pytest.raises(DiskError, match="the manifest"):
         disk.save(tmp_path / "refused")
-    while disk._renew():
+    while disk._rebuild_step():
         pass
     with closing(Disk(tmp_path / "other")) as other:
         other.restore(tmp_path / "saved", disk.save(tmp_path / "saved"))
@@ -148,7 +148,7 @@ def test_writes_continue_without_compaction(disk):
     lost, kept = disk.new_space(), disk.new_space()
     damage(disk, (fill(lost, range(100)) | fill(lost, range(50)))[bytes(4)])
     disk.rocks.compact(b"\0", b"\xff")
-    disk._renew()
+    disk._rebuild_step()
     for number in range(45):  # RocksDB stops writes at 36 files in level 0
         fill(kept, [number])
     assert len(kept.read()[0]) == 45
@@ -181,13 +181,13 @@ def test_keys_outside_a_damaged_file_survive_it(disk, tmp_path, place):
     data[place] ^= 1
     path.write_bytes(data)
     with closing(Disk(tmp_path / "other")) as other:
-        other._renewing.stop()
+        other._rebuilding.stop()
         other.restore(saved, inventory)
         kept = other.space(spaces[0].number)
         assert readable(kept) == (pairs, [])
         assert other.new_space().get(b"key") is None
         other.drop_unclaimed()
-        while other._renew():
+        while other._rebuild_step():
             pass
         assert dict(zip(*kept.read(), strict=True)) == pairs
         assert not other.damage

@@ -22,7 +22,7 @@ def test_writers_that_refill_the_buffers_cause_flushes_for_a_limited_time(monkey
 @pytest.mark.parametrize("buffers", [{"failure": OSError()}, {"waiting.side_effect": DiskError("failed")}])
 def test_nobody_awaits_a_flush_that_fails(buffers):
     disk = Mock(unflushed_bytes=lambda: 1 << 30)
-    disk.rocks.buffers.failure = None
+    disk.rocks.memtables.failure = None
     assert Disk.flush_ahead(disk)
-    disk.rocks.buffers.configure_mock(**buffers)
+    disk.rocks.memtables.configure_mock(**buffers)
     assert not Disk.flush_ahead(disk)

@@ -76,7 +76,7 @@ class _Copy:
             self._is_in_use = True
 
 
-class Renewal:
+class Rebuild:
     """The progress of one disk through these rules."""
 
     def __init__(self) -> None:
@@ -92,7 +92,7 @@ class Renewal:
         try:
             disk.rocks.report_background_errors(disk.reserve.is_nearly_full)
             if self._steps is None and self._is_due(disk):
-                self._steps = self._renew(disk, disk.rocks)
+                self._steps = self._copy(disk, disk.rocks)
                 disk.damaged_files.has_copy_failed = False
             end = monotonic() + _STEP_S
             while self._steps is not None and next(self._steps, False):
@@ -121,7 +121,7 @@ class Renewal:
                 disk.damaged_files.free_discarded()
         return monotonic() >= self._retry_at and bool(disk.rocks.damaged_paths())
 
-    def _renew(self, disk: "Disk", source: Rocks) -> Generator[bool, None, None]:
+    def _copy(self, disk: "Disk", source: Rocks) -> Generator[bool, None, None]:
         confine_unopened_files(source)
         names = {path.name for path in source.damaged_paths()}
         suspects = [] if self._loss is None else [self._loss[:2]]  # the fault may have been transient

@@ -1,8 +1,8 @@
-"""Flushes the write buffers of RocksDB, so that a failed flush can be repeated.
+"""Flushes the memtables of RocksDB, so that a failed flush can be repeated.
 
 By default, RocksDB refuses all writes after such a failure, and the binding cannot make it resume. Without its
-"paranoid checks" it keeps the buffer instead, and the next flush writes a new file. It does not begin that flush,
-however, and its own waits would never end. This module therefore does the waiting and limits the number of buffers.
+"paranoid checks" it keeps the memtable instead, and the next flush writes a new file. It does not begin that flush,
+however, and its own waits would never end. This module therefore does the waiting and limits the number of memtables.
 """
 
 import os
@@ -20,8 +20,8 @@ _NO_DELAYS: Final = {"level0_slowdown_writes_trigger": "1000000", "level0_stop_w
 """After a failure, writes and flushes no longer wait for compactions, which may need much more space than they do."""
 
 
-class WriteBuffers:
-    """The buffers of an open database, which have `size` bytes each. Thread-safe.
+class Memtables:
+    """The memtables of an open database, which have `size` bytes each. Thread-safe.
 
     Attributes:
         failure: the likely cause while flushes fail, or None.
@@ -39,7 +39,7 @@ class WriteBuffers:
         return self._database.property_int_value(f"rocksdb.{name}") or 0
 
     def waiting(self) -> int:
-        """Return the number of buffers that await a flush, and update `failure`."""
+        """Return the number of memtables that await a flush, and update `failure`."""
         errors, count = self._figure("background-errors"), self._figure("num-immutable-mem-table")
         if errors and self._awaits_compactions:
             self._awaits_compactions = False
@@ -50,7 +50,7 @@ class WriteBuffers:
         elif errors > self._errors:  # A compaction may have failed instead.
             self._cause = self._shortage(count) or self._cause
             if self._is_neglected():
-                self.failure = self._cause or OSError(f"could not flush a write buffer in {self._folder}")
+                self.failure = self._cause or OSError(f"could not flush a memtable in {self._folder}")
         return count
 
     def _is_neglected(self) -> bool:
@@ -66,19 +66,19 @@ class WriteBuffers:
         return OSError(ENOSPC, os.strerror(ENOSPC), str(self._folder)) if is_full else None
 
     def wait_below(self, count: int) -> None:
-        """Wait until fewer buffers await a flush, or until flushes fail."""
+        """Wait until fewer memtables await a flush, or until flushes fail."""
         while self.waiting() >= count and self.failure is None and not self._why_stopped:
             sleep(_POLL_S)
 
     def begin_flush(self) -> None:
-        """Like `flush`, without waiting. Later writes go to a new buffer."""
+        """Like `flush`, without waiting. Later writes go to a new memtable."""
         try:
             self._database.flush(False)
         except Exception as problem:  # noqa: BLE001  # the binding has no classes of errors
             raise disk_error(problem) from None
 
     def flush(self) -> None:
-        """Write all buffers to files. Raises DiskError."""
+        """Write all memtables to files. Raises DiskError."""
         errors = self._figure("background-errors")
         self.begin_flush()
         while self.waiting():
