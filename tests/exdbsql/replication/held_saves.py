@@ -3,7 +3,7 @@
 import shutil
 import threading
 
-from exdbsql.engine.log.wal import WORKING_TABLES
+from crash_images import copy_at_one_moment
 from exdbsql.replication.detached import unshipped_rows
 from waiting import DEADLINE_S
 
@@ -24,7 +24,7 @@ def hold_saves(monkeypatch):
 def lose_power(nodes, node_id, released):
     """Restart an idle node from the files that it has now. An orderly close would finish its saves."""
     folder, image = nodes.folder / str(node_id), nodes.folder / "image"
-    shutil.copytree(folder, image, ignore=shutil.ignore_patterns(WORKING_TABLES))
+    copy_at_one_moment(folder, image)
     released.set()
     nodes.crash(node_id)
     shutil.rmtree(folder)
