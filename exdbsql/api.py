@@ -424,6 +424,7 @@ def join_cluster(
         sequences=ReplicatedSequences(engine.sequences),
     )
     node.watch_long_work(replication.log.expects_long, engine.commit_lock.locked, engine.supervisor)
+    node.use_scheduler(engine.jobs)
     node.watch_storage(partial(storage_state, engine), partial(repairs_itself, engine), engine.disk.noted)
     if staged is not None:
         staged.load_own_rows(engine)

@@ -179,7 +179,12 @@ class ExchangeCoordinator:
 
     def incoming(self) -> list[tuple[int, Progress]]:
         """The origin and the progress of each scatter that this node receives. Any thread may call."""
-        return self._participant.progress()
+        return list(self._participant.progress().values())
+
+    def operations(self) -> dict[str, tuple[Operation | None, Progress]]:
+        """By name, this node's operations and the incoming scatters, which have no object here, with their progress."""
+        incoming = {name: (None, progress) for name, (_, progress) in self._participant.progress().items()}
+        return {**incoming, **{name: (one, one.progress()) for name, one in self._own.items()}}
 
     @property
     def is_applying(self) -> bool:

@@ -87,11 +87,12 @@ class Participant:
         """Whether an operation waits here for its verdict."""
         return name in self._prepared
 
-    def progress(self) -> list[tuple[int, Progress]]:
-        """The origin and the progress of each incoming scatter. Any thread may call."""
-        arriving = [(key[0], Progress(Phase.TRANSFERRING, one.count)) for key, one in self._incoming.copy().items()]
+    def progress(self) -> dict[str, tuple[int, Progress]]:
+        """The origin and the progress of each incoming scatter, by its name. Any thread may call."""
+        incoming = self._incoming.copy().items()
+        found = {name: (origin, Progress(Phase.TRANSFERRING, one.count)) for (origin, name), one in incoming}
         origins = {name: one.origin for name, one in self._prepared.copy().items()} | self._watchers.copy()
-        return arriving + [(origin, found) for name, origin in origins.items() if (found := self._store.progress(name))]
+        return found | {name: (origin, one) for name, origin in origins.items() if (one := self._store.progress(name))}
 
     def received(self, sender: int, step: int, name: str, fields: Sequence[Any]) -> None:
         """Handle a frame from an origin. Raises ProtocolError if it is malformed."""

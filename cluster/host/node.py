@@ -67,6 +67,7 @@ from exdbsql.schema.errors import (
     NoQuorumError,
     OperationalError,
 )
+from exdbsql.schema.threads.jobs import Scheduler
 from exdbsql.schema.threads.supervisor import PROCESS, Supervisor
 
 COMMAND_LIMIT: Final = FRAME_LIMIT // 4
@@ -237,6 +238,10 @@ class ClusterNode:
         """
         self._machine.strand.supervisor = supervisor
         self._machine.strand.expects_long, self._machine.is_locked = expects_long, is_locked
+
+    def use_scheduler(self, scheduler: Scheduler) -> None:
+        """Run the exchanges as jobs of the state machine's scheduler."""
+        self._machine.strand.scheduler = scheduler
 
     def watch_storage(
         self,

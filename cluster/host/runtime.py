@@ -26,7 +26,7 @@ from exdbsql.cluster.host.admission import PeerAdmission
 from exdbsql.cluster.host.apply_wait import ApplyWait
 from exdbsql.cluster.host.current_reads import LEASE_MS, clock_s
 from exdbsql.cluster.host.departure import Departure
-from exdbsql.cluster.host.exchange_worker import ExchangeWorker
+from exdbsql.cluster.host.exchange_jobs import ExchangeJobs
 from exdbsql.cluster.host.first_level import FirstLevel
 from exdbsql.cluster.host.hosted_machine import HostedMachine
 from exdbsql.cluster.host.id_requests import IdRequests
@@ -195,7 +195,7 @@ class Runtime:
         self._why_no_leader = ""
         self.proposals = Proposals(self.replica)
         self.coordinator = ExchangeCoordinator(self.node_id, secrets.randbits(63), store, self)
-        self._exchange_worker = ExchangeWorker(self.coordinator.tasks, machine, lambda: self.replica.core.applied)
+        self._exchange_jobs = ExchangeJobs(self.coordinator, machine)
         self.apply_wait = ApplyWait(self, secrets.randbits(62))
         self.peer_calls = PeerCalls(self.send_control, self.send_bulk)
         bounds = params.window or ClusterWindow()
@@ -334,6 +334,7 @@ class Runtime:
         self.window.flush()
         self.proposals.give_up_all("this node's cluster runtime stopped before the answer came", ClusterStoppedError)
         self.coordinator.close(leaves=self.departure.detached)
+        self._exchange_jobs.close()
         self.apply_wait.close()
         self.ready_loop.reads.fail_all(ClusterStoppedError("this node's cluster runtime stopped during a read"))
         self.peer_calls.close()
@@ -429,6 +430,7 @@ class Runtime:
             self._refresh()
             self.ready_loop.measure_links()
             self.coordinator.settle_orphans()
+            self._exchange_jobs.review()
             self.coordinator.peers.tick(self.connected(), self.status.sites)
             self.apply_wait.ask_again()
             self.progress.tick(
@@ -761,7 +763,7 @@ class Runtime:
 
     def run_tasks(self) -> None:
         """Run the tasks of the exchange coordinator in the event loop."""
-        self._exchange_worker.wake()
+        self._exchange_jobs.wake()
 
     def connected(self) -> list[int]:
         """The other nodes that are connected."""

@@ -17,6 +17,7 @@ from greenlet import getcurrent
 
 from exdbsql.cluster.threads.fibers import Fibers, sleep
 from exdbsql.cluster.threads.request_queue import Call, listener_threads
+from exdbsql.schema.threads.jobs import PROCESS_JOBS
 from exdbsql.schema.threads.supervisor import PROCESS
 
 T = TypeVar("T")
@@ -35,6 +36,7 @@ class Strand:
     Attributes:
         fibers: the fibers of a loop that also serves clients, or None.
         supervisor: starts the node's threads, and reports the failures of its work.
+        scheduler: paces the exchanges.
         wake: has `run` called in this turn of the loop.
         is_busy: in a shared loop, whether work has begun and not ended. Nothing else may use the replica then.
         expects_long: tells whether work may take longer than an election timeout.
@@ -44,7 +46,7 @@ class Strand:
 
     def __init__(self) -> None:
         self.fibers: Fibers | None = None
-        self.supervisor = PROCESS
+        self.supervisor, self.scheduler = PROCESS, PROCESS_JOBS
         self.wake: Callable[[], object] = lambda: None
         self.is_busy = self.has_stepped = False
         self.expects_long: Callable[[], bool] = bool

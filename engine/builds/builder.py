@@ -14,10 +14,9 @@ The commit lock is acquired before the lock of a `Builds` object.
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import AbstractContextManager, closing
 from itertools import accumulate
-from time import monotonic, thread_time
+from time import monotonic
 from typing import Any, Final, cast
 
-from exdbsql.engine.builds.pacing import Pacing
 from exdbsql.engine.mvcc.builds.build import Build, Source
 from exdbsql.engine.mvcc.builds.table_build import Conversion
 from exdbsql.engine.mvcc.tables.computed_index import ComputedIndex
@@ -27,14 +26,15 @@ from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.errors import Error
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.threads.decimal_context import in_own_context
+from exdbsql.schema.threads.jobs import PROCESS_JOBS, Scheduler, Slice
 from exdbsql.schema.threads.locks import new_lock
 from exdbsql.schema.threads.preemption import give_way
 
-CAUGHT_UP_S: Final = 0.005
-"""A rehearsal ends when catching up has taken less processor time than this."""
+BULK_CHANGE: Final = "bulk change"
+"""The kind of the jobs of DDL and large commits. ``exdb_ddl_progress()`` lists them."""
 
 MOST_ROUNDS: Final = 50
-"""It also ends after this many attempts, because writers may be faster than the build."""
+"""Catching up ends when a round takes less than a slice, or after so many, because writers may outrun the build."""
 
 
 class AbandonedError(Exception):
@@ -80,12 +80,12 @@ class Builds:
         segment: in a standalone database, the segment of the write-ahead log that has them.
         keep_alive: on the origin, keeps the other nodes from discarding their builds during a long wait.
         on_close: what `close` calls.
-        progress: the phase, and its rows done and in total. On the origin, None while no work is running.
+        job: paces the work and has its progress. On the origin, it ends with each statement.
         elapsed_s: how long this node has taken to rehearse and to send rows, without `site_waits_s`.
         site_waits_s: how long it has waited for sites while it sent rows.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, jobs: Scheduler = PROCESS_JOBS) -> None:
         self.lock = new_lock()
         self._handover = new_lock()
         self.is_closed = self.is_busy = self.is_behind = self.is_awaited = False
@@ -95,13 +95,8 @@ class Builds:
         self.keep_alive: Callable[[], None] = lambda: None
         self.on_close: list[Callable[[], object]] = []
         self.kept: list[_Kept] = []
-        self.progress: tuple[str, int, int] | None = None
+        self.job = jobs.job(BULK_CHANGE)
         self.elapsed_s = self.site_waits_s = 0.0
-
-    @property
-    def is_own(self) -> bool:
-        """Whether a rehearsal belongs to a transaction of this node."""
-        return bool(self.key)
 
     def find(self, recipe: object, fresh: Build) -> _Kept | None:
         """Return a usable build of a recipe that can stand for `fresh`, or None. Its source must not change meanwhile."""
@@ -119,7 +114,8 @@ class Builds:
 
     def close(self) -> None:
         """Stop rehearsals and release the builds. This does not wait for a running step."""
-        self.is_closed, self.progress = True, None
+        self.is_closed = True
+        self.job.end()
         for kept in self.take():
             kept.build.close()
         while self.on_close:
@@ -185,7 +181,7 @@ class Builder:
         fresh.begin_pass(follows=False)
         while fresh.step():
             if self._reported is not None:
-                self._reported.progress = subject, fresh.done, fresh.total
+                self._reported.job.report(subject, fresh.done, fresh.total)
         return fresh
 
 
@@ -239,7 +235,6 @@ class Rehearsal(Builder):
         builds: keeps the work, and may have some from earlier rehearsals.
         commit_lock: of the database.
         between_steps: called after each step.
-        pacing: pauses first passes. Later ones must outrun the writers.
 
     Attributes:
         follow_others: lets work other than builds catch up, and repeats lost builds.
@@ -253,11 +248,10 @@ class Rehearsal(Builder):
         builds: Builds,
         commit_lock: AbstractContextManager[Any],
         between_steps: Callable[[], None] = lambda: None,
-        pacing: Pacing | None = None,
     ) -> None:
         super().__init__()
         self.builds, self._commit_lock, self._between_steps = builds, commit_lock, between_steps
-        self._pacing, self._stepped_at = pacing, monotonic()
+        self._stepped_at = monotonic()
         self._used: list[_Kept] = []
         self.follow_others: Callable[[Rehearsal], None] = lambda _: None
         self.awaited_work: Callable[[], tuple[str, int, int] | None] = lambda: None
@@ -270,29 +264,32 @@ class Rehearsal(Builder):
             self._after_step(subject, min(done, total), total, True)
 
     def _after_step(self, subject: str, done: int, total: int, pauses: bool) -> None:
-        self.builds.progress, now = (subject, done, total), monotonic()
+        """Only a first pass pauses. Later ones must outrun the writers."""
+        self.builds.job.report(subject, done, total)
+        now = monotonic()
         self.builds.elapsed_s += now - self._stepped_at
         self._stepped_at = now
         give_way()
         self._between_steps()
-        if self._pacing is not None and pauses:
-            self._pacing.pause()
+        if pauses:
+            self.builds.job.pause()
 
     def catch_up(self) -> None:
         """Apply the latest changes to the builds of this rehearsal, until few are left. Update `is_behind`."""
         builds, was_waiting = self.builds, self._is_waiting()
         for _ in range(MOST_ROUNDS):
-            began = thread_time()
+            round_slice = Slice()
             for kept in self._used:
                 self._run_pass(kept)
             self.follow_others(self)
-            if thread_time() - began < CAUGHT_UP_S:
+            if not round_slice.is_used:
                 break
         builds.is_behind = self._is_waiting() or was_waiting  # Work that has just ended needs another call.
 
     def _is_waiting(self) -> bool:
         if (progress := self.awaited_work()) is not None:
-            self.builds.is_behind, self.builds.progress = True, progress
+            self.builds.is_behind = True
+            self.builds.job.report(*progress)
         return progress is not None
 
     def forget_lost_builds(self) -> bool:

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from exdbsql.engine.txn.altering.catalogs import PrivateCatalog
+from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entries.parts import changed_entries, parts_of
 from exdbsql.schema.model.entries.stored_texts import texts_of
@@ -11,7 +12,8 @@ from exdbsql.schema.model.text.stored_calls import trees
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.tree import walk
 
-_FUNCTIONS: Final = frozenset({"pg_logical_emit_message"})
+_FUNCTIONS: Final = frozenset({"exdb_cancel_job", "pg_logical_emit_message"})
+_VIEWS: Final = frozenset({"exdb_jobs"})
 
 
 def level_5_forms(catalog: PrivateCatalog) -> Iterator[str]:
@@ -25,3 +27,7 @@ def _text_forms(text: str, dictionary: Dictionary) -> Iterator[str]:
     for node in (node for _, tree in trees(text) for node in walk(tree)):
         if isinstance(node, nodes.Call) and node.name in _FUNCTIONS and node.name not in dictionary.routines:
             yield f"the function {node.name}"
+        elif isinstance(node, nodes.TableRef) and bare_name(node.parts[-1]) in _VIEWS:
+            name = node.parts[-1]
+            if name not in dictionary.tables and name not in dictionary.views:
+                yield f"the view {bare_name(name)}"

@@ -59,9 +59,9 @@ def rewrite_rows(
         IntegrityError, DataError: a row does not fit.
     """
     moved = _new_overlay(transaction, private, is_large or isinstance(own, SpilledWrites))
-    done, total, pacing = 0, len(previous.rows()) + len(own), transaction.pacing()
+    done, total, job = 0, len(previous.rows()) + len(own), transaction.own_builds().job
     for seen in _seen_batches(previous, own):
-        transaction.own_builds().progress = f"rewriting table {private.name}", done, total
+        job.report(f"rewriting table {private.name}", done, total)
         rows = rekeyed(previous.store, private, {key: row for key, row in seen.items() if row is not None}, change)
         writes = (
             {**moved_writes(previous.store, private, dict.fromkeys(seen), None), **rows} if keeps_deletions else rows
@@ -71,7 +71,7 @@ def rewrite_rows(
                 raise duplicate_key(private, key)
         moved.put_many(writes)
         done += len(seen)
-        pacing.pause()
+        job.pause()
     check_indexes(moved, transaction.snapshot, deferred)
 
 

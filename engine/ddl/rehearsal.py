@@ -6,7 +6,6 @@ from functools import partial
 from typing import Final
 
 from exdbsql.engine.builds.builder import Builder, Builds, Completion, Rehearsal
-from exdbsql.engine.builds.pacing import Pacing
 from exdbsql.engine.ddl.definitions import SchemaChange
 from exdbsql.engine.ddl.exchange_waits import ExchangeWait
 from exdbsql.engine.ddl.reference_checks import early_reference_checks
@@ -40,7 +39,7 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.objects.system_tables import EVENT_TABLES
 from exdbsql.schema.model.objects.table import REPLICATED, TableKind
 from exdbsql.schema.threads.decimal_context import in_own_context
-from exdbsql.schema.threads.preemption import give_way
+from exdbsql.schema.threads.steps import Steps
 
 FEW_ROWS: Final = 5000
 """Up to this many rows are converted and indexed by the commit itself, unless that takes expressions or sent values."""
@@ -77,14 +76,16 @@ def _changes_distributed_table(catalog: PrivateCatalog) -> bool:
 
 def finish_conversion(database: EngineState, store: StoredTable) -> None:
     """Rewrite the inherited rows of a table in steps. A build would convert them all under the commit lock."""
-    pacing = Pacing(database)
-    for _ in range(store.count() // FEW_ROWS + 1):
-        with database.commit_lock:
-            if store not in database.converting:
-                return
-            database.convert_some(store, FEW_ROWS)
-        give_way()
-        pacing.pause()
+
+    def steps() -> Steps[None]:
+        for _ in range(store.count() // FEW_ROWS + 1):
+            with database.commit_lock:
+                if store not in database.converting:
+                    return
+                database.convert_some(store, FEW_ROWS)
+            yield FEW_ROWS
+
+    database.jobs.job("row conversion").run(steps())
 
 
 @in_own_context
@@ -292,7 +293,7 @@ def large_commit(database: EngineState, transaction: Transaction) -> Iterator[Ex
 
     The last committer also records the dots that others have left.
     """
-    late, pacing = database.late_dots, Pacing(database)
+    late = database.late_dots
     with closing(transaction.own_builds()) as builds, ExitStack() as stack:
         spilled = [writes for _, writes in changes_of(transaction) if type(writes) is SpilledWrites]
         for writes in spilled:
@@ -307,10 +308,10 @@ def large_commit(database: EngineState, transaction: Transaction) -> Iterator[Ex
                 if progress is None and len(late.committers) > 1:  # The remaining runs are left to the others.
                     late.committers.discard(transaction)
                     break
-                builds.progress = progress and ("recording changes", *progress)
+                builds.job.report("recording changes", *progress or ())
                 database.record_late_dots()
             with suppress(OperationalError):  # It is too late for a cancellation.
-                pacing.pause()
+                builds.job.pause()
 
 
 def _alter_tables(

@@ -72,7 +72,7 @@ def _execute(database: EngineState, transaction: Transaction, statement: DdlStat
             transaction.builds.close()
         raise
     if transaction.builds is not None:
-        transaction.builds.progress = None
+        transaction.builds.job.end()
     transaction.temporary = temporary
     if made.steps:
         transaction.catalog = made

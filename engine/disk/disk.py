@@ -38,9 +38,10 @@ from exdbsql.engine.disk.ticker import Ticker
 from exdbsql.schema.files.faults import Fault, classify
 from exdbsql.schema.files.shortages import RETRY_S, awaiting_descriptors
 from exdbsql.schema.sqlstate import IO_ERROR
+from exdbsql.schema.threads.jobs import PROCESS_JOBS, Scheduler
 from exdbsql.schema.threads.locks import new_reentrant_lock
 from exdbsql.schema.threads.steps import Steps
-from exdbsql.schema.threads.supervisor import PROCESS, Supervisor, Task
+from exdbsql.schema.threads.supervisor import Task
 
 T = TypeVar("T")
 E = TypeVar("E", bound=BaseException)
@@ -70,9 +71,6 @@ class Disk:
         memory_bytes: for caches and memtables. RocksDB gets half, key ranges an eighth, and decoded rows the rest.
         is_open: whether anything has used the disk.
         work_s: estimates the time to repeat all writes so far.
-        large_commit_at: in a cluster, when the latest large commit began its last step.
-        prepared_at: when a build, a move or the preparation of a large commit last paused for other commits.
-        is_saving: a checkpoint is flushing the memtables or capturing the state.
         is_committing: whether a write may belong to a logged commit, which may use the reserved free space.
         is_applying: a running node is applying a log entry. That may also use the reserve, and waits for space.
         is_closing: ends that wait.
@@ -84,12 +82,11 @@ class Disk:
     """
 
     def __init__(
-        self, folder: Path | None = None, memory_bytes: int = DEFAULT_MEMORY, supervisor: Supervisor = PROCESS
+        self, folder: Path | None = None, memory_bytes: int = DEFAULT_MEMORY, jobs: Scheduler = PROCESS_JOBS
     ) -> None:
-        self.folder, self.memory_bytes = folder, memory_bytes
-        self.is_open = self.is_applying = self.is_closing = self.is_saving = False
+        self.folder, self.memory_bytes, self._jobs, supervisor = folder, memory_bytes, jobs, jobs.supervisor
+        self.is_open = self.is_applying = self.is_closing = False
         self.work_s = 0.0
-        self.large_commit_at = self.prepared_at = float("-inf")
         self.is_committing: Callable[[], bool] = lambda: False
         self.failure: DiskError | None = None
         self.damage = self.shortage = ""
@@ -106,7 +103,7 @@ class Disk:
         self._dropped: deque[Usage] = deque()
         self._cursors: weakref.WeakSet[Cursor] = weakref.WeakSet()
         self._tickers = [Ticker("flushes", self._resume, supervisor), Ticker("compaction", self.free_space, supervisor)]
-        self.scrub, self._rebuild = Scrub(self.damaged_files), Rebuild()
+        self.scrub, self._rebuild = Scrub(self.damaged_files, jobs), Rebuild()
         self.scrubbing = Task("scrub", self._scrub, supervisor)
         self._rebuilding = Ticker("renewal", self._rebuild_step, supervisor)  # The metrics show this released name.
         self._removals: dict[weakref.ref[Rocks], Callable[[], object]] = {}
@@ -371,7 +368,7 @@ class Disk:
         loan = self.reserve.surplus()  # only a checkpoint releases the old files
         if not errors:  # after a failure, the estimate may be too low
             loan = min(loan, usage.rewritten_bytes(self.rocks.files()) + self.unflushed_bytes())
-        with self.reserve.lent("compaction", loan):
+        with self.reserve.lent("compaction", loan), self._jobs.job("compaction"):
             self.rocks.compact(usage.start, usage.stop)
         self.compactions += 1
         if self.damage or self.rocks.figure("background-errors") == errors:

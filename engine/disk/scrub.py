@@ -11,7 +11,6 @@ from collections.abc import Callable, Generator, Iterable, Iterator
 from functools import partial
 from io import FileIO
 from pathlib import Path
-from time import thread_time
 from typing import IO, Final, NamedTuple
 
 from exdbsql.engine.disk.damage import DamagedFiles
@@ -22,12 +21,12 @@ from exdbsql.engine.disk.saved_files import check_file, reading
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.files.faults import DAMAGE, classify
 from exdbsql.schema.files.uncached_reads import open_uncached
+from exdbsql.schema.threads.jobs import IDLE, PROCESS_JOBS, Scheduler
 
 FIRST_PASS_S: Final = 10.0
 REST_S: Final = 20.0
 _BYTES_PER_S: Final = 1 << 20
 """The rest after a pass grows with its size, so that the average rate stays below this."""
-_PAUSE_PER_WORK: Final = 50
 STEP_BYTES: Final = 256 << 10
 
 Steps = Generator[int, None, None]
@@ -49,27 +48,30 @@ class Scrub:
         stored: a weak reference to the method that returns the checks of the checkpoint and the log.
     """
 
-    def __init__(self, damaged_files: DamagedFiles) -> None:
-        self._damaged = damaged_files
+    def __init__(self, damaged_files: DamagedFiles, jobs: Scheduler = PROCESS_JOBS) -> None:
+        self._damaged, self._job = damaged_files, jobs.job("scrub", IDLE, is_cancellable=True)
         self.stored: Callable[[], Callable[[], Iterable[Check]] | None] = lambda: None
         self._pass: Steps | None = None
-        self._bytes = 0
         self._checksums: dict[Path, int] = {}
 
     def step(self, rocks: Rocks | None) -> float:
         """Verify a little, and return the seconds until the next step."""
-        began = thread_time()
-        self._pass = self._pass or self._verify_all(rocks)
-        if (size := next(self._pass, None)) is None:
-            size, self._pass, self._bytes = self._bytes, None, 0
-            return REST_S + size / _BYTES_PER_S
-        self._bytes += size
-        return min(REST_S / 2, max(thread_time() - began, 1e-4) * _PAUSE_PER_WORK)
+        job = self._job
+        if self._pass is None:
+            self._pass = self._verify_all(rocks)
+            job.report("verifying files")
+        if job.turn(self._pass):
+            return job.rest_s
+        size = job.progress[1] if job.progress else 0
+        self.close()
+        return REST_S + size / _BYTES_PER_S
 
     def close(self) -> None:
-        """Release the file that is being read."""
+        """End the pass, and release the file that is being read."""
         if self._pass is not None:
             self._pass.close()
+        self._pass = None
+        self._job.end()
 
     def _verify_all(self, rocks: Rocks | None) -> Steps:
         for check in (self.stored() or tuple)():

@@ -10,10 +10,10 @@ CHECKPOINT.
 """
 
 import logging
-from collections.abc import Callable, Generator, Iterable
+from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import suppress
 from threading import get_ident
-from time import monotonic, sleep, thread_time
+from time import monotonic, sleep
 from typing import Final
 from weakref import WeakMethod
 
@@ -56,11 +56,8 @@ _COVERED_PER_OWN: Final = 16
 
 BRIEF: Final = 512 << 10
 """The bytes of a checkpoint that a brief call writes at most, apart from finishing a record."""
-_BRIEF_S: Final = 0.02
-"""Narrow rows are slow to encode. Beyond a quarter of `BRIEF`, a brief call also ends after this much CPU time."""
-_LONGEST_PAUSE_S: Final = 0.25
-"""After a call that exceeded `_BRIEF_S`, brief calls pause for its duration, up to this limit. Otherwise a commit in
-a cluster would wait for several long calls."""
+_STEP_BYTES: Final = BRIEF // 4
+"""Narrow rows are slow to encode, so a brief call is one turn of a job, with steps of this size."""
 
 _LEAST_RECORD: Final = 1024
 """A record counts as at least so many bytes towards `SHARE` and `BRIEF`, because an empty chunk also takes time."""
@@ -111,10 +108,11 @@ class Checkpoints:
         self._failure: Error | None = None
         self._awaited: list[int] = []
         self._cost = ReplayCost(database, saves_disk)
-        self._cost_s = self._paid_s = self._resume_at = 0.0
+        self._cost_s = self._paid_s = 0.0
+        self._job = database.jobs.job("checkpoint")
         self._due_at_s = self._next_due_at_s = SHORT_REPLAY_S
         self._ddl_thread = 0
-        self._schedule = DiskSchedule(database.disk, log, lambda: self._cost.load_s())
+        self._schedule = DiskSchedule(database.disk, log, lambda: self._cost.load_s(), database.jobs)
         self._ticker = Ticker("checkpoints", self._tick, database.supervisor)
         self._space, reserve = SpaceSchedule(database, log), database.disk.reserve
         if not isinstance(log, LogReader):
@@ -295,12 +293,9 @@ class Checkpoints:
             size = (grown + self._pay_for_ddl()) * SHARE
             if is_brief:
                 size = QUIET_BYTES if self._quiet_calls >= QUIET_CALLS else min(size, BRIEF)
-            size, began, began_at = max(size, least_bytes), thread_time(), monotonic()
-            self._write(
-                size, is_enough=lambda done: is_brief and 4 * done >= BRIEF and thread_time() > began + _BRIEF_S
-            )
-            if thread_time() > began + _BRIEF_S:
-                self._resume_at = monotonic() + min(monotonic() - began_at, _LONGEST_PAUSE_S)
+                self._job.turn(self._steps(max(size, least_bytes)))
+            else:
+                self._write(max(size, least_bytes))
         except (Error, OSError) as error:
             self._give_up(error)
         except BaseException:  # an interrupt: what it hit is not known
@@ -309,10 +304,15 @@ class Checkpoints:
         finally:
             self._writing.release()
 
+    def _steps(self, size: int) -> Iterator[int]:
+        """Write about `size` bytes. `_write` reports the progress."""
+        while (done := self._write(min(size, _STEP_BYTES))) and (size := size - done) > 0:
+            yield 0
+
     def _is_pausing(self) -> bool:
         """There is no pause on a nearly full disk, or while the log is `SMALL_LOG` ahead of the checkpoint's `SHARE`."""
         is_urgent = self._database.disk.reserve.is_nearly_full or self._log.end >= self._covered_end + SMALL_LOG
-        return monotonic() < self._resume_at and not is_urgent
+        return self._job.rest_s > 0 and not is_urgent
 
     def _pay_for_ddl(self) -> int:
         """The bytes of log that recent schema changes count as. Only their own thread pays for them."""
@@ -346,13 +346,10 @@ class Checkpoints:
         self._last_begun += 1
         self._schedule.begin()
         self._space.begin()
-        disk = self._database.disk
-        try:
-            disk.is_saving = True
-            disk.flush()  # outside the commit lock, under which `make` flushes the rest
-            file, head, records = make()
-        finally:
-            disk.is_saving = False
+        self._job.report("capturing the state")
+        self._database.disk.flush()  # outside the commit lock, under which `make` flushes the rest
+        file, head, records = make()
+        self._job.report("writing")
         self._rest, self.is_under_way = (file, records), True
         # What has made it due is nothing that the next commit alone has to answer for.
         self._written_for, self._next_due_at_s = self._log.end, self._limit_s()
@@ -360,20 +357,25 @@ class Checkpoints:
         self._paid_s = max(self._paid_s, min(self._due_at_s, self._cost_s))
         file.write(head)
 
-    def _write(self, size: int, *, waits: bool = False, is_enough: Callable[[int], bool] = lambda _: False) -> None:
-        """Write at least one record, and about `size` bytes unless a smaller number `is_enough`."""
+    def _write(self, size: int, *, waits: bool = False) -> int:
+        """Write at least one record, and about `size` bytes. Return their size, or 0 if no record is left."""
         if self._rest is None:
-            return
+            return 0
         (file, records), done = self._rest, 0
         for record in records:
             file.write(record)
             done += max(len(record), _LEAST_RECORD)
+            self._job.advance(len(record))
             self._covered_end += len(record) // SHARE
-            if done >= size or is_enough(done):
-                return
-        if not self._database.history.is_saved(waits=waits):
-            return
+            if done >= size:
+                return done
+        if self._database.history.is_saved(waits=waits):
+            self._finish(file)
+        return 0
+
+    def _finish(self, file: CheckpointFile) -> None:
         file.finish()
+        self._job.end()
         self._last_valid = self._last_begun
         self._rest, self.is_under_way, self._put_off = None, False, 0
         self._due_at_s = self._next_due_at_s
@@ -406,6 +408,7 @@ class Checkpoints:
     def _abandon(self) -> None:
         rest, self._rest = self._rest, None
         self.is_under_way = False
+        self._job.end()
         if rest is not None:
             file, records = rest
             file.abandon()

@@ -12,27 +12,25 @@ from typing import Final
 from exdbsql.engine.disk.disk import LONGEST_FLUSH_S, Disk
 from exdbsql.engine.durability.table_files import obsolete_bytes
 from exdbsql.engine.log.wal import WriteAheadLog
+from exdbsql.schema.threads.jobs import Scheduler
 
 BUSY_WORK_S: Final = 2.0
 IDLE_WORK_S: Final = 0.1
 """Less work since the last checkpoint is left to recovery."""
 PREPARING_WORK_S: Final = 30.0
-"""Replaces `BUSY_WORK_S` while `Disk.prepared_at` is recent. No checkpoint can save uncommitted work."""
-_RECENT_S: Final = 1.0
+"""Replaces `BUSY_WORK_S` while jobs already compete with commits. No checkpoint can save uncommitted work."""
 
 OBSOLETE_BYTES: Final = 1 << 20
 _BUSY_OBSOLETE_SHARE: Final = 0.5
 _IDLE_TICKS: Final = 2
 _AFTER_FAILURE_S: Final = 10.0
-_AFTER_LARGE_COMMIT_S: Final = 1.0
-"""The commits that wait for the last step of a large one must not wait for the start of a checkpoint too."""
 
 
 class DiskSchedule:
     """Follows the disk of one database. `load_s` estimates the time to load its tables in memory."""
 
-    def __init__(self, disk: Disk, log: WriteAheadLog, load_s: Callable[[], float]) -> None:
-        self._disk, self._log, self._load_s = disk, log, load_s
+    def __init__(self, disk: Disk, log: WriteAheadLog, load_s: Callable[[], float], jobs: Scheduler) -> None:
+        self._disk, self._log, self._load_s, self._jobs = disk, log, load_s, jobs
         self._saved_s = self._begun_s = self._seen_s = self._retry_at = 0.0
         self._limit_s = BUSY_WORK_S
         self._idle_ticks = 0
@@ -43,19 +41,18 @@ class DiskSchedule:
     def is_due(self) -> bool:
         """Whether a checkpoint should begin. Each commit may ask."""
         work_s = self._disk.work_s - self._saved_s
-        if work_s > self._limit_s and not self._is_wanted and (work_s > PREPARING_WORK_S or not self._is_preparing()):
+        if (
+            work_s > self._limit_s
+            and not self._is_wanted
+            and (work_s > PREPARING_WORK_S or not self._jobs.is_contended)
+        ):
             self._is_wanted, self._limit_s = work_s > self._load_s(), work_s + BUSY_WORK_S
         return self._is_wanted and monotonic() >= self._retry_at
 
-    def _is_preparing(self) -> bool:
-        return monotonic() < self._disk.prepared_at + _RECENT_S
-
     def has_flushed(self) -> bool:
-        """Return False while `Disk.flush_ahead` is at work or `large_commit_at` is recent, for a limited time."""
+        """Return False while `Disk.flush_ahead` is at work, for a limited time."""
         is_late = self._flush_ends is not None and monotonic() > self._flush_ends
-        if is_late or not (
-            self._disk.flush_ahead() or monotonic() < self._disk.large_commit_at + _AFTER_LARGE_COMMIT_S
-        ):
+        if is_late or not self._disk.flush_ahead():
             return True
         self._flush_ends = self._flush_ends or monotonic() + LONGEST_FLUSH_S
         return False

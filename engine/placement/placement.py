@@ -8,13 +8,12 @@ The place of a table affects no result, so a move is not logged, and the nodes o
 
 import logging
 from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
-from contextlib import AbstractContextManager, closing, suppress
+from contextlib import AbstractContextManager, suppress
 from shutil import disk_usage
 from tempfile import gettempdir
 from time import monotonic
 from typing import Any, Final, Protocol
 
-from exdbsql.engine.builds.pacing import Pacing
 from exdbsql.engine.disk.binding import HAS_ROCKSDB, INSTALLING, require_rocksdb
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.errors import DiskError
@@ -31,8 +30,9 @@ from exdbsql.engine.placement.sizes import added_bytes, bytes_in_memory
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.objects.system_tables import SYSTEM_TABLES
 from exdbsql.schema.model.objects.table import StorageOption, Table
+from exdbsql.schema.threads.jobs import Scheduler
 from exdbsql.schema.threads.locks import new_lock
-from exdbsql.schema.threads.supervisor import Supervisor, Task
+from exdbsql.schema.threads.supervisor import Task
 
 log = logging.getLogger("exdbsql.engine")
 
@@ -52,7 +52,7 @@ class Tables(Protocol):
     """The database state that placement uses."""
 
     disk: Disk
-    supervisor: Supervisor
+    jobs: Scheduler
     head: tuple[int, int]
     memory_limit: int | None
     memory_used: int
@@ -93,7 +93,7 @@ class Placement:
         self.moves: dict[StoredTable, Move] = {}
         self._stepping = new_lock()
         self._sizes: dict[int, tuple[int, int]] = {}
-        self._mover = Task("mover", self._move_next, database.supervisor)
+        self._mover = Task("mover", self._move_next, database.jobs.supervisor)
         self._retry_at = 0.0
         self._is_closed = False
 
@@ -264,13 +264,12 @@ class Placement:
     def move_to_disk(self, store: StoredTable) -> None:
         """Have a table on disk, beside commits. The caller holds no lock."""
         while not (store.is_on_disk or store.dropped or self._is_closed):
-            self._run(self.move_steps(store))
+            self._move(store, to_disk=True)
 
-    def _run(self, steps: Generator[int, None, None]) -> None:
-        pacing = Pacing(self._database)
-        with closing(steps):
-            for _ in steps:
-                pacing.pause()
+    def _move(self, store: StoredTable, to_disk: bool) -> None:
+        job = self._database.jobs.job("table move")
+        job.report(f"moving table {store.name} to {'disk' if to_disk else 'memory'}", 0, store.count())
+        job.run(self.move_steps(store, to_disk))
 
     def move_steps(self, store: StoredTable, to_disk: bool = True) -> Generator[int, None, None]:
         """Try to move a table in short steps, between which no lock is held. DDL on the table ends the attempt."""
@@ -337,7 +336,7 @@ class Placement:
             database.prune()
             return _POLL_S
         try:
-            self._run(self.move_steps(store, to_disk))
+            self._move(store, to_disk)
         except DiskError as error:
             self._give_up(store, error)
         return 0.0

@@ -14,7 +14,6 @@ from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, Protocol, TypeAlias
 
 from exdbsql.engine.builds.builder import Builds, Rehearsal
-from exdbsql.engine.builds.pacing import Pacing
 from exdbsql.engine.mvcc.base.gc_tuning import BULK, untrack_rows
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.definition_compiler import RowFunctions, compiler
@@ -471,16 +470,13 @@ class Transaction(Reads):
     def own_builds(self) -> Builds:
         """Return `builds`, which is created on first use."""
         if self.builds is None or self.builds.is_closed:
-            self.builds = Builds()
+            self.builds = Builds(self._database.jobs)
+            self.builds.job.owner = self.given_values.locker
         return self.builds
 
     def rehearsal(self) -> Rehearsal:
         """Return a builder whose work the commit can use."""
-        return Rehearsal(self.own_builds(), self._database.commit_lock, pacing=self.pacing())
-
-    def pacing(self) -> Pacing:
-        """Return the pauses for long work of its DDL."""
-        return Pacing(self._database)
+        return Rehearsal(self.own_builds(), self._database.commit_lock)
 
     def is_shared(self, store: StoredTable) -> bool:
         """Whether other transactions know a table, or the one that it was copied from."""

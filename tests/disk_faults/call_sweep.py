@@ -69,7 +69,7 @@ def shorten_waits():
     ticker.TICK_S = bad_sectors.RETRY_S = bad_sectors.CONFIRMATION_S = 0.1
     damage.FAILURE_S, wal.REFUSED_WRITE_S = 1.5, 0.3  # RocksDB pauses for a second after an error.
     rebuild.RETRY_S = disk_schedule._AFTER_FAILURE_S = recorder.RETRY_S = 0.2
-    disk_schedule._AFTER_LARGE_COMMIT_S = staged_batch.FEW_ROWS = 0
+    staged_batch.FEW_ROWS = 0
 
 
 class Run:

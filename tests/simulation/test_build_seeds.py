@@ -3,17 +3,17 @@
 import pytest
 
 from exdbsim.runs import SeedFailure, run_kind
-from exdbsql.engine.mvcc.builds import slices
 from exdbsql.engine.mvcc.builds.journal import Journal
 from exdbsql.engine.mvcc.builds.table_build import TableBuild
 from exdbsql.replication.large import rehearsals
+from exdbsql.schema.threads import jobs
 
 
 @pytest.fixture(autouse=True)
 def small_steps(monkeypatch):
-    monkeypatch.setattr(slices, "FIRST_ROWS", 4)
-    monkeypatch.setattr(slices, "MOST_ROWS", 4)
-    monkeypatch.setattr(slices, "SLICE_S", 1e9)
+    monkeypatch.setattr(jobs, "FIRST_STEP_ITEMS", 4)
+    monkeypatch.setattr(jobs, "MOST_STEP_ITEMS", 4)
+    monkeypatch.setattr(jobs, "STEP_S", 1e9)
     monkeypatch.setattr(rehearsals, "ENTRY_BYTES", 0)
 
 

@@ -1,7 +1,4 @@
-"""Divides work on many rows into short steps.
-
-A call into C, such as a sort, keeps the GIL until it returns. A commit needs the GIL many times, so its delay is a
-multiple of the longest such call.
+"""Reads and sorts many rows in short steps.
 
 Copying the keys of a table, growing a dict and a full garbage collection cannot be divided.
 """
@@ -10,21 +7,17 @@ from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator
 from itertools import islice
 from sys import maxsize
-from time import thread_time
 from typing import Any, Final, TypeVar
 
 from exdbsql.engine.mvcc.base.batches import batches_of
 from exdbsql.engine.mvcc.base.derived_rows import Rows
 from exdbsql.engine.mvcc.base.gc_tuning import untrack
 from exdbsql.engine.mvcc.base.versions import Key, Row
-from exdbsql.schema.threads.preemption import give_way
+from exdbsql.schema.threads.jobs import step_ranges
 from exdbsql.schema.threads.steps import Steps
 
 T = TypeVar("T")
 
-SLICE_S: Final = 0.002
-FIRST_ROWS: Final = 8
-MOST_ROWS: Final = 4096
 RUN_VALUES: Final = 4096
 """One call sorts about this many values."""
 
@@ -38,24 +31,9 @@ def untracked_list(items: Iterable[T]) -> list[T]:
     return copy
 
 
-def time_slices(count: int) -> Iterator[slice]:
-    """Divide `count` items into slices that each take the caller about `SLICE_S` of processor time."""
-    start, size = 0, FIRST_ROWS
-    while start < count:
-        give_way()
-        began = thread_time()
-        yield slice(start, min(start + size, count))
-        start += size
-        seconds = thread_time() - began
-        if seconds < SLICE_S / 2:
-            size = min(size * 2, MOST_ROWS)
-        elif seconds > SLICE_S * 2:
-            size = max(size // 2, 1)
-
-
 def row_slices(rows: Rows) -> Iterator[tuple[list[Key], list[Row]]]:
-    """Like `time_slices`, for rows that may stream. No slice is larger than their batches."""
-    sizes = (part.stop - part.start for part in time_slices(maxsize))
+    """Like `step_ranges`, for rows that may stream. No slice is larger than their batches."""
+    sizes = (part.stop - part.start for part in step_ranges(maxsize))
     for batch in batches_of(rows):
         keys, values, left = iter(batch), iter(batch.values()), len(batch)
         while left > 0:

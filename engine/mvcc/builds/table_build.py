@@ -7,11 +7,11 @@ from typing import Any, Protocol
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.builds.build import Build, Delta, Source
 from exdbsql.engine.mvcc.builds.journal import Journal, Journals
-from exdbsql.engine.mvcc.builds.slices import time_slices
 from exdbsql.schema.errors import Error
 from exdbsql.schema.memory.disposal import Disposal
 from exdbsql.schema.memory.gc_untracking import untrack, untrack_each, untrack_nested
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.threads.jobs import step_ranges
 from exdbsql.schema.threads.steps import Steps
 
 
@@ -116,7 +116,7 @@ class TableBuild(RowsBuild):
     def _later_pass(self, delta: Delta, changed: list[Key]) -> Steps[None]:
         rows, keeps_keys = self._rows, self._conversion.keeps_keys
         stays = set(delta.new_keys) if keeps_keys else set()
-        for part in time_slices(len(delta.old_keys)):
+        for part in step_ranges(len(delta.old_keys)):
             if keeps_keys:
                 removed = {key: rows[key] for key in delta.old_keys[part] if key in rows}
             else:
@@ -131,7 +131,7 @@ class TableBuild(RowsBuild):
 
     def _add(self, delta: Delta) -> Steps[None]:
         rows = self._rows
-        for part in time_slices(len(delta.new_keys)):
+        for part in step_ranges(len(delta.new_keys)):
             added = self._converted(delta.new_keys[part], delta.new_rows[part])
             if not self._conversion.keeps_keys:
                 if not rows.keys().isdisjoint(added):

@@ -13,7 +13,7 @@ from typing import Any, cast
 from exdbsql.engine.mvcc.base.derived_rows import Rows
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.builds.build import Build, Delta, Source
-from exdbsql.engine.mvcc.builds.slices import row_slices, time_slices
+from exdbsql.engine.mvcc.builds.slices import row_slices
 from exdbsql.engine.mvcc.builds.table_build import Conversion, RowsBuild
 from exdbsql.engine.mvcc.disk.contents import Contents
 from exdbsql.engine.mvcc.disk.pinned_rows import PinnedRows
@@ -25,6 +25,7 @@ from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.storage import NEWEST
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.errors import Error
+from exdbsql.schema.threads.jobs import step_ranges
 from exdbsql.schema.threads.steps import Steps
 
 
@@ -41,7 +42,7 @@ class _DiskBuild(Build):
 
     def _read_changes(self, former: Mapping[Key, Row | None], pinned: Rows) -> Steps[None]:
         keys, present = list(former), {}
-        for part in time_slices(len(keys)):
+        for part in step_ranges(len(keys)):
             present.update({key: pinned.get(key) for key in keys[part]})
             yield 0
         yield from self._later_pass(Delta.between(former, present), keys)

@@ -7,7 +7,7 @@ from exdbsql.engine.mvcc.base.keys import sorted_values
 from exdbsql.engine.mvcc.base.sorted_set import SortedBlocks
 from exdbsql.engine.mvcc.base.versions import Chain, Key, Row, row_before
 from exdbsql.engine.mvcc.builds.build import Delta, Source
-from exdbsql.engine.mvcc.builds.slices import sort_in_steps, time_slices, untracked_list
+from exdbsql.engine.mvcc.builds.slices import sort_in_steps, untracked_list
 from exdbsql.engine.mvcc.indexing.grouped_entries import GroupedEntries
 from exdbsql.engine.mvcc.memory.rows import MemoryRows
 from exdbsql.engine.mvcc.tables.entries_build import EntriesBuild
@@ -15,6 +15,7 @@ from exdbsql.engine.mvcc.tables.exclusion_index import SearchedEntries
 from exdbsql.engine.mvcc.tables.index import OUTSIDE, Gone, Index
 from exdbsql.schema.errors import Error
 from exdbsql.schema.memory.disposal import Disposal
+from exdbsql.schema.threads.jobs import step_ranges
 from exdbsql.schema.threads.steps import Steps
 
 
@@ -71,7 +72,7 @@ class IndexBuild(EntriesBuild):
 
     def _add(self, delta: Delta) -> Steps[None]:
         entries = self.entries
-        for part in time_slices(len(delta.new_keys)):
+        for part in step_ranges(len(delta.new_keys)):
             keys = delta.new_keys[part]
             if self._is_only_ordered and not isinstance(entries, GroupedEntries):
                 entries.ordered.add_sorted(sorted_values(keys))
@@ -95,7 +96,7 @@ class IndexBuild(EntriesBuild):
 
     def _remove(self, delta: Delta) -> Steps[None]:
         entries = self.entries
-        for part in time_slices(len(delta.old_keys)):
+        for part in step_ranges(len(delta.old_keys)):
             keys = delta.old_keys[part]
             if self._is_only_ordered and not isinstance(entries, GroupedEntries):
                 entries.ordered.remove_sorted(sorted_values(keys))
@@ -108,7 +109,7 @@ class IndexBuild(EntriesBuild):
         if isinstance(entries, GroupedEntries):
             prefixes = untracked_list(entries.groups)
             yield from sort_in_steps(prefixes, entries.sorted_prefixes, entries.prefixes.add_sorted)
-            for part in time_slices(len(prefixes) if len(prefixes) < len(entries) else 0):
+            for part in step_ranges(len(prefixes) if len(prefixes) < len(entries) else 0):
                 for prefix in entries.unsorted_groups(prefixes[part]):
                     append = entries.suffixes.setdefault(prefix, SortedBlocks()).add_sorted
                     yield from sort_in_steps(untracked_list(entries.groups[prefix]), entries.sorted_suffixes, append)
@@ -133,7 +134,7 @@ class IndexBuild(EntriesBuild):
         return self._note_former_values(keys, list(map(store._chains.get, keys)), since)
 
     def _note_former_values(self, keys: list[Key], chains: list[Chain | None], since: int) -> Steps[None]:
-        for part in time_slices(len(keys)):
+        for part in step_ranges(len(keys)):
             for key, newest in zip(keys[part], chains[part], strict=True):
                 link = newest
                 while link is not None and link[0] > since:

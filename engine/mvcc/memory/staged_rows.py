@@ -19,7 +19,7 @@ from exdbsql.engine.mvcc.base.gc_tuning import untrack, untrack_each
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.builds.build import FixedRows, Source
 from exdbsql.engine.mvcc.builds.journal import Journal
-from exdbsql.engine.mvcc.builds.slices import time_slices, untracked_list
+from exdbsql.engine.mvcc.builds.slices import untracked_list
 from exdbsql.engine.mvcc.memory.bulk_links import BulkLinks
 from exdbsql.engine.mvcc.memory.index_build import IndexBuild
 from exdbsql.engine.mvcc.memory.scan_cache import forget
@@ -32,6 +32,7 @@ from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.errors import Error
 from exdbsql.schema.memory.allocator import release_when_quiet
 from exdbsql.schema.memory.disposal import Disposal
+from exdbsql.schema.threads.jobs import step_ranges
 from exdbsql.schema.threads.steps import Steps
 
 MOST_IN_PLACE: Final = 30_000
@@ -156,7 +157,7 @@ class StagedRows:
     def _rows_after(self, present: _ListedMap) -> Steps[_ListedMap]:
         """Return the rows that the table will have."""
         rows, written = _ListedMap(), self._links.keys()
-        for part in time_slices(len(present)):
+        for part in step_ranges(len(present)):
             keys = present.key_list[part]
             stays = [key not in written for key in keys]
             rows.extend(compress(keys, stays), compress(present.value_list[part], stays))

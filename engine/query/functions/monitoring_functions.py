@@ -57,7 +57,8 @@ def activity_function(
 FUNCTIONS: Final = [
     Function("pg_trigger_depth", (), INTEGER, "(txn.trigger_depth if txn else 0)"),
     activity_function("current_query", (), TEXT, "current_query", volatility="volatile"),
-    activity_function("exdb_ddl_progress", (), _DDL_PROGRESS, "views.ddl_progress"),
+    activity_function("exdb_cancel_job", (BIGINT,), BOOLEAN, "jobs.cancel", volatility="volatile"),
+    activity_function("exdb_ddl_progress", (), _DDL_PROGRESS, "jobs.ddl_progress"),
     activity_function("exdb_members", (), _MEMBERS, "segments.members"),
     activity_function("exdb_segment", (TEXT,), JSON, "segments.describe"),
     activity_function("exdb_segment_changes", (TEXT, TEXT, BYTEA, BYTEA), _SEGMENT_CHANGES, "segments.changes"),

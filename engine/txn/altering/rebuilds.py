@@ -172,7 +172,7 @@ def verify_rows(
         for index in [empty_index(store, definition, dictionary) for definition in indexes]:
             check, done = ValueCheck(index, disk), 0
             for keys, some in row_slices(rows):
-                builds.progress = f"building index {index.name}", (done := done + len(keys)), len(rows)
+                builds.job.report(f"building index {index.name}", done := done + len(keys), len(rows))
                 check.add(keys, list(map(index.verify, some)), partial(_refuse, index))
 
 

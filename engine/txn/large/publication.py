@@ -19,7 +19,7 @@ from functools import partial
 from itertools import islice
 from typing import TYPE_CHECKING, Final
 
-from exdbsql.engine.builds.pacing import Pacing
+from exdbsql.engine.builds.builder import BULK_CHANGE
 from exdbsql.engine.mvcc.base.row_sizes import ROW_BYTES
 from exdbsql.engine.mvcc.dots.version_vectors import DotRun
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
@@ -131,7 +131,7 @@ def late_run_to_await(database: "EngineState", transaction: "Transaction") -> Do
 
     On finding such a write it calls `spill_for_commit`, because spilled writes queue behind the runs without a wait.
     """
-    pacing = Pacing(database)
+    job = database.jobs.job(BULK_CHANGE)
     for overlay in transaction.overlays:
         keys = iter(overlay.writes if overlay.store.definition.counters and not overlay.is_spilled else ())
         while not overlay.is_spilled and (some := dict.fromkeys(islice(keys, STEP_DOTS))):
@@ -143,7 +143,7 @@ def late_run_to_await(database: "EngineState", transaction: "Transaction") -> Do
                 if not overlay.is_spilled:
                     return run
             if len(overlay.writes) > MOST_UNSTAGED:  # Few writes may commit in the event loop, which must not sleep.
-                pacing.pause()
+                job.pause()
     return None
 
 

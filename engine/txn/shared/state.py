@@ -58,6 +58,7 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.objects.system_tables import EVENT_TABLES, SYSTEM_TABLES
 from exdbsql.schema.model.statements.ddl_statements import DdlStatement
 from exdbsql.schema.structures.persistent_map import PersistentMap
+from exdbsql.schema.threads.jobs import Scheduler
 from exdbsql.schema.threads.locks import new_lock
 from exdbsql.schema.threads.supervisor import Supervisor
 
@@ -66,6 +67,11 @@ _SNAPSHOT_LEVELS: Final = (REPEATABLE_READ, READ_COMMITTED)
 _FEW_CHAINS: Final = 64
 _PRUNE_EVERY: Final = 16
 """While snapshots are open and no table has old versions of more than `_FEW_CHAINS` rows, few versions prune."""
+
+
+def _head_of(database: "ref[EngineState]") -> object:
+    """The reference is weak, so that a background job does not keep the database alive."""
+    return getattr(database(), "head", None)
 
 
 class EngineState:
@@ -99,6 +105,7 @@ class EngineState:
         may_repair: whether a snapshot from another node can replace damaged replicated tables.
         unreadable: why the replicated tables wait for such a snapshot, or None.
         supervisor: starts the background threads.
+        jobs: schedules the long work.
         placement: moves tables between memory and disk.
         installing: the tables into which a large exchange is being installed.
         advance_installation: takes a step of that installation.
@@ -173,10 +180,9 @@ class EngineState:
         self.memory_used = self.memory_ceiling = 0
         self.allowed_growth: int | None = None
         self.supervisor = Supervisor()
+        self.jobs = Scheduler(self.supervisor, partial(_head_of, ref(self)))
         self.placement = Placement(self, settings)
-        self.disk: Disk = Disk(
-            memory_bytes=self.placement.settings.cache_bytes(memory_limit), supervisor=self.supervisor
-        )
+        self.disk: Disk = Disk(memory_bytes=self.placement.settings.cache_bytes(memory_limit), jobs=self.jobs)
         self.disk.is_committing = self.commit_lock.locked
         self.disk.damaged_files.subject_of = partial(subject_of, ref(self))
         self._old_snapshots = OldSnapshots(self.disk, self.snapshots)
@@ -257,6 +263,7 @@ class EngineState:
     def close(self) -> None:
         """Refuse new transactions; those that are open may end."""
         self._closed, self.is_suspended = True, False
+        self.jobs.close()
         self.history.close()
         self.placement.close()
 

@@ -15,8 +15,7 @@ from itertools import chain, groupby
 from pathlib import Path
 from typing import Final, NamedTuple, TypeVar
 
-from exdbsql.engine.builds.builder import Builds
-from exdbsql.engine.builds.pacing import Pacing
+from exdbsql.engine.builds.builder import BULK_CHANGE
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots.version_vectors import node_of
@@ -100,7 +99,7 @@ class _Script:
     ) -> None:
         self._engine, self._record, self._name = engine, record, name
         self._definitions, self._tables = definitions, tables
-        self._shown = Builds()
+        self._job = engine.jobs.job(BULK_CHANGE)
 
     def begin(self) -> None:
         """Write the script now, or start its thread (rule 3)."""
@@ -112,13 +111,14 @@ class _Script:
                 return
             except RuntimeError:
                 engine.unsaved_drops.remove(self._name)
-        self._write(lambda: None)
+        with self._job:
+            self._write(lambda: None)
 
     def _write_beside_commits(self) -> None:
-        engine, key = self._engine, self._name.encode()
-        engine.rehearsals[key] = self._shown  # for `exdb_ddl_progress()`
+        engine = self._engine
         try:
-            self._write(Pacing(engine).pause)
+            with self._job:
+                self._write(self._job.pause)
         except Exception as error:  # noqa: BLE001  # The drop stays unsaved, so no checkpoint can lose its rows.
             folder = self._record.parent
             failure = _failure(folder, error, "DDL has committed, but ")
@@ -127,8 +127,6 @@ class _Script:
                 halt(engine, _failure(folder, error) if isinstance(error, OSError) else error)
         else:
             engine.unsaved_drops.remove(self._name)
-        finally:
-            del engine.rehearsals[key]
 
     def _write(self, pause: Callable[[], None]) -> None:
         folder, changes = self._record.parent, self._changes(pause)
@@ -146,10 +144,10 @@ class _Script:
             write_durably(self._record, [*_handled(self._record), self._name][-MAX_HANDLED:])
 
     def _changes(self, pause: Callable[[], None]) -> Iterator[LocalChange]:
-        done, total = 0, sum(one.total for one in self._tables)
+        self._job.report("saving unshipped rows", 0, sum(one.total for one in self._tables))
         for (store, _, _, columns), rows, _, _ in self._tables:
             for key, row in _paced(rows, pause):
-                self._shown.progress = "saving unshipped rows", (done := done + 1), total
+                self._job.advance(1)
                 if row is not None and (not columns or any(row[at] is not None for at in columns)):
                     yield LocalChange(store, key, None, row)
 

@@ -26,7 +26,6 @@ from typing import Any, Final, Protocol
 from exdbsql.cluster.features import RELAYED_BUILDS
 from exdbsql.cluster.host.peer_calls import PeerService
 from exdbsql.engine.builds.builder import AbandonedError, Builds, Rehearsal
-from exdbsql.engine.builds.pacing import Pacing
 from exdbsql.engine.database import Database as Engine
 from exdbsql.schema.errors import Error
 
@@ -83,9 +82,9 @@ class _Job:
 
     origin: int
     starts_at: int
+    builds: Builds
     ends_at: int | None = None
     polled: float = field(default_factory=monotonic)
-    builds: Builds = field(default_factory=Builds)
     relay: "Announcement | None" = None
     awaits_relay: bool = False
 
@@ -109,7 +108,7 @@ class BuildService:
         match arguments:
             case [str(kind), bytes(key), int(position), bytes(plan)] if kind == _START:
                 if key not in self._jobs:
-                    job = self._jobs[key] = _Job(node_id, position)
+                    job = self._jobs[key] = _Job(node_id, position, Builds(self._engine.jobs))
                     job.builds.is_busy = True
                     self._engine.rehearsals[key] = job.builds
                     try:
@@ -134,7 +133,7 @@ class BuildService:
             return None
         job.polled = monotonic()
         builds = job.builds
-        return [not (builds.is_busy or builds.is_behind or job.awaits_relay), *(builds.progress or ("", 0, 0))[1:]]
+        return [not (builds.is_busy or builds.is_behind or job.awaits_relay), *(builds.job.progress or ("", 0, 0))[1:]]
 
     def peer_lost(self, node_id: int) -> None:
         """Stop the node's unfinished rehearsals. The entry of a finished one may be on its way."""
@@ -166,7 +165,7 @@ class BuildService:
                 sleep(POLL_S)
             plan = plan or self._fetch(key, job, check_wanted)
             self._relay(key, job, plan)
-            rehearsal = Rehearsal(job.builds, engine.commit_lock, check_wanted, Pacing(engine))
+            rehearsal = Rehearsal(job.builds, engine.commit_lock, check_wanted)
             self._applied.rehearse(plan, rehearsal)
             sites_s = 2 * job.builds.elapsed_s
             while True:
@@ -184,7 +183,8 @@ class BuildService:
 
     def _fetch(self, key: bytes, job: _Job, check_wanted: Callable[[], None]) -> bytes:
         """Return the plan. Raises AbandonedError, also if the entry would have to wait for the origin."""
-        job.builds.progress, plan = ("receiving the plan", 0, 1), bytearray()
+        job.builds.job.report("receiving the plan", 0, 1)
+        plan = bytearray()
         while True:
             request = self._node().send_to_peer(job.origin, [_FETCH, key, len(plan)])
             end = monotonic() + KEPT_S

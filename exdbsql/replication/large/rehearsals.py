@@ -20,7 +20,6 @@ from time import monotonic, sleep
 from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.builds.builder import Builds, Rehearsal
-from exdbsql.engine.builds.pacing import Pacing
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.rehearsal import needs_rehearsal, rehearse, written_by
 from exdbsql.engine.ddl.resolution import resolve
@@ -46,9 +45,6 @@ ENTRY_BYTES: Final = 16 << 10
 
 WAITING_PARTS: Final = 2
 """Other commits queue behind at most this many parts."""
-
-HAND_OVER_S: Final = 0.00005
-"""Locks are not fair, so a thread that waits for the commit lock needs a pause between two parts."""
 
 MOST_WRITTEN: Final = 100_000
 PLAN_BYTES: Final = 32 << 20
@@ -84,7 +80,7 @@ def rehearse_commit(
         announcement = None if peers is None else _announce(peers, transaction, resolved, stage)
         if announcement is not None:
             builds.keep_alive = announcement.keep_alive
-        rehearsal = Rehearsal(builds, engine.commit_lock, builds.keep_alive, Pacing(engine))
+        rehearsal = Rehearsal(builds, engine.commit_lock, builds.keep_alive)
         rehearse(engine, resolved, written_by(transaction), rehearsal, transaction)
         rehearsal.catch_up()
         if announcement is not None:
@@ -95,7 +91,7 @@ def rehearse_commit(
     except ConflictError:  # the commit follows other DDL first, and then decides
         pass
     finally:
-        builds.progress = None
+        builds.job.end()
 
 
 def _announce(
@@ -130,7 +126,7 @@ def _wait_for_members(announcement: Announcement, rehearsal: Rehearsal, builds: 
             rehearsal.catch_up()
             if awaited and not builds.is_behind:
                 node_id, done, total = awaited[0]
-                builds.progress = f"waiting for node {node_id}", done, total
+                builds.job.report(f"waiting for node {node_id}", done, total)
 
 
 def _has_many_values(resolved: ResolvedDdl) -> bool:
@@ -145,7 +141,8 @@ def _write_values(engine: Engine, redo: Redo, builds: Builds, resolved: Resolved
         for number, chunk in enumerate(chain.from_iterable(ahead.values())):
             with engine.commit_lock:
                 redo.part(builds.key, number, chunk)
-            sleep(HAND_OVER_S)
+            builds.job.report("logging new values")
+            builds.job.pause()
         if redo.segment == segment:
             builds.ahead, builds.segment = ahead, segment
             return
@@ -169,7 +166,7 @@ def send_values(sender: early_data.Sender, builds: Builds, resolved: ResolvedDdl
                 return {}
             sendings.append(sender.send_ahead(pack([early_data.PART, builds.key, chunk])))
             ahead.setdefault(change.table_id, []).append(chunk)
-            builds.progress = "sending new values", *_in_rows(change, number, len(chunks))
+            builds.job.report("sending new values", *_in_rows(change, number, len(chunks)))
     return ahead if all(map(_has_arrived, sendings)) else {}
 
 
@@ -237,16 +234,15 @@ def rehearsed_entry(
             while announced.is_busy:
                 sleep(POLL_S)
         if (announced is None or announced.is_closed) and not engine.disk.is_closing:
-            _rehearse_now(engine, resolved, rows, stack.enter_context(closing(Builds())))
+            _rehearse_now(engine, resolved, rows, stack.enter_context(closing(Builds(engine.jobs))))
         yield
 
 
 def _rehearse_now(engine: Engine, resolved: ResolvedDdl | None, rows: WriteSet, builds: Builds) -> None:
-    # A commit without DDL needs a key only for `exdb_ddl_progress()`.
-    key = secrets.token_bytes(8) if resolved is None else resolved.rehearsal
-    builds.on_close.append(partial(engine.rehearsals.pop, key, None))
-    engine.rehearsals[key] = builds
-    rehearsal = Rehearsal(builds, engine.commit_lock, pacing=Pacing(engine))
+    if resolved is not None:
+        builds.on_close.append(partial(engine.rehearsals.pop, resolved.rehearsal, None))
+        engine.rehearsals[resolved.rehearsal] = builds
+    rehearsal = Rehearsal(builds, engine.commit_lock)
     try:
         rehearse(engine, resolved, {table.table_id: table.rows for table in rows.tables}, rehearsal, rows)
         rehearsal.catch_up()

@@ -62,7 +62,7 @@ class StageSender:
         builds, total = transaction.own_builds(), sum(map(len, rows.tables.values()))
 
         def check() -> None:
-            builds.progress = "sending rows", rows.sent_rows, total
+            builds.job.report("sending rows", rows.sent_rows, total)
             builds.keep_alive()
             give_way()
 

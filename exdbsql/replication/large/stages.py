@@ -11,7 +11,6 @@ commands are the byte "S" followed by a msgpack list:
 """
 
 from collections.abc import Iterator
-from time import monotonic
 from typing import Final
 
 from exdbsql.engine.database import Database as Engine
@@ -127,8 +126,6 @@ class Stages:
         stage = self.by_id.pop(stage_id, None)
         if stage is not None and stage.space is not None:
             self._engine.disk.work_s += len(stage.parts) * _REPLAY_PART_S
-        if stage is not None and stage.size > FEW_BYTES:
-            self._engine.disk.large_commit_at = monotonic()
         return stage if stage is not None and len(stage.parts) == count == max(stage.parts) + 1 else None
 
     def chunks(self, *, is_local: bool) -> Iterator[bytes]:

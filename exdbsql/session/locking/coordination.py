@@ -151,6 +151,8 @@ class SessionCoordination(SessionLocks):
             at_time(transaction.now(), self._running.run, work)
         finally:
             self.defining, self._running.limits_memory, self._running.command = outer
+            if transaction.builds is not None and self.defining is None:
+                transaction.builds.job.end()
 
     def reset(self) -> None:
         """DISCARD ALL."""

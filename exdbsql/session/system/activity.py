@@ -7,6 +7,7 @@ from exdbsql.session.session import Session, SessionRegistry
 from exdbsql.session.system.activity_scope import ActivityScope
 from exdbsql.session.system.client_views import ClientViews
 from exdbsql.session.system.file_listings import FileListings
+from exdbsql.session.system.job_views import JobViews
 from exdbsql.session.system.node_activity import NodeActivity
 from exdbsql.session.system.node_views import NodeViews
 from exdbsql.session.system.segment_functions import SegmentFunctions
@@ -29,6 +30,11 @@ class Activity:
     def node_views(self) -> NodeViews:
         """The views about the node and its replication."""
         return NodeViews(self._session, self._database)
+
+    @property
+    def jobs(self) -> JobViews:
+        """The node's long work."""
+        return JobViews(self._session, self._database, self.scope.cancel)
 
     @property
     def files(self) -> FileListings:

@@ -117,7 +117,7 @@ class SessionViews:
         """``pg_stat_progress_create_index``."""
         for other in self._visible():
             transaction = other.coordination.defining
-            progress = transaction and transaction.builds and transaction.builds.progress
+            progress = transaction and transaction.builds and transaction.builds.job.progress
             if progress and progress[0].startswith(_BUILDING):
                 figures = {"phase": _BUILDING, "tuples_done": progress[1], "tuples_total": progress[2]}
                 yield {**self._identity(other), "command": "CREATE INDEX", **figures}

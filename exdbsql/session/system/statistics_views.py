@@ -8,14 +8,13 @@ from decimal import Decimal
 from time import time
 from typing import Final
 
-from exdbsql.engine.builds.builder import Builds
 from exdbsql.engine.log.counters import LogCounters
 from exdbsql.engine.mvcc.tables.row_counts import RowCounts
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.monitoring.query_text import HIDDEN
 from exdbsql.monitoring.status import database_status, may_read_statements
 from exdbsql.schema.errors import invalid_argument
-from exdbsql.schema.lexer.stored_names import split_name, without_prefixes
+from exdbsql.schema.lexer.stored_names import split_name
 from exdbsql.session.session import Session, SessionRegistry
 from exdbsql.session.system.conflict_view import conflict_rows, quarantine_rows
 
@@ -60,22 +59,6 @@ class StatisticsViews:
     def quarantine(self) -> Rows:
         """``exdb_quarantine``."""
         return quarantine_rows(self._database.engine, self._session.path.database, self._user)
-
-    def ddl_progress(self) -> Rows:
-        """``exdb_ddl_progress()``: this node's work on DDL and large commits, as far as the user may see it."""
-        engine = self._database.engine
-        access, running = engine.dictionary.access, list[tuple[int | None, Builds | None]]()
-        if access.has_role(self._user, "pg_read_all_stats"):
-            running += [(None, builds) for builds in engine.rehearsals.copy().values() if not builds.is_own]
-        committing = {one.given_values.locker: one for one in engine.late_dots.committers.copy()}
-        for other in self._database.sessions():
-            transaction = other.coordination.defining or committing.get(other.coordination)
-            if transaction and access.has_role(self._user, other.login_name, "pg_read_all_stats"):
-                running.append((other.pid, transaction.builds))
-        for pid, builds in running:
-            if progress := builds and builds.progress:
-                phase, done, total = progress
-                yield {"pid": pid, "phase": without_prefixes(phase), "rows_done": done, "rows_total": total}
 
     def start_time(self) -> datetime:
         """When the database was opened."""

@@ -3,14 +3,12 @@
 import gc
 from contextlib import contextmanager
 from functools import partial
-from itertools import count
 from random import Random
 from types import SimpleNamespace
 
 import pytest
 
 import exdbsql.engine.query.prepare  # installs the compiler of index expressions
-from exdbsql.engine.builds import pacing
 from exdbsql.engine.builds.builder import AbandonedError, Builder, Builds, Completion, Rehearsal
 from exdbsql.engine.ddl.stores import indexes_for
 from exdbsql.engine.mvcc.builds import slices
@@ -23,6 +21,7 @@ from exdbsql.engine.txn.altering.rebuilds import build_index, duplicate_key, rek
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error
 from exdbsql.schema.memory import disposal
+from exdbsql.schema.threads import jobs
 from exdbsql.schema.threads.steps import run_steps
 
 COLUMNS = "id int, few int, many int, word text"
@@ -46,9 +45,9 @@ class Stop(Exception):
 
 @pytest.fixture(autouse=True)
 def small_steps(monkeypatch):
-    monkeypatch.setattr(slices, "MOST_ROWS", 16)
+    monkeypatch.setattr(jobs, "MOST_STEP_ITEMS", 16)
     monkeypatch.setattr(slices, "RUN_VALUES", 16)
-    monkeypatch.setattr(slices, "SLICE_S", 1e9)
+    monkeypatch.setattr(jobs, "STEP_S", 1e9)
 
 
 class Writer:
@@ -324,39 +323,6 @@ def test_only_a_large_table_gets_a_finalizer_when_it_is_dropped(monkeypatch):
             con.execute("DROP TABLE t")
             con.commit()
             assert [len(contents) for contents in finalized] == expected
-
-
-def test_work_pauses_only_while_others_commit(indexing, monkeypatch):
-    db, writer, _ = indexing
-    pauses = []
-    monkeypatch.setattr(pacing, "sleep", pauses.append)
-    monkeypatch.setattr(pacing, "thread_time", count().__next__)
-    monkeypatch.setattr(pacing, "monotonic", partial(next, iter((1, 2, 2, 3))))
-    paced = pacing.Pacing(db)
-    paced.pause()
-    assert not pauses
-    writer.write()
-    paced.pause()
-    paced.pause()
-    assert len(pauses) == 1
-
-
-@pytest.mark.parametrize(("saving_s", "paused_s"), [(0, 0), (0.1, 0.1), (100, pacing.BUSY_S)])
-def test_work_waits_for_the_start_of_a_checkpoint_for_a_limited_time(indexing, monkeypatch, saving_s, paused_s):
-    db, writer, _ = indexing
-    now = [0.0]
-
-    def sleep(_):
-        now[0] += 0.001
-        db.disk.is_saving = now[0] < saving_s
-
-    monkeypatch.setattr(pacing, "sleep", sleep)
-    monkeypatch.setattr(pacing, "thread_time", count().__next__)
-    monkeypatch.setattr(pacing, "monotonic", lambda: now[0])
-    paced = pacing.Pacing(db)
-    writer.write()
-    paced.pause()
-    assert (now[0], db.disk.prepared_at) == (pytest.approx(paused_s, abs=0.003), 0)
 
 
 def test_a_rehearsal_that_ends_at_the_claim_does_not_release_the_builds():

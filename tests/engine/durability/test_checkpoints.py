@@ -10,19 +10,20 @@ from exdbsql.engine.disk.ticker import Ticker
 from exdbsql.engine.durability import checkpoints
 from exdbsql.engine.durability.storage import Storage
 from exdbsql.engine.placement import settings
+from exdbsql.schema.threads import jobs
 
 RECORDS = 16
 
 
 @pytest.mark.parametrize(
     ("is_brief", "record_s", "written"),
-    [(True, 0, RECORDS), (True, 0.003, 7), (True, 1, RECORDS // 4), (False, 1, RECORDS)],
+    [(True, 0, RECORDS), (True, jobs.SLICE_S / 7, RECORDS // 2), (True, 1, RECORDS // 4), (False, 1, RECORDS)],
     ids=["all bytes", "time limit", "at least a quarter", "not brief"],
 )
-def test_a_brief_step_ends_after_its_cpu_time(tmp_path, monkeypatch, is_brief, record_s, written):
+def test_a_brief_step_ends_after_a_slice(tmp_path, monkeypatch, is_brief, record_s, written):
     file, records = Mock(), (bytes(checkpoints.BRIEF // RECORDS) for _ in range(2 * RECORDS))
     monkeypatch.setattr(checkpoints, "Ticker", Mock(Ticker))
-    monkeypatch.setattr(checkpoints, "thread_time", lambda: file.write.call_count * record_s)
+    monkeypatch.setattr(jobs, "monotonic", lambda: file.write.call_count * record_s)
     with closing(Storage.open(tmp_path / "db")) as storage:
         storage._checkpoints.begin(lambda: (file, b"head", records))
         storage._checkpoints.advance(is_brief=is_brief, least_bytes=checkpoints.BRIEF)
@@ -56,11 +57,12 @@ def test_a_member_leaves_the_records_to_later_steps(tmp_path, monkeypatch, is_me
 )
 def test_a_long_step_is_followed_by_a_pause(tmp_path, monkeypatch, passed_s, logged, goes_on):
     file, idle = Mock(), []
+    monkeypatch.setattr(jobs.Scheduler, "is_contended", True)
     monkeypatch.setattr("exdbsql.engine.disk.reserve._NEARLY_FULL_BYTES", 0)
     monkeypatch.setattr(checkpoints, "SMALL_LOG", checkpoints.BRIEF // 2)
     monkeypatch.setattr(checkpoints, "Ticker", Mock(Ticker))
-    monkeypatch.setattr(checkpoints, "thread_time", lambda: file.write.call_count)
-    monkeypatch.setattr(checkpoints, "monotonic", lambda: file.write.call_count + sum(idle))
+    monkeypatch.setattr(jobs, "thread_time", lambda: file.write.call_count)
+    monkeypatch.setattr(jobs, "monotonic", lambda: file.write.call_count + sum(idle))
     with closing(Storage.open(tmp_path / "db")) as storage:
         writer = storage._checkpoints
         writer.begin(lambda: (file, b"head", (bytes(checkpoints.BRIEF) for _ in range(RECORDS))))
@@ -103,7 +105,7 @@ def test_a_nearly_full_disk_ends_the_pause(tmp_path, monkeypatch):
     monkeypatch.setattr(checkpoints, "Ticker", Mock(Ticker))
     with closing(Storage.open(tmp_path / "db")) as storage:
         writer = storage._checkpoints
-        writer._resume_at = float("inf")
+        writer._job._resume_at = float("inf")
         assert writer._is_pausing()
         monkeypatch.setattr(writer._database.disk.reserve, "is_nearly_full", True)
         assert not writer._is_pausing()

@@ -150,18 +150,22 @@ def test_a_large_commit_returns_with_its_checkpoint(folder, monkeypatch, limit):
         assert storage._log.size < 100
 
 
-def test_long_work_can_see_that_a_checkpoint_begins_and_that_it_has_failed(folder, monkeypatch):
+def test_a_checkpoint_is_a_job_until_it_fails(folder, monkeypatch):
     seen = []
 
+    def is_running():
+        return any(job.kind == "checkpoint" for job in storage.engine.jobs.running())
+
     def fail(_):
-        seen.append(disk.is_saving)
+        seen.append(is_running())
         raise disk_error(OSError("no copy"))
 
     with opened(folder) as (con, storage), monkeypatch.context() as patch:
-        patch.setattr(disk := storage.engine.disk, "save", fail)
+        patch.setattr(storage.engine.disk, "save", fail)
         with pytest.raises(exdbsql.OperationalError, match="no copy"):
             con.execute("CHECKPOINT")
-        assert (set(seen), disk.is_saving) == ({True}, False)
+        assert set(seen) == {True}
+        eventually(lambda: not is_running())
 
 
 def test_an_idle_database_saves_a_move(tmp_path, monkeypatch):

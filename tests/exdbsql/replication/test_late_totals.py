@@ -6,8 +6,8 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 import exdbsql as exdb
-from exdbsql.engine.builds.pacing import Pacing
 from exdbsql.engine.txn.large import late_dots
+from exdbsql.schema.threads.jobs import Job
 from waiting import DEADLINE_S, eventually
 
 from .. import real_nodes
@@ -32,12 +32,12 @@ def test_a_writer_of_a_row_waits(tmp_path, monkeypatch, beside):
             settings = f"SET row_locks = optimistic; SET statement_timeout = {timeout_ms}"
             run(nodes.connect(0), f"{settings}; BEGIN; {sql}; COMMIT")
 
-        def pause(_):
+        def pause(*_):
             if late.runs and (len(late.runs) == 2 or not reached.is_set()):
                 reached.set()
                 assert released.wait(DEADLINE_S)
 
-        monkeypatch.setattr(Pacing, "pause", pause)
+        monkeypatch.setattr(Job, "pause", pause)
         large = pool.submit(write, "UPDATE t SET n = n + 1")
         try:
             assert reached.wait(DEADLINE_S)

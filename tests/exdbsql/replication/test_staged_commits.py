@@ -13,7 +13,6 @@ from exdbsql import EARLY_DATA_SEND, open_database
 from exdbsql.cluster.host.node import ClusterNode
 from exdbsql.cluster.host.work_watch import WorkWatch
 from exdbsql.cluster.replica.replica import ReplicaConfig
-from exdbsql.engine.builds.pacing import Pacing
 from exdbsql.engine.durability import checkpoints
 from exdbsql.engine.mvcc.memory.staged_rows import StagedRows
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
@@ -28,6 +27,7 @@ from exdbsql.replication.large import peer_builds, rehearsals, stage_sender, sta
 from exdbsql.replication.state_machine import transaction_command
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error
+from exdbsql.schema.threads.jobs import Job
 from exdbsql.schema.threads.preemption import give_way
 from waiting import DEADLINE_S, eventually
 
@@ -434,20 +434,20 @@ def test_a_node_without_the_plan_takes_local_commits_while_it_prepares_an_entry(
         made.start(0)
         site = made.start(1, hub_only=is_site)
         made.ready()
-        con, local, pause, numbers = made.connect(0), made.connect(1), Pacing.pause, itertools.count()
+        con, local, pause, numbers = made.connect(0), made.connect(1), Job.pause, itertools.count()
         con.execute(LOAD)
         assert count(made) == ROWS
 
         has_stages, pids, query = [], set(), "SELECT pid FROM exdb_ddl_progress()"
 
-        def commit_locally(pacing):
-            if pacing._database is site.engine:
+        def commit_locally(job, *cost):
+            if job.scheduler is site.engine.jobs:
                 pids.update(threads.submit(lambda: local.execute(query).fetchall()).result(DEADLINE_S))
                 has_stages.append(site.replication.log.has_stages())
                 threads.submit(local.execute, f"INSERT INTO l VALUES ({next(numbers)})").result(DEADLINE_S)
-            pause(pacing)
+            pause(job, *cost)
 
-        monkeypatch.setattr(Pacing, "pause", commit_locally)
+        monkeypatch.setattr(Job, "pause", commit_locally)
         con.execute(text)
         assert count(made) == ROWS
         assert local.execute("SELECT count(*) > 0 FROM l").fetchone() == (True,)
@@ -463,20 +463,20 @@ def test_an_entry_waits_for_a_late_rehearsal_outside_the_commit_lock(made, monke
     con.execute(LOAD)
     assert count(made) == ROWS
     is_held, is_free, threads = threading.Event(), threading.Event(), set()
-    pause, poll = Pacing.pause, peer_builds.Announcement.poll
+    pause, poll = Job.pause, peer_builds.Announcement.poll
 
-    def hold(pacing):
-        if pacing._database is late:
+    def hold(job, *cost):
+        if job.scheduler is late.jobs:
             threads.add(threading.current_thread().name)
             is_held.set()
             assert is_free.wait(DEADLINE_S)
-        pause(pacing)
+        pause(job, *cost)
 
     def poll_until_held(announcement):
         return [one for one in poll(announcement) if one[0] != 1 or not is_held.is_set()]
 
     monkeypatch.setattr(peer_builds, "SILENCE_S", DEADLINE_S)
-    monkeypatch.setattr(Pacing, "pause", hold)
+    monkeypatch.setattr(Job, "pause", hold)
     monkeypatch.setattr(peer_builds.Announcement, "poll", poll_until_held)
     monkeypatch.setattr(peer_builds.Announcement, "end", lambda *_: None)
     try:

@@ -12,13 +12,13 @@ from exdbsql.cluster.replica.status import ReplicaStatus
 from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.engine.builds import builder
 from exdbsql.engine.builds.builder import Builds, Rehearsal
-from exdbsql.engine.builds.pacing import Pacing
 from exdbsql.engine.placement import settings
 from exdbsql.replication.large import peer_builds, rehearsals, site_lag, stage_sender
 from exdbsql.replication.large.peer_builds import SITE_POLL_S, SITE_START_S, SITES_PER_POLL, Announcement
 from exdbsql.replication.large.site_lag import LAG_S, SITE_GRACE_S, LagService, SiteLag
 from exdbsql.replication.large.stage_sender import LAG_PARTS
 from exdbsql.schema.errors import ClusterError
+from exdbsql.schema.threads.jobs import Job
 from waiting import DEADLINE_S, eventually
 
 from ..real_nodes import nodes
@@ -288,8 +288,8 @@ def await_sites_for(monkeypatch, seconds):
     monkeypatch.setattr(Announcement, "awaited", lambda own, sites_s: awaited(own, seconds))
 
 
-def is_building(pacing, database):
-    return pacing._database is database.engine and threading.current_thread().name == "exdbsql-build"
+def is_building(job, database):
+    return job.scheduler is database.engine.jobs and threading.current_thread().name == "exdbsql-build"
 
 
 def have_equal_rows(made):
@@ -300,18 +300,18 @@ def have_equal_rows(made):
 @pytest.mark.parametrize("text", ["UPDATE t SET name = id", "CREATE INDEX ON t (upper(name))"])
 @pytest.mark.parametrize("origin", ["leader", "follower", "site", "learner"])
 def test_a_site_commits_replicated_rows_while_it_prepares_a_large_commit(linked, monkeypatch, text, origin):
-    leader, pause, sales, late = linked.node(0).status().leader, Pacing.pause, [], []
+    leader, pause, sales, late = linked.node(0).status().leader, Job.pause, [], []
     con = linked.connect({"leader": leader, "follower": 1 - leader, "site": 3, "learner": 4}[origin])
     shop = linked.connect(2)
 
-    def sell(pacing):
-        if is_building(pacing, linked.databases[2]):
+    def sell(job, *cost):
+        if is_building(job, linked.databases[2]):
             sales.append(shop.execute("INSERT INTO sale DEFAULT VALUES").rowcount)
-        pause(pacing)
+        pause(job, *cost)
 
     await_sites_for(monkeypatch, DEADLINE_S)
     monkeypatch.setattr(rehearsals, "_rehearse_now", lambda *given: late.append(given))
-    monkeypatch.setattr(Pacing, "pause", sell)
+    monkeypatch.setattr(Job, "pause", sell)
     con.execute(text)
     eventually(lambda: have_equal_rows(linked))
     assert sales and not late
@@ -322,17 +322,17 @@ def test_a_site_commits_replicated_rows_while_it_prepares_a_large_commit(linked,
 @pytest.mark.slow
 @pytest.mark.parametrize("text", ["UPDATE t SET name = id", "CREATE INDEX ON t (upper(name))"])
 def test_the_leader_waits_for_a_hung_site_for_a_limited_time(linked, monkeypatch, text):
-    pause, hangs, goes_on = Pacing.pause, threading.Event(), threading.Event()
+    pause, hangs, goes_on = Job.pause, threading.Event(), threading.Event()
 
-    def hang(pacing):
-        if is_building(pacing, linked.databases[2]):
+    def hang(job, *cost):
+        if is_building(job, linked.databases[2]):
             hangs.set()
             goes_on.wait()
-        elif is_building(pacing, linked.databases[linked.node(0).status().leader]):
+        elif is_building(job, linked.databases[linked.node(0).status().leader]):
             hangs.wait(DEADLINE_S)
-        pause(pacing)
+        pause(job, *cost)
 
-    monkeypatch.setattr(Pacing, "pause", hang)
+    monkeypatch.setattr(Job, "pause", hang)
     try:
         linked.connect(3).execute(text)
         assert hangs.is_set()
