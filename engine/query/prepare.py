@@ -2,7 +2,7 @@
 
 1. The literals of a text are lifted (`lexical`), and its shape is looked up in `_shapes` or `_list_shapes`.
 2. Otherwise, if it has lists of constants (`literal_lists`), the shape of its sample is looked up in `_shapes`.
-3. Otherwise the sample or the text is compiled (`compilation`).
+3. Otherwise the sample or the text is compiled (`compilation`). Other threads that need it wait (`single_flight`).
 
 A shape has one variant per combination of pinned literals, which are those that the plan depends on. These caches are
 valid for one version of the definitions. After DDL, they take over each earlier plan whose dependencies still hold
@@ -32,6 +32,7 @@ from exdbsql.engine.query.semantics.code_cache import CodeCache
 from exdbsql.engine.query.semantics.parameter_types import ParameterTypes
 from exdbsql.engine.query.semantics.plan_dependencies import PlanDependencies, name_states
 from exdbsql.engine.query.semantics.plan_shapes import CACHED_SHAPES, LastingShapes, Shape, ShapeKey, make_room
+from exdbsql.engine.query.semantics.single_flight import single_flight
 from exdbsql.engine.query.semantics.variables import VariableUses
 from exdbsql.engine.query.storage_compiler import COMPILER
 from exdbsql.engine.query.templates import Template
@@ -93,7 +94,10 @@ class Planner:
         """The cache for the definitions in force."""
         plans = self._plans
         if plans is None or plans.database is not self.catalog.in_force:
-            plans = self._plans = _Plans(definitions_in_force(self.catalog), self)
+            made = _Plans(definitions_in_force(self.catalog), self)
+            if (plans := self._plans) is not None and plans.database is made.database:  # Another thread was faster.
+                return plans
+            plans = self._plans = made
             self.lasting.release_dropped()
             for reference in self.catalog_values.keyrefs():
                 if (value := reference()) is not None:
@@ -225,12 +229,18 @@ class _Plans:
         if _EXPLAIN.match(sql) and (options := read_explain(sql)) is not None:
             return self._explain(sql, options, uses)
         key = sql, uses.options()
-        plans = self._shape(key)
-        variants = plans.known[1].copy().items() if plans else ()
-        template = next((one for (answers,), one in variants if uses.adopt(answers)), None)
-        if template is None:  # The answers take the place of a pinned literal.
+
+        def find() -> Template | None:
+            plans = self._shape(key)
+            variants = plans.known[1].copy().items() if plans else ()
+            return next((one for (answers,), one in variants if uses.adopt(answers)), None)
+
+        def plan() -> Template:  # The answers take the place of a pinned literal.
             template = Template(self._compile(Source(sql, uses)).statement, (), {0})
             self._keep(key, template, [uses.answers()], len(sql))
+            return template
+
+        template = find() or single_flight((id(self._planner), key), find, plan)
         return Bound(template.statement, (), sql, self.database.dictionary)
 
     def find(self, sql: str) -> Bound | None:
@@ -247,10 +257,17 @@ class _Plans:
         if _EXPLAIN.match(sql) and (options := read_explain(sql)) is not None:
             return self._explain(sql, options, types)
         shape, values = lift_literals(sql)
-        template = self._known(shape, values, types, len(sql)) or self._plan_sample(shape, values, types, len(sql))
-        if template is None:
-            template = self._compile(Source(sql, types))
-            self._keep((shape, types) if types else shape, template, values, len(sql))
+        key, find = (shape, types) if types else shape, partial(self._known, shape, values, types, len(sql))
+
+        def plan() -> Template:
+            if (template := self._plan_sample(shape, values, types, len(sql))) is None:
+                template = self._compile(Source(sql, types))
+                self._keep(key, template, values, len(sql))
+            return template
+
+        if (template := find()) is None:
+            layout = self._layout(key, shape, types)
+            template = single_flight((id(self._planner), layout.key if layout else shape, types), find, plan)
         return Bound(template.statement, template.literals(values, sql), sql, self.database.dictionary)
 
     def _known(self, shape: tuple[str, ...], values: list[Any], types: ParameterTypes, size: int) -> Template | None:
@@ -271,7 +288,7 @@ class _Plans:
         plans = self._shapes.get(key) or (self._long_shapes.get(key) if self._long_shapes else None)
         if plans is None and (plans := self._lasting.get(key, self.holds)) is not None:  # from before the last DDL
             make_room(self._shapes, CACHED_SHAPES)
-            self._shapes[key] = plans
+            plans = self._shapes.setdefault(key, plans)
         return plans
 
     def _layout(self, key: ShapeKey, shape: tuple[str, ...], types: ParameterTypes) -> Layout | None:

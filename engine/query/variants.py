@@ -9,12 +9,13 @@
 5. The tree starts over after many misses, because values and tables change. Each time it waits for more misses.
 
 A variant has parameters where the first plan has them. It keeps no value of the execution that it was planned for.
-Threads share a tree without a lock. A race can only plan a variant twice.
+Threads share a tree without a lock. Those that lack the same branch plan it in a `single_flight`.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Mapping, Sequence
+from functools import partial
 from operator import eq
 from typing import Any, Final
 
@@ -23,6 +24,7 @@ from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath
 from exdbsql.engine.query.ir.statements import BoundStatement
 from exdbsql.engine.query.lazy import Lazy
 from exdbsql.engine.query.questions import EXACT, UNANSWERED, Buffers, Execution, Question, rows_and_place, table_size
+from exdbsql.engine.query.semantics.single_flight import single_flight
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 Run = Callable[[Any, tuple[Any, ...]], Any]
@@ -145,10 +147,10 @@ class Variants:
         node: Any = self._root
         while type(node) is _Decision:
             node = None if node.reads_session else node.branches.get(node.answers(None, own, values))
-        if node is None:
+        if node is None or node.read.is_under_way():
             return None
         if (read := node.read.get()) is None:
-            self._may_read = any(variant.read.get() for variant in self.plans)
+            self._may_read = any(variant.read.is_under_way() or variant.read.get() for variant in self.plans)
             return None
         return read(literals, parameters, snapshot, own, session)
 
@@ -167,6 +169,18 @@ class Variants:
             self._misses_per_leaf = self._misses_per_leaf[1:] or self._misses_per_leaf
             self._root.branches = {}
             self._forget()
+        variant, branch = self._descend(execution)
+        return variant or single_flight(branch, lambda: self._descend(execution)[0], partial(self._add, execution))
+
+    def _descend(self, execution: Execution) -> tuple[Variant | None, Hashable]:
+        """The variant for an execution, if the tree has it, and a key for the last branch of its path."""
+        node: Any = self._root
+        while type(node) is _Decision:
+            decision, answers = node, node.answers(*execution)
+            node = decision.branches.get(answers)
+        return node, (id(decision), answers)
+
+    def _add(self, execution: Execution) -> Variant:
         variant, asked = self._planned(execution)
         self._insert(variant, dict(asked), execution)
         return variant
@@ -182,7 +196,10 @@ class Variants:
         if sum(rows_and_place(table_size(store)(*execution))[0] for store in self._stores) >= _FALLBACK_ROWS:
             planned = self._replan(execution, self.plans)
             return planned[0] if planned else self._first
-        fallback = self._fallback = self._fallback or self._planned(None)[0]
+        return self._fallback or single_flight(id(self), lambda: self._fallback, self._add_fallback)
+
+    def _add_fallback(self) -> Variant:
+        fallback = self._fallback = self._planned(None)[0]
         return fallback
 
     def _planned(self, execution: Execution | None) -> tuple[Variant, Asked]:

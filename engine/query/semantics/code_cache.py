@@ -5,6 +5,7 @@ from typing import Any, TypeVar
 
 from exdbsql.engine.query.semantics.plan_dependencies import PlanDependencies, name_states, recorded_names
 from exdbsql.engine.query.semantics.plan_shapes import make_room
+from exdbsql.engine.query.semantics.single_flight import single_flight
 from exdbsql.schema.model.names.search_path import Names
 from exdbsql.schema.values import date_style
 
@@ -21,10 +22,16 @@ class CodeCache:
     def get(self, key: Hashable, names: Names, compiled: Callable[[Names], T]) -> tuple[PlanDependencies, T]:
         """The dependencies and the result of `compiled`, which must use only the key and the names that it looks up."""
         key, states = (key, names.path, date_style.current.get()), name_states(names.dictionary, names.path)
-        entry = self._entries.get(key)
-        if entry is None or not entry[0].hold(states, {}):
+
+        def find() -> tuple[PlanDependencies, T] | None:
+            entry = self._entries.get(key)
+            return entry if entry is not None and entry[0].hold(states, {}) else None
+
+        def make() -> tuple[PlanDependencies, T]:
             with recorded_names() as needed:
                 code = compiled(states.names)
             make_room(self._entries, self._limit)
             entry = self._entries[key] = PlanDependencies(states, {}, needed, ()), code
-        return entry
+            return entry
+
+        return find() or single_flight((id(self), key), find, make)

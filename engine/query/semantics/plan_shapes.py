@@ -67,9 +67,9 @@ class LastingShapes(Generic[P]):
                 self._stores.update(plan.dependencies.definitions.tables.values())
 
     def get(self, key: ShapeKey, holds: Callable[[PlanDependencies], bool]) -> Shape[P] | None:
-        """The plans of a shape that are still valid, or None if the shape is unknown."""
+        """The plans of a shape that are still valid, or None if there are none."""
         shape = self._shapes.get(key)
-        return None if shape is None else shape.only(holds)
+        return valid if shape is not None and (valid := shape.only(holds)).known[1] else None
 
     def clear(self) -> None:
         """Discard all plans."""

@@ -200,7 +200,8 @@ class PlannedStatement:
         other.bind = fast_binder(bound, bound.statement.generic_converters)
         other.literals = bound.literals
         other.usage = self.shared_usage[0]
-        other.read = None if self.read is None else self._lazy_read.get()
+        if other.read is not None:
+            other.read = other._first_read if self._lazy_read.is_under_way() else self._lazy_read.get()
         return other
 
     def typed_for(self, parameters: Parameters) -> "PlannedStatement":
@@ -241,7 +242,9 @@ class PlannedStatement:
         return True
 
     def _first_read(self, *arguments: Any) -> list[Row] | None:
-        """Compile the short form on first use, and run it."""
+        """Compile the short form on first use, and run it. The general form runs while another thread compiles it."""
+        if self._lazy_read.is_under_way():
+            return None
         self.read = self._lazy_read.get()
         return None if self.read is None else self.read(*arguments)
 

@@ -16,6 +16,7 @@ from exdbsql.common.cancellation import BUSY, Cancellation, StatementCancelled, 
 from exdbsql.common.forking import hint_after_fork
 from exdbsql.common.result import Answer
 from exdbsql.engine.query.codegen.function import with_exact_numerics
+from exdbsql.engine.query.semantics.single_flight import is_cancellable
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, InterfaceError, InternalError, OperationalError
 from exdbsql.schema.threads.decimal_context import SessionContext
@@ -51,6 +52,7 @@ class ConcurrencyGuard:
         in_cluster: bool,
     ) -> None:
         self.running = running
+        self._is_cancellable = lambda: running.is_caller
         self.reentered_by = 0
         self.restriction = restriction
         self._block = block
@@ -105,6 +107,7 @@ class ConcurrencyGuard:
         variables = copy_context()
         variables.run(setcontext, self._decimal_context)
         variables.run(executing.set, self.running)
+        variables.run(is_cancellable.set, self._is_cancellable)
         variables.run(object_names.current.set, self._object_names)
         variables.run(input_clock.current.set, self._block.now)
         if self.restriction is not None:
@@ -136,6 +139,7 @@ class ConcurrencyGuard:
         variables = with_exact_numerics(Context())  # set_config may be running in the previous one
         variables.run(current_date_style.set, style)
         variables.run(executing.set, self.running)
+        variables.run(is_cancellable.set, self._is_cancellable)
         variables.run(object_names.current.set, self._object_names)
         variables.run(input_clock.current.set, self._block.now)
         variables.run(array_bounds.current.set, self.restriction)
