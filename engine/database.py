@@ -40,7 +40,7 @@ from exdbsql.engine.txn.serializable import (
     check_reads,
     local_part,
 )
-from exdbsql.engine.txn.shared.disk_faults import require_room
+from exdbsql.engine.txn.shared.faults import require_room
 from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.engine.txn.system.stream_events import guarded_values, note_definitions, note_deletions
 from exdbsql.engine.txn.transaction import Transaction
@@ -131,7 +131,7 @@ class Database(EngineState):
                 raise InternalError("DDL in a cluster must use the replicated log")
             with self._counting_log(transaction):
                 commit_with_ddl(self, transaction, transaction.catalog)
-            self._prune_if_wanted()
+            self.pruner.prune_if_wanted()
             return
         if needs_keys:
             with CostlyKeys(commits.changes_of(transaction)):
@@ -148,7 +148,7 @@ class Database(EngineState):
                     and transaction.is_plain
                     and transaction.has_one_snapshot
                     and not (self.code.has_deferrable or self.in_cluster or transaction.origins)
-                    and (self.memory_limit is None or self.memory_used + transaction.bytes_bound <= self.memory_ceiling)
+                    and (self.memory.limit is None or self.memory.used + transaction.bytes_bound <= self.memory.ceiling)
                 )
                 for store in by_table:
                     writes = by_table[store].writes
@@ -169,8 +169,8 @@ class Database(EngineState):
         if not changes:
             transaction.end()
         transaction.is_open = False  # `publish` has released the snapshot
-        if self.prune_wanted:
-            self.prune()
+        if self.pruner.is_wanted:
+            self.pruner.prune()
 
     @contextmanager
     def _counting_log(self, transaction: Transaction) -> Iterator[None]:
@@ -181,7 +181,7 @@ class Database(EngineState):
             transaction.logged_bytes = redo.end - log_end
 
     def _validate(self, transaction: Transaction, changes: Changes) -> None:
-        if transaction.snapshot < self.altered_at and must_follow(transaction):
+        if transaction.snapshot < self.ddl_versions.altered_at and must_follow(transaction):
             raise _AlteredTableError
         if self.in_cluster and any(store.kind is TableKind.REPLICATED for store, _ in changes):
             raise InternalError("a commit to replicated tables in a cluster must use the replicated log")
@@ -189,8 +189,8 @@ class Database(EngineState):
             check_reads(self, transaction)
             check_pending(self.pending_reads.values(), changes, None, transaction)
         commits.check_commit(changes, transaction, transaction, self.links, self.code, self.head[0])
-        if self.memory_limit is not None:
-            self.check_growth(changes, transaction.bytes_bound)
+        if self.memory.limit is not None:
+            self.memory.check_growth(changes, transaction.bytes_bound)
 
     def prepare_commit(
         self, transaction: Transaction, announce: Callable[[PreparedCommit], None] | None = None, ends: bool = True
@@ -251,15 +251,15 @@ class Database(EngineState):
         return prepared
 
     def _prepare(self, transaction: Transaction, prepared: PreparedCommit, changes: Changes) -> None:
-        if prepared.write_set.tables and transaction.snapshot < self.state_replaced_at:
+        if prepared.write_set.tables and transaction.snapshot < self.ddl_versions.state_replaced_at:
             raise constraints.replaced_state_conflict()
-        if transaction.snapshot < self.altered_at and must_follow(transaction):
+        if transaction.snapshot < self.ddl_versions.altered_at and must_follow(transaction):
             raise _AlteredTableError
         if isinstance(transaction, SerializableTransaction):
             check_reads(self, transaction)
             check_pending(self.pending_reads.values(), changes, prepared.local_reads, prepared)
         commits.check_commit(changes, transaction, prepared, self.links, self.code, self.head[0])
-        self.check_growth(changes, transaction.bytes_bound)
+        self.memory.check_growth(changes, transaction.bytes_bound)
         # R3: these checks are exact, a summary is not. They also spare a large commit their repetition.
         is_old = transaction.position < self.certification.summary.closed_at
         if is_old or transaction.has_spilled or (transaction.takes_locks and self._lists_unchanged_key(transaction)):
@@ -294,8 +294,8 @@ class Database(EngineState):
             indexes = [store.functional_indexes for store, _ in changes]
             costly = prepared.costly = CostlyKeys(changes)
             for table, (store, writes) in zip(prepared.write_set.tables, replicated, strict=True):
-                has_keys = self.sends_keys and store.functional_indexes
-                table.keys = costly.for_entry(store, writes, self.has_level_5()) if has_keys else None
+                has_keys = self.features.sends_keys and store.functional_indexes
+                table.keys = costly.for_entry(store, writes, self.features.has_level_5()) if has_keys else None
             with costly, self.commit_lock:
                 if indexes == [store.functional_indexes for store, _ in changes]:
                     self._prepare(transaction, prepared, changes)
@@ -308,7 +308,7 @@ class Database(EngineState):
         """Release the reservations of an aborted commit. Does nothing if its outcome was already applied."""
         with self.commit_lock:
             self.close_prepared(prepared)
-        self._prune_if_wanted()
+        self.pruner.prune_if_wanted()
 
     def commit_prepared_locally(self, prepared: PreparedCommit) -> None:
         """Publish the node-local writes of a commit whose replicated writes arrived in a snapshot."""
@@ -317,8 +317,8 @@ class Database(EngineState):
                 changes = node_local_writes(self, prepared)
                 self.close_prepared(prepared)
                 self.publish(changes, self.head[1])
-                self.prune_locked()
-        self._prune_if_wanted()
+                self.pruner.prune_locked()
+        self.pruner.prune_if_wanted()
 
     def apply_write_set(
         self, position: int, origin_node: int, write_set: WriteSet, prepared: PreparedCommit | None
@@ -355,8 +355,8 @@ class Database(EngineState):
             if prepared is not None:
                 for store, _ in prepared.local_changes:  # An index may be newer than these rows.
                     review_table(self, store, ())
-        if self.prune_wanted:
-            self.prune()
+        if self.pruner.is_wanted:
+            self.pruner.prune()
         return outcome
 
     def _certify(
@@ -431,8 +431,8 @@ class Database(EngineState):
             self._require_later(position)
             self.certification.advance(position)
             outcome = apply()
-            self.prune_locked()
-        self._prune_if_wanted()
+            self.pruner.prune_locked()
+        self.pruner.prune_if_wanted()
         return outcome
 
     # Sequences
@@ -463,5 +463,5 @@ class Database(EngineState):
             "rows": {name: store.count() for name, store in self.tables.items()},
             "version_chains": {name: store.version_count() for name, store in self.tables.items()},
             "certification_keys": sum(len(store.touched) for store in self.tables.values()),
-            "memory_used": self.memory_used + self.scan_bytes,
+            "memory_used": self.memory.used + self.memory.scan_bytes,
         }

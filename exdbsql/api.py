@@ -398,7 +398,7 @@ def join_cluster(
         confined=params.confined,
         **options,
     )
-    engine.may_repair, engine.keyring = True, _keyring(params)
+    engine.health.may_repair, engine.keyring = True, _keyring(params)
     replication.save_rows_in(folder, {at for at, one in enumerate(params.nodes) if one.qrank})
 
     def synchronised() -> None:

@@ -15,7 +15,7 @@ class Host:
     def __init__(self, network, node_id, engine, sync):
         self.network, self.id, self.engine = network, node_id, engine
         incarnation = next(network.incarnations)
-        engine.origin, engine.sends_keys = incarnation << 16 | node_id, True
+        engine.origin, engine.features.sends_keys = incarnation << 16 | node_id, True
         self.coordinator = ExchangeCoordinator(node_id, incarnation, ClusterExchangeStore(engine.exchange, sync), self)
         engine.exchange.pause = lambda: None
         self.coordinator.take_up()

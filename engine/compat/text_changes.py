@@ -14,13 +14,14 @@ from exdbsql.engine.ddl.definition_changes import (
     only_validates,
     refuse_by_rows,
 )
-from exdbsql.engine.ddl.definitions import SchemaChange, SchemaOwner, complete_installation
+from exdbsql.engine.ddl.definitions import SchemaChange, complete_installation
 from exdbsql.engine.ddl.new_columns import computes_values, refuse_computed_values, rows_without_values, volatile_column
 from exdbsql.engine.ddl.stores import indexes_for, new_store
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.altering.rebuilds import rebuilt, same_key
 from exdbsql.engine.txn.integrity.foreign_key_checks import Written, validate_rows
 from exdbsql.engine.txn.sequences import restarted_by
+from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.schema.errors import DdlNotSupportedError
 from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.dictionary import Dictionary
@@ -34,7 +35,7 @@ from exdbsql.schema.threads.recursion import too_complex
 
 @in_own_context
 def prepare_statements(
-    database: SchemaOwner, statements: Iterable[DdlStatement], written: Written, *, in_log: bool
+    database: EngineState, statements: Iterable[DdlStatement], written: Written, *, in_log: bool
 ) -> SchemaChange:
     """Prepare DDL statements against the current definitions, atomically.
 
@@ -71,7 +72,7 @@ def prepare_statements(
 class _Run:
     """The statements of one entry. `validated` has the retained tables whose foreign keys must be checked."""
 
-    database: SchemaOwner
+    database: EngineState
     change: SchemaChange
     written: Written
     in_log: bool

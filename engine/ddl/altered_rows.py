@@ -396,8 +396,8 @@ def _is_large(action: Action, transaction: "Transaction", table: AlteredTable) -
     if not (origin := table.origin).is_on_disk or isinstance(table.rows(), dict):
         return False
     database, size = transaction._database, max(bytes_in_memory(origin), origin.storage.stored_bytes())
-    if not action.has_layouts and (limit := database.memory_limit) is not None and database.memory_used + size > limit:
-        raise refuse_growth(limit, database.memory_used, size)
+    if not action.has_layouts and (limit := database.memory.limit) is not None and database.memory.used + size > limit:
+        raise refuse_growth(limit, database.memory.used, size)
     return action.has_layouts and size > database.placement.spill_bytes
 
 

@@ -48,7 +48,7 @@ from exdbsql.engine.txn.integrity.foreign_key_checks import links_to_recheck, wi
 from exdbsql.engine.txn.integrity.foreign_keys import NO_LINKS, ForeignKeyGraph, Reference
 from exdbsql.engine.txn.reading.read_set import ReadSet, TableReads
 from exdbsql.engine.txn.serializable import SerializableTransaction, check_pending, check_reads, local_part
-from exdbsql.engine.txn.shared.disk_faults import halting
+from exdbsql.engine.txn.shared.faults import halting
 from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.engine.txn.system.stream_events import guarded_values
 from exdbsql.engine.txn.transaction import Transaction
@@ -106,7 +106,7 @@ def commit_with_ddl(database: EngineState, transaction: Transaction, catalog: Pr
     _check_deferred(database, transaction, catalog, changes)
     costly = CostlyKeys(changes)
     keys = {
-        store.definition.id: costly.for_entry(store, writes, database.has_level_5())
+        store.definition.id: costly.for_entry(store, writes, database.features.has_level_5())
         for store, writes in changes
         if store.costly_indexes
     }
@@ -132,7 +132,7 @@ def commit_with_ddl(database: EngineState, transaction: Transaction, catalog: Pr
             waivers_of(transaction),
         )
         _check_rows(database, schema_change, placed, transaction, transaction)
-        database.check_rewrite(schema_change.dropped, schema_change.added, placed)
+        database.memory.check_rewrite(schema_change.dropped, schema_change.added, placed)
         predecessors = {new: old for old, (new, _) in schema_change.rebuilt_tables.items()}
         dots = database.new_dots(placed, database.clock_us(), predecessors)
         redo, version = database.redo, -1
@@ -185,7 +185,7 @@ def _check_deferred(database: EngineState, transaction: Transaction, catalog: Pr
 
 def _may_be_retimed(database: EngineState, transaction: Transaction, reference: Reference) -> bool:
     began_at = transaction.snapshot if transaction.has_one_snapshot else transaction.first_snapshot
-    return database.retimed_at.get(reference.child.definition.id, 0) > began_at
+    return database.ddl_versions.retimed_at.get(reference.child.definition.id, 0) > began_at
 
 
 def _check_conflicts(
@@ -274,14 +274,14 @@ def prepare_with_ddl(
     write_set = write_set_of(replicated, transaction.position, guarded, waivers_of(transaction, REPLICATED))
     prepared = PreparedCommit(write_set, local, local_part(reads) or None, definitions)
     prepared.costly = CostlyKeys(changes)
-    if database.sends_keys:
+    if database.features.sends_keys:
         keys = verify_index_keys(database, transaction, resolved, replicated, prepared.costly)
         for table in write_set.tables:
             table.keys = keys.get(table.table_id)
     if announce is not None:
         announce(prepared)
     with database.commit_lock:
-        if transaction.snapshot < database.state_replaced_at:
+        if transaction.snapshot < database.ddl_versions.state_replaced_at:
             raise constraints.replaced_state_conflict()
         _check_conflicts(database, transaction, catalog, changes, prepared)
         if local:  # certification checks the replicated rows, and cannot see these
@@ -295,7 +295,7 @@ def prepare_with_ddl(
 
 def _check_growth(database: EngineState, catalog: PrivateCatalog, changes: Changes) -> None:
     """Check the memory limit here, because the outcome of an entry may not depend on it."""
-    if database.memory_limit is None:
+    if database.memory.limit is None:
         return
     rewritten = [altered for altered in catalog.altered.values() if altered.is_rewritten]
     dropped = [
@@ -303,7 +303,7 @@ def _check_growth(database: EngineState, catalog: PrivateCatalog, changes: Chang
     ]
     before = [*dropped, *(one.origin for one in rewritten)]
     after = [one.filled() if one.unbuilt is None and not one.origin.is_on_disk else one.store for one in rewritten]
-    database.check_rewrite(before, after, changes)
+    database.memory.check_rewrite(before, after, changes)
 
 
 # On every node
@@ -471,8 +471,8 @@ def publish_entry(
 ) -> None:
     """Publish the rows of an entry whose definitions are installed, with the node-local ones on its origin."""
     changes = certification.resolve(database, rows)
-    if prepared is not None and database.altered_at == database.head[0]:
-        database.own_ddl_at = database.altered_at
+    if prepared is not None and database.ddl_versions.altered_at == database.head[0]:
+        database.ddl_versions.own_ddl_at = database.ddl_versions.altered_at
     database.certification.remember_writes(position, origin_node, rows, database.tables_by_id)
     if prepared is not None:
         changes += schema_change.placed(prepared.local_changes) if prepared.is_open else []

@@ -15,18 +15,14 @@ from exdbsql.engine.ddl.node_local_rows import another_origin, successors
 from exdbsql.engine.ddl.stores import indexes_for, new_store
 from exdbsql.engine.mvcc.tables.catalog import Definitions
 from exdbsql.engine.mvcc.tables.index import Index
-from exdbsql.engine.mvcc.tables.row_counts import RowCountsByDatabase
 from exdbsql.engine.mvcc.tables.table import StoredTable, footprint_of, shape_of
-from exdbsql.engine.placement.placement import Placement
 from exdbsql.engine.txn.altering.doubtful_rows import DoubtfulRows
 from exdbsql.engine.txn.altering.rebuilds import RowChange, key_change, loses_key, takes_writes
-from exdbsql.engine.txn.certifying.certification import CertificationHistory
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
 from exdbsql.engine.txn.integrity.foreign_keys import NO_LINKS, ForeignKeyGraph, relinked
-from exdbsql.engine.txn.integrity.table_code import SchemaCode
-from exdbsql.engine.txn.sequences import UNUSED, SequenceValues
+from exdbsql.engine.txn.sequences import UNUSED
+from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.schema.distribution.shipment import Progress
-from exdbsql.schema.memory.disposal import Footprint
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.objects.system_tables import SYSTEM_TABLES
 from exdbsql.schema.model.objects.table import Table, TableKind
@@ -57,37 +53,6 @@ class Installer(Protocol):
 
     def complete_installation(self) -> None:
         """Install the remaining rows and dots, and make all visible."""
-
-
-class SchemaOwner(Protocol):
-    """The database state that a schema change updates."""
-
-    dictionary: Dictionary
-    tables: PersistentMap[str, StoredTable]
-    in_force: Definitions | None
-    after_schema_change: Callable[[Definitions], None]
-    tables_by_id: PersistentMap[int, StoredTable]
-    head: tuple[int, int]
-    memory_limit: int | None
-    memory_used: int
-    row_counts: RowCountsByDatabase
-    unpruned: dict[StoredTable, None]
-    converting: dict[StoredTable, None]
-    links: ForeignKeyGraph
-    code: SchemaCode
-    sequences: SequenceValues
-    rebuilt_at: int
-    deferrable_until: int
-    retimed_at: dict[int, int]
-    altered_at: int
-    origin: int
-    in_cluster: bool
-    records_layouts: bool
-    placement: Placement
-    certification: CertificationHistory
-    on_database_removed: Callable[[str], None]
-    on_doubtful_rows: Callable[[Dictionary, list[DoubtfulRows]], None]
-    on_discarded: Callable[[Footprint], None]
 
 
 @lazy_dataclass()
@@ -123,7 +88,7 @@ class SchemaChange:
         self.stores = self.stores.set(table_id, store)
         return store
 
-    def link(self, database: SchemaOwner, *, afresh: bool = False) -> None:
+    def link(self, database: EngineState, *, afresh: bool = False) -> None:
         """Complete the change once it has its stores. `afresh` is for ids that may mean other tables than before.
 
         Raises:
@@ -148,7 +113,7 @@ class SchemaChange:
         return placed
 
 
-def adopt(database: SchemaOwner, made: Dictionary, *, rows: Callable[[], None] | None = None) -> None:
+def adopt(database: EngineState, made: Dictionary, *, rows: Callable[[], None] | None = None) -> None:
     """Install the dictionary `made` as a whole. The caller holds the commit lock.
 
     If `rows` is given, `made` comes from another node, and `rows` publishes its replicated rows as the next version.
@@ -176,7 +141,7 @@ def adopt(database: SchemaOwner, made: Dictionary, *, rows: Callable[[], None] |
     install_schema_change(database, schema_change, rows)
 
 
-def _convert_node_local(database: SchemaOwner, schema_change: SchemaChange) -> None:
+def _convert_node_local(database: EngineState, schema_change: SchemaChange) -> None:
     """Add the LOCAL and DISTRIBUTED tables that keep their rows under another node's dictionary."""
     own = [
         store
@@ -184,7 +149,7 @@ def _convert_node_local(database: SchemaOwner, schema_change: SchemaChange) -> N
         if store.kind is not TableKind.REPLICATED and one not in SYSTEM_TABLES
     ]
     found, doubtful = successors(own, database.dictionary, schema_change.made, database.head[0] + 1)
-    database.on_doubtful_rows(database.dictionary, doubtful)
+    database.hooks.on_doubtful_rows(database.dictionary, doubtful)
     for table_id, (former, store, match) in found.items():
         schema_change.put(table_id, store)
         if store is not former:
@@ -195,7 +160,7 @@ def _convert_node_local(database: SchemaOwner, schema_change: SchemaChange) -> N
             database.origin = another_origin(store, database.origin)
 
 
-def _taken_over(database: SchemaOwner, made: Dictionary, table: Table) -> StoredTable:
+def _taken_over(database: EngineState, made: Dictionary, table: Table) -> StoredTable:
     """An unchanged replicated table of another node's dictionary, or else an empty table."""
     store = database.tables_by_id.get(table.id)
     if (
@@ -210,18 +175,18 @@ def _taken_over(database: SchemaOwner, made: Dictionary, table: Table) -> Stored
     return anew
 
 
-def installer_of(database: SchemaOwner) -> Installer | None:
+def installer_of(database: EngineState) -> Installer | None:
     """Return the installer of a complete `Database`. Its base class has none."""
     return getattr(database, "exchange", None)
 
 
-def complete_installation(database: SchemaOwner) -> None:
+def complete_installation(database: EngineState) -> None:
     """Complete a large exchange and the dots of large commits, before a DISTRIBUTED table changes."""
     if (installer := installer_of(database)) is not None and installer.is_installing:
         installer.complete_installation()
 
 
-def complete_installation_for(database: SchemaOwner, made: Dictionary, touched: Iterable[int]) -> None:
+def complete_installation_for(database: EngineState, made: Dictionary, touched: Iterable[int]) -> None:
     """Complete an installation that DDL affects.
 
     Call this before building a table, because a completion advances the database's version.
@@ -232,7 +197,7 @@ def complete_installation_for(database: SchemaOwner, made: Dictionary, touched: 
         installer.complete_installation()
 
 
-def affected_tables(database: SchemaOwner, made: Dictionary, touched: Iterable[int]) -> set[StoredTable]:
+def affected_tables(database: EngineState, made: Dictionary, touched: Iterable[int]) -> set[StoredTable]:
     """The DISTRIBUTED tables that DDL changes and those linked to them, or all tables if it changes a foreign key."""
     found, links = set[StoredTable](), database.links
     for store in map(database.tables_by_id.get, touched):
@@ -246,7 +211,7 @@ def affected_tables(database: SchemaOwner, made: Dictionary, touched: Iterable[i
 
 
 def install_schema_change(
-    database: SchemaOwner,
+    database: EngineState,
     schema_change: SchemaChange,
     rows: Callable[[], None] | None = None,
     *,
@@ -269,43 +234,43 @@ def install_schema_change(
             rows()
     finally:
         database.in_force = Definitions(database.dictionary, database.tables)
-    database.after_schema_change(before)
+    database.hooks.after_schema_change(before)
     kept = footprint_of(filter(None, map(schema_change.stores.get, schema_change.touched)))
-    database.on_discarded({disposal: size for disposal, size in held.items() if disposal not in kept})
+    database.hooks.on_discarded({disposal: size for disposal, size in held.items() if disposal not in kept})
     database.certification.forget_tables(schema_change.dropped, schema_change.added)
     database.placement.place(filter(None, map(schema_change.stores.get, schema_change.touched)))
 
 
-def report_dropped_rows(database: SchemaOwner, schema_change: SchemaChange) -> None:
+def report_dropped_rows(database: EngineState, schema_change: SchemaChange) -> None:
     """Have the node-local rows saved that a change would drop. If that fails, the tables are unchanged."""
     before, made = database.dictionary, schema_change.made
     lost: list[DoubtfulRows] = []
     for store in schema_change.dropped:
         lost += dropped_rows(store, before, made.table_by_id(store.definition.id), made)
     if lost:
-        database.on_doubtful_rows(before, lost)
+        database.hooks.on_doubtful_rows(before, lost)
 
 
-def finish_definitions(database: SchemaOwner, schema_change: SchemaChange) -> None:
+def finish_definitions(database: EngineState, schema_change: SchemaChange) -> None:
     """Complete an interrupted installation under the commit lock, retrying after further interrupts."""
     while database.dictionary is not schema_change.made or database.in_force is None:
         try:
             database.in_force = None
             _replace(database, schema_change, advances=True)
-            database.memory_used = sum(store.size for store in database.tables_by_id.values())
+            database.memory.used = sum(store.size for store in database.tables_by_id.values())
             database.in_force = Definitions(database.dictionary, database.tables)
         except (KeyboardInterrupt, SystemExit):
             continue
 
 
-def _replace(database: SchemaOwner, schema_change: SchemaChange, *, advances: bool) -> None:
+def _replace(database: EngineState, schema_change: SchemaChange, *, advances: bool) -> None:
     """Every step may be done again, and the last one tells that all are done: `finish_definitions`."""
     made = schema_change.made
     version = database.head[0] + 1
     formers = filter(None, map(database.tables_by_id.get, schema_change.touched))
     triggered = with_new_triggers(database.dictionary, schema_change)
     if database.in_cluster and any(store.kind is not TableKind.REPLICATED for store in (*formers, *triggered)):
-        database.altered_at = version
+        database.ddl_versions.altered_at = version
     for old, (anew, change) in schema_change.rebuilt_tables.items():
         _move_what_is_set_aside(old, anew, change)
         _take_over(database, anew)
@@ -324,8 +289,8 @@ def _replace(database: SchemaOwner, schema_change: SchemaChange, *, advances: bo
         for index in store.functional_indexes:
             index.created_at = index.created_at or database.head[1] + 1
         if store in schema_change.added:
-            database.memory_used += store.size
-        database.rebuilt_at = max(database.rebuilt_at, store.rebuilt_at)
+            database.memory.used += store.size
+        database.ddl_versions.rebuilt_at = max(database.ddl_versions.rebuilt_at, store.rebuilt_at)
     for store in triggered:
         store.renamed_at = version
     for store in schema_change.dropped:
@@ -334,8 +299,7 @@ def _replace(database: SchemaOwner, schema_change: SchemaChange, *, advances: bo
     database.tables = schema_change.tables
     database.links = schema_change.links
     if database.code.has_deferrable:
-        database.deferrable_until = version
-        _note_timings(database, schema_change, version)
+        database.ddl_versions.note_timings(version, database.dictionary, made, schema_change.touched)
     database.code = database.code.after(schema_change.stores, schema_change.links, schema_change.touched)
     if advances:
         database.head = (version, database.head[1])
@@ -344,27 +308,18 @@ def _replace(database: SchemaOwner, schema_change: SchemaChange, *, advances: bo
         database.sequences.set(sequence_id, upcoming, UNUSED if is_unused else None)
     for name in database.dictionary.databases:
         if name not in made.databases:
-            database.on_database_removed(name)
+            database.hooks.on_database_removed(name)
             database.row_counts.forget(name)
     database.dictionary = made
 
 
-def _note_timings(database: SchemaOwner, schema_change: SchemaChange, version: int) -> None:
-    for table_id in schema_change.touched:
-        old, new = database.dictionary.table_by_id(table_id), schema_change.made.table_by_id(table_id)
-        if old is None or new is None:
-            database.retimed_at.pop(table_id, None)
-        elif any(key.deferrable and key not in new.foreign_keys for key in old.foreign_keys):
-            database.retimed_at[table_id] = version
-
-
-def _take_over(database: SchemaOwner, store: StoredTable) -> None:
+def _take_over(database: EngineState, store: StoredTable) -> None:
     if store.inheritance is not None:
         store.inheritance.complete(store.rebuilt_at)
         store.inheritance = None
     if store.storage.is_converting:
-        database.converting[store] = None
-    database.unpruned[store] = None
+        database.pruner.converting[store] = None
+    database.pruner.unpruned[store] = None
 
 
 def with_new_triggers(before: Dictionary, schema_change: SchemaChange) -> list[StoredTable]:
@@ -412,19 +367,19 @@ def _redefine(store: StoredTable, table: Table) -> None:
         store.row_functions = None
 
 
-def _adopt_indexes(database: SchemaOwner, store: StoredTable, indexes: dict[str, Index], version: int) -> None:
+def _adopt_indexes(database: EngineState, store: StoredTable, indexes: dict[str, Index], version: int) -> None:
     checked = {index for index in indexes.values() if index.unique or index.is_computed}
     if not checked <= set(store.checked_indexes):
         # A transaction that wrote before did not check the new index: have its commit look at the newest rows.
         store.changed_at = version
-        database.unpruned[store] = None
+        database.pruner.unpruned[store] = None
     store.arm_disposals()
     store.adopt_indexes(indexes)
 
 
-def _drop(database: SchemaOwner, store: StoredTable) -> None:
+def _drop(database: EngineState, store: StoredTable) -> None:
     store.dropped = True
     store.arm_disposals()
-    database.unpruned.pop(store, None)
-    database.converting.pop(store, None)
-    database.memory_used -= store.size
+    database.pruner.unpruned.pop(store, None)
+    database.pruner.converting.pop(store, None)
+    database.memory.used -= store.size

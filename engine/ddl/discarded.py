@@ -15,7 +15,7 @@ def report_discarded(engine: EngineState, ended: Catalogs, remaining: Catalogs) 
     if held := footprint_of(store for store in stores if store.count()):
         committed = filter(None, (engine.tables.get(store.name) for store in stores))
         kept = {disposal for store in (*committed, *_own_stores(remaining)) for disposal in store.disposals()}
-        engine.on_discarded({disposal: size for disposal, size in held.items() if disposal not in kept})
+        engine.hooks.on_discarded({disposal: size for disposal, size in held.items() if disposal not in kept})
 
 
 def _own_stores(catalogs: Catalogs) -> list[StoredTable]:

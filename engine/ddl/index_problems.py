@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from exdbsql.engine.builds.builder import Builds
-from exdbsql.engine.ddl.definitions import SchemaChange, SchemaOwner, install_schema_change
+from exdbsql.engine.ddl.definitions import SchemaChange, install_schema_change
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.tables.inverted_index import COMPANION
 from exdbsql.engine.mvcc.tables.storage import Writes
@@ -19,7 +19,7 @@ from exdbsql.schema.model.objects.table import IndexDef
 from exdbsql.schema.threads.decimal_context import in_own_context
 
 
-def review_table(database: SchemaOwner, store: StoredTable, rows: Iterable[Row | None] | None = None) -> None:
+def review_table(database: EngineState, store: StoredTable, rows: Iterable[Row | None] | None = None) -> None:
     """Warn of conflicts of these published rows, or of all. Stop the use of an index that lacks a row.
 
     The caller holds the commit lock.
@@ -31,7 +31,7 @@ def review_table(database: SchemaOwner, store: StoredTable, rows: Iterable[Row |
             _outdate_plans(database)
 
 
-def review_tables(database: SchemaOwner) -> None:
+def review_tables(database: EngineState) -> None:
     """Call `review_table` for all rows."""
     for store in database.tables.values():
         review_table(database, store)
@@ -64,7 +64,7 @@ def reindex(
                 _outdate_plans(database)
 
 
-def _outdate_plans(database: SchemaOwner) -> None:
+def _outdate_plans(database: EngineState) -> None:
     """Plans are checked again when the dictionary is another object."""
     change = SchemaChange(replace(database.dictionary), database.tables_by_id, [])
     change.link(database)

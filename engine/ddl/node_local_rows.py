@@ -199,7 +199,7 @@ def node_local_writes(database: "EngineState", prepared: PreparedCommit) -> Chan
         changes.append((target, moved_writes(store, target, writes, match.change)))
         if not match.is_exact:
             doubtful.append(DoubtfulRows(store, match.fate, writes))
-    database.on_doubtful_rows(made, doubtful)
+    database.hooks.on_doubtful_rows(made, doubtful)
     return changes
 
 

@@ -32,7 +32,7 @@ Group = list[tuple[Table, Column]]
 
 def stores_padding(database: EngineState) -> bool:
     """Whether a new column may have `Column.keeps_padding`. A start-up schema must always give the same tables."""
-    return database.has_level_4() and compiles_current_values() and not in_startup_schema()
+    return database.features.has_level_4() and compiles_current_values() and not in_startup_schema()
 
 
 def keeping_padding(statement: CreateTable) -> CreateTable:

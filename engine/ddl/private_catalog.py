@@ -110,7 +110,7 @@ def with_tables(
         if old is not None and new is not None:
             is_shared = old.id in catalog.shared
             rows_differ = in_cluster and is_shared and new.kind is not REPLICATED
-            has_layouts = transaction._database.records_layouts
+            has_layouts = transaction._database.features.records_layouts
             proven = proven_keys(catalog, new) if rows_differ else ()
             facts = is_shared, rows_differ, catalog.base, has_layouts, proven, narrowed.get(new.id), new.id in detached
             actions.append(Action(statement, before, old, made, new, *facts))

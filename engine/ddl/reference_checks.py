@@ -7,7 +7,7 @@ It must never change an outcome, because nodes of earlier releases scan (R2).
 
 from collections.abc import Callable, Iterator
 
-from exdbsql.engine.ddl.definitions import SchemaChange, SchemaOwner
+from exdbsql.engine.ddl.definitions import SchemaChange
 from exdbsql.engine.ddl.referenced_partitions import shrunk_references
 from exdbsql.engine.mvcc.base.batches import batches_of
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
@@ -31,7 +31,7 @@ from exdbsql.schema.changes.relabelling import former_keys
 
 
 def check_references(
-    database: SchemaOwner,
+    database: EngineState,
     schema_change: SchemaChange,
     resolved: ResolvedDdl,
     written: Written,
@@ -71,7 +71,7 @@ def check_references(
                 raise violation
 
 
-def _former_orphans(database: SchemaOwner, reference: Reference) -> Iterator[object]:
+def _former_orphans(database: EngineState, reference: Reference) -> Iterator[object]:
     """The values that earlier waivers have left without a parent, if the commit does not add or validate the key."""
     child = database.tables_by_id.get(reference.child.definition.id)
     for former in () if child is None else database.links.outgoing.get(child, ()):
@@ -80,7 +80,7 @@ def _former_orphans(database: SchemaOwner, reference: Reference) -> Iterator[obj
 
 
 def _relied_on(
-    database: SchemaOwner,
+    database: EngineState,
     schema_change: SchemaChange,
     resolved: ResolvedDdl,
     change: TableChange,
@@ -129,7 +129,7 @@ def _leaves_no_orphan(removal: Removal) -> bool:
 
 
 def _replaced_parents(
-    database: SchemaOwner, resolved: ResolvedDdl, change: TableChange, reference: Reference, written: Written
+    database: EngineState, resolved: ResolvedDdl, change: TableChange, reference: Reference, written: Written
 ) -> Removal | None:
     """Return None unless the DDL keeps a valid foreign key, and copies its values and the keys of the referenced table."""
     key, child_id = reference.key, reference.child.definition.id

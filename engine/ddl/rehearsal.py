@@ -80,9 +80,9 @@ def finish_conversion(database: EngineState, store: StoredTable) -> None:
     def steps() -> Steps[None]:
         for _ in range(store.count() // FEW_ROWS + 1):
             with database.commit_lock:
-                if store not in database.converting:
+                if store not in database.pruner.converting:
                     return
-                database.convert_some(store, FEW_ROWS)
+                database.pruner.convert_some(store, FEW_ROWS)
             yield FEW_ROWS
 
     database.jobs.job("row conversion").run(steps())
@@ -299,7 +299,7 @@ def large_commit(database: EngineState, transaction: Transaction) -> Iterator[Ex
         for writes in spilled:
             stack.callback(writes.forget_proofs)
         stack.callback(late.committers.discard, transaction)
-        if database.sends_keys or not database.in_cluster:  # Below feature level 3, the log lists all dots.
+        if database.features.sends_keys or not database.in_cluster:  # Below feature level 3, the log lists all dots.
             late.committers.add(transaction)
         yield stack
         while late.runs:
@@ -330,7 +330,7 @@ def _alter_tables(
     tables.ids, tables.touched = applied.ids, sorted(changed.union(change.table_id for change in resolved.tables))
 
     def verifies(old: StoredTable, made: Dictionary, change: TableChange) -> bool:
-        if database.in_cluster and not database.sends_keys:
+        if database.in_cluster and not database.features.sends_keys:
             return True
         return is_origin and has_new_index_keys(old, made, change)
 
@@ -369,7 +369,7 @@ def verify_index_keys(
     found = {}
     for own, writes in changes:
         if own.functional_indexes:
-            keys = found[own.definition.id] = costly.for_entry(own, writes, database.has_level_5())
+            keys = found[own.definition.id] = costly.for_entry(own, writes, database.features.has_level_5())
             keys.position = resolved.position
             store = resulting.get(own.definition.id, own)
             costly.add(store, writes, keys)

@@ -25,7 +25,7 @@ def must_follow(txn: Transaction) -> bool:
     """Whether remote DDL has altered a table that the transaction has written, and `follow_remote_ddl` can help."""
     database = txn._database
     return (
-        database.own_ddl_at <= txn.snapshot < database.altered_at
+        database.ddl_versions.has_only_remote_ddl(txn.snapshot)
         and txn.isolation == READ_COMMITTED
         and database.in_cluster
         and not (txn.catalog or txn.emptied or txn.waivers or (txn.stream_events and txn.stream_events.tables))

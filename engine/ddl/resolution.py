@@ -137,7 +137,7 @@ def _table_change(database: EngineState, catalog: PrivateCatalog, table_id: int,
         is_validated=altered.is_validated or (is_written and altered.has_other_stored_keys),
         has_new_references=altered.has_new_references,
         is_overwritten=is_overwritten
-        and (database.has_level_4() if database.in_cluster else database.history.is_recording),
+        and (database.features.has_level_4() if database.in_cluster else database.history.is_recording),
     )
 
 

@@ -9,7 +9,7 @@ from collections.abc import Callable
 
 from exdbsql.engine.builds.builder import Builder
 from exdbsql.engine.ddl.column_ids import with_column_ids
-from exdbsql.engine.ddl.definitions import SchemaChange, SchemaOwner, complete_installation_for
+from exdbsql.engine.ddl.definitions import SchemaChange, complete_installation_for
 from exdbsql.engine.ddl.layouts import layouts_after
 from exdbsql.engine.ddl.node_local_rows import carry_dots
 from exdbsql.engine.ddl.stores import Verifies, altered_store, indexes_for, new_store
@@ -17,6 +17,7 @@ from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.altering.rebuilds import rebuilt
 from exdbsql.engine.txn.altering.resolved_ddl import ResolvedDdl, TableChange
 from exdbsql.engine.txn.integrity.foreign_key_checks import Written
+from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.delta import apply_delta
 from exdbsql.schema.model.entries.layouts import NO_LAYOUTS
@@ -27,7 +28,7 @@ from exdbsql.schema.threads.decimal_context import in_own_context
 
 @in_own_context
 def prepare_schema_change(
-    database: SchemaOwner,
+    database: EngineState,
     resolved: ResolvedDdl,
     written: Written,
     needs_rows: Callable[[Table], bool] = lambda table: True,
@@ -54,7 +55,9 @@ def prepare_schema_change(
     changed = {table.id for pair in changed_tables(database.dictionary, made) for table in pair if table is not None}
     sequences = {ids.get(one, one): position for one, position in resolved.sequences.items()}
     touched = sorted(changed | changes.keys())
-    layouts = layouts_after(database.dictionary, made, resolved, touched) if database.records_layouts else NO_LAYOUTS
+    layouts = (
+        layouts_after(database.dictionary, made, resolved, touched) if database.features.records_layouts else NO_LAYOUTS
+    )
     made = with_column_ids(database.dictionary, replace(made, layouts=layouts), changes, touched)
     schema_change = SchemaChange(made, database.tables_by_id, touched, sequences=sequences, ids=ids)
     complete_installation_for(database, made, touched)
@@ -75,7 +78,7 @@ def prepare_schema_change(
 
 
 def _alter(
-    database: SchemaOwner,
+    database: EngineState,
     schema_change: SchemaChange,
     old: StoredTable,
     table: Table,
@@ -100,7 +103,7 @@ def _alter(
         return
     schema_change.put(table.id, store)
     # Below feature level 3, all nodes reset the dots of new keys.
-    if (database.in_cluster and database.records_layouts) or not change.has_new_keys:
+    if (database.in_cluster and database.features.records_layouts) or not change.has_new_keys:
         carry_dots(old, store)
     row_change = None if change.mapping is None else change.mapping.row_change(old.definition, table)
     schema_change.rebuilt_tables[old] = store, row_change

@@ -11,6 +11,7 @@ from exdbsql.engine.mvcc.base.derived_rows import without_keys
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.builds.table_build import Conversion, RowsBuild
 from exdbsql.engine.mvcc.indexing.index_inputs import is_functional, read_positions
+from exdbsql.engine.mvcc.memory_account import MemoryAccount
 from exdbsql.engine.mvcc.places import new_table
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
@@ -70,13 +71,13 @@ class StoreOwner(Protocol):
     """The database state that a new table depends on."""
 
     head: tuple[int, int]
-    memory_limit: int | None
+    memory: MemoryAccount
     in_cluster: bool
 
 
 def new_store(database: StoreOwner, table: Table) -> StoredTable:
     """An empty table for the next version, with the indexes of its constraints."""
-    return new_table(table, database.head[0] + 1, sized=database.memory_limit is not None)
+    return new_table(table, database.head[0] + 1, sized=database.memory.limit is not None)
 
 
 def altered_store(
@@ -108,7 +109,7 @@ def altered_store(
     if change.is_kept:
         renamed = _renamed_indexes(old, table, made, inherited or {})
         return old, indexes_for(old, table, made, renamed, may_fail=may_fail, builder=builder)
-    store = new_table(table, database.head[0] + 1, old.storage.disk, sized=database.memory_limit is not None)
+    store = new_table(table, database.head[0] + 1, old.storage.disk, sized=database.memory.limit is not None)
     without: Collection[Key] = frozenset() if change.has_new_keys else written if is_spilled else frozenset(written)
     if mapping is None or without:  # The table is complete only with the commit's rows, which get the next version.
         store.changed_at += 1

@@ -43,8 +43,8 @@ def execute_in_transaction(database: EngineState, transaction: Transaction, stat
 
 def with_history(database: EngineState, statement: DdlStatement) -> DdlStatement:
     """Set `keeps_history` and `keeps_annotations`. Copy only on a change: a preview knows it by identity."""
-    keeps = database.has_level_4() and not in_startup_schema()
-    annotates = keeps and database.has_level_5() and compiles_current_values()
+    keeps = database.features.has_level_4() and not in_startup_schema()
+    annotates = keeps and database.features.has_level_5() and compiles_current_values()
     is_same = (statement.keeps_history, statement.keeps_annotations) == (keeps, annotates)
     return statement if is_same else replace(statement, keeps_history=keeps, keeps_annotations=annotates)
 
@@ -55,7 +55,7 @@ def _execute(database: EngineState, transaction: Transaction, statement: DdlStat
     if (own := for_temporary(statement, below)) is not None:
         transaction.temporary = execute_temporary(transaction, temporary, _ignoring_padding(own))
         return
-    if database.before_ddl is None or database.before_ddl():
+    if database.features.before_ddl is None or database.features.before_ddl():
         statement = _ignoring_padding(statement)
     else:
         statement = replace(statement, keeps_oids=False)

@@ -2,7 +2,7 @@
 
 1. The *reserve* has room for the next checkpoint, for the memtables of tables on disk, and for small log records.
    A cluster node adds a margin for the commits that are in flight.
-2. While less is available, the database has a *shortage*. :mod:`exdbsql.engine.txn.shared.disk_faults` then refuses
+2. While less is available, the database has a *shortage*. :mod:`exdbsql.engine.txn.shared.faults` then refuses
    writes.
 3. A *ballast* file keeps a part of the reserve from other programs, and counts as available. It is small unless the
    file system is nearly full. It shrinks for each write of the log or of a checkpoint that does not fit.

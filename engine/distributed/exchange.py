@@ -422,7 +422,7 @@ class Exchange:
             with self._database.commit_lock:
                 self._drop(operation)
             self._garbage += installation.garbage.values()
-        self._database.prune()
+        self._database.pruner.prune()
 
     def free_garbage(self) -> None:
         """Free a part of the row versions that large exchanges have replaced."""
@@ -582,7 +582,7 @@ class Exchange:
         def evict(receipts: Receipts) -> Steps[Counts]:
             with closing(eviction.run(receipts)) as steps:
                 counts = yield from self._locked(steps, eviction.check_tables)
-            self._database.prune()
+            self._database.pruner.prune()
             return counts
 
         return evict

@@ -88,7 +88,7 @@ class ExchangeLog:
         """Capture the logged exchanges for a checkpoint, under the commit lock. The records may be read later."""
         self._checkpoints += 1
         position = self._database.head[1]
-        allows_pieces = self._database.sends_keys or not self._database.in_cluster  # feature level 3
+        allows_pieces = self._database.features.sends_keys or not self._database.in_cluster  # feature level 3
         records: list[Iterable[bytes]] = []
         for name, pending in self._pending.items():
             if pending.is_kept:
@@ -145,4 +145,4 @@ class ExchangeLog:
             self._database.history.announce_local()
             Installation(self._database, self._pending[operation], first_dots).complete()
             self._drop(operation)
-        self._database.prune()
+        self._database.pruner.prune()

@@ -23,7 +23,7 @@ from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.garbage import Garbage
 from exdbsql.engine.mvcc.staged_batch import apply_spilled
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn.shared.disk_faults import halting
+from exdbsql.engine.txn.shared.faults import halting
 from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.distribution.shipment import Phase, Progress
@@ -143,7 +143,7 @@ class Installation:
 
     def _apply(self, one: Incoming, writes: dict[Key, Row | None]) -> None:
         with self.garbage[one.store].collecting():
-            self._database.memory_used += one.store.apply(one.store, self._version, writes)
+            self._database.memory.used += one.store.apply(one.store, self._version, writes)
 
     def _publish(self) -> None:
         database = self._database
@@ -154,7 +154,7 @@ class Installation:
             if one.store in self.garbage:
                 self.garbage[one.store].seal(one.writes, one.dots)
             if one.writes:
-                database.unpruned[one.store] = None
+                database.pruner.unpruned[one.store] = None
             if database.is_debug:
                 one.store.check()
         database.head = (self._version, database.head[1])

@@ -122,7 +122,7 @@ class RowMerge:
         self._counting = CounterMerge(table, self._resolver, self._log_conflict) if table.counters else None
         self._newest_wins = table.on_conflict == NEWEST_WINS and not table.counters
         self._is_strict = incoming.store.definition.strict_conflicts
-        self._has_level_3 = database.sends_keys or not database.in_cluster
+        self._has_level_3 = database.features.sends_keys or not database.in_cluster
         self._conflicts = conflicts
         self._compile = partial(exchanges.compile_filter, incoming.store)
         self._theirs = Causality(source, NO_KNOWLEDGE, self._compile)
@@ -331,7 +331,9 @@ class RowMerge:
 
     def _returns(self, dot: Dot, ours: Causality) -> bool:
         """Whether rule 8 applies to an incoming version."""
-        return bool(ours.knowledge.evicted) and is_written_on(ours.node_id, dot) and self._database.has_level_4()
+        return (
+            bool(ours.knowledge.evicted) and is_written_on(ours.node_id, dot) and self._database.features.has_level_4()
+        )
 
     def _replaces(self, keys: Sequence[Key]) -> bool:
         """Whether the source has seen every version that this node has of these rows."""

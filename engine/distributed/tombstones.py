@@ -65,7 +65,7 @@ def sweep(
         cleared &= clearances.cleared_by(node, dots.epoch)
     yield from forget(database, store, [(yield from _cleared_prefix(store, dots, cleared))])
     linked = [node for node in members if node in neighbours]
-    if len(linked) < len(members) and database.sends_keys:  # feature level 3
+    if len(linked) < len(members) and database.features.sends_keys:  # feature level 3
         handed = yield from _cleared_prefix(store, dots, clearances.handed_to(linked))
         yield from _evict(database, store, dots, handed)
 

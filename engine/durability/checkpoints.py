@@ -97,7 +97,7 @@ class Checkpoints:
     ) -> None:
         self.is_under_way = self._is_beginning = False
         self._log, self._database, self._content, self._saves_disk = log, database, content, saves_disk
-        log.may_pad = lambda: database.has_level_4() and not database.disk.reserve.is_nearly_full
+        log.may_pad = lambda: database.features.has_level_4() and not database.disk.reserve.is_nearly_full
         log.on_error = database.disk.damaged_files.note
         self._rest: tuple[CheckpointFile, Generator[bytes, None, None]] | None = None
         self._writing = new_lock()
@@ -132,7 +132,7 @@ class Checkpoints:
             cost.add(before)
             self._cost_s, self._ddl_thread = cost.total_s, get_ident()
 
-        self._database.after_schema_change = count
+        self._database.hooks.after_schema_change = count
         self._cost_s = self._paid_s = 0.0
         self._due_at_s = self._limit_s()
 

@@ -98,7 +98,7 @@ class Gathering:
         while self._writes:
             with database.commit_lock:
                 database.publish([self._writes.popitem()], database.head[1], ())
-                database.prune_locked()
+                database.pruner.prune_locked()
 
 
 @advisory("estimate a size", bool)

@@ -228,4 +228,4 @@ class Replay:
         database = self._database
         with database.commit_lock:
             database.publish(changes, database.head[1], self._dots(dots, changes), merges)
-            database.prune_locked()
+            database.pruner.prune_locked()

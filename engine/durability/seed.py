@@ -48,8 +48,10 @@ class Seed:
             for name, packed in self.tables.items()
             if (store := database.tables[name]).kind in kinds
         ]
-        if database.memory_limit is not None:
-            database.check_growth(changes, database.memory_limit + 1)  # no bound is known, so every row is measured
+        if database.memory.limit is not None:
+            database.memory.check_growth(
+                changes, database.memory.limit + 1
+            )  # no bound is known, so every row is measured
         return changes
 
     def sequences_by_id(self, database: Database) -> dict[int, int]:
@@ -60,7 +62,7 @@ class Seed:
         """Fill the tables of these kinds in a new database."""
         with database.commit_lock:
             database.publish(self.changes(database, kinds), database.applied_position)
-            database.prune_locked()
+            database.pruner.prune_locked()
         database.row_ids.follow(database.tables.values())
 
     def load(self, database: Database) -> None:

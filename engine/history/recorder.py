@@ -42,6 +42,7 @@ from exdbsql.engine.history.records import Position
 from exdbsql.engine.history.segments import Mark, Segment, SegmentFiles
 from exdbsql.engine.history.weights import LSN_SHIFT, LogWeights, Weights
 from exdbsql.engine.history.writer import MOST_QUEUED_BYTES, Item, Owner, Writer
+from exdbsql.engine.log.features import Features
 from exdbsql.engine.log.redo import LoggedChanges, LoggedDatabase, Merge, dots_to_wire, merges_to_wire
 from exdbsql.engine.mvcc.tables.commit_dots import StoreDots
 from exdbsql.schema.errors import BusyError, Error
@@ -77,7 +78,7 @@ class RecordedDatabase(Owner, LoggedDatabase, Protocol):
     dictionary: Dictionary
     supervisor: Supervisor
     clock_us: Callable[[], int]
-    has_level_5: Callable[[], bool]
+    features: Features
     commit_lock: Any
     sequences: Any
 
@@ -226,7 +227,7 @@ class History:
 
     def _commit_time(self) -> int:
         now_us = self._database.clock_us()
-        return now_us if now_us >= self.place.time_us or self._database.has_level_5() else self.place.time_us
+        return now_us if now_us >= self.place.time_us or self._database.features.has_level_5() else self.place.time_us
 
     def _replace_ended_run(self) -> None:
         writer, place = self.writer, self.place
@@ -367,7 +368,9 @@ class History:
     def _weighed(self, mark: Mark, head: list[Any], size: int) -> Mark:
         """Add the weights of a commit with so many bytes to its head, and return its mark with them."""
         (cluster, node), is_entry = mark.weights, head[1]
-        if not (node or self._database.has_level_5()):  # Recovery can replay a commit before it knows the level.
+        if not (
+            node or self._database.features.has_level_5()
+        ):  # Recovery can replay a commit before it knows the level.
             return mark
         of_entry, of_node = 0, size + _BOUNDARY_LSNS >> LSN_SHIFT
         if is_entry:

@@ -33,6 +33,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from typing import TYPE_CHECKING, Any, Final, Protocol, TypeAlias
 
+from exdbsql.engine.log.features import Features
 from exdbsql.engine.log.wal import WriteAheadLog
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
@@ -65,7 +66,7 @@ class LoggedDatabase(Protocol):
 
     head: tuple[int, int]
     in_cluster: bool
-    sends_keys: bool
+    features: Features
 
 
 class Redo:
@@ -234,7 +235,7 @@ def _pairs(mapping: Mapping[int, int]) -> list[tuple[int, int]]:
 
 def spilled_of(database: LoggedDatabase, changes: LoggedChanges) -> dict[int, SpilledWrites]:
     """Return by number the writes that are logged in parts, which needs feature level 3."""
-    if database.in_cluster and not database.sends_keys:
+    if database.in_cluster and not database.features.sends_keys:
         return {}
     return {writes.rows.number: writes for _, writes in changes if type(writes) is SpilledWrites}
 

@@ -20,6 +20,7 @@ from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.disk.key_space import Spaces
 from exdbsql.engine.mvcc.base.advisory_work import advisory
 from exdbsql.engine.mvcc.dots.dot_moves import move_dots
+from exdbsql.engine.mvcc.memory_account import MemoryAccount
 from exdbsql.engine.mvcc.moves import STEP_ROWS, Move, MoveToDisk, MoveToMemory, is_settled
 from exdbsql.engine.mvcc.spill.memory_spaces import MEMORY
 from exdbsql.engine.mvcc.tables.storage import Writes
@@ -48,16 +49,23 @@ _POLL_S: Final = 0.1
 _AFTER_FAILURE_S: Final = 10.0
 
 
+class Pruning(Protocol):
+    """What placement uses of :class:`exdbsql.engine.txn.shared.pruning.Pruner`."""
+
+    unpruned: dict[StoredTable, None]
+    converting: dict[StoredTable, None]
+
+    def prune(self) -> None:
+        """Remove what no snapshot needs."""
+
+
 class Tables(Protocol):
     """The database state that placement uses."""
 
     disk: Disk
     jobs: Scheduler
     head: tuple[int, int]
-    memory_limit: int | None
-    memory_used: int
-    unpruned: dict[StoredTable, None]
-    converting: dict[StoredTable, None]
+    memory: MemoryAccount
     installing: frozenset[StoredTable]
     advance_installation: Callable[[], object]
 
@@ -68,8 +76,9 @@ class Tables(Protocol):
     def commit_lock(self) -> AbstractContextManager[Any]:
         """It is acquired before the lock of the moves."""
 
-    def prune(self) -> None:
-        """Remove what no snapshot needs."""
+    @property
+    def pruner(self) -> Pruning:
+        """It frees the former store of a moved table."""
 
 
 class Placement:
@@ -86,7 +95,7 @@ class Placement:
         self.settings = given or settings.DEFAULT
         if self.settings.default == "disk":
             require_rocksdb("storage = disk")
-        self.spill_bytes = self.settings.spill_bytes(database.memory_limit)
+        self.spill_bytes = self.settings.spill_bytes(database.memory.limit)
         self.rows_until_review = 0
         self._rows_left = 0
         """The rest of a countdown that DDL on empty tables has cut short."""
@@ -105,7 +114,7 @@ class Placement:
         database = self._database
         if database.disk.folder is None or not HAS_ROCKSDB:
             return None
-        return self.settings.budget_bytes(database.memory_limit)
+        return self.settings.budget_bytes(database.memory.limit)
 
     def option_of(self, table: Table) -> StorageOption:
         """Return the option that applies to a table on this node."""
@@ -131,18 +140,18 @@ class Placement:
     @property
     def has_little_memory(self) -> bool:
         """Whether a long replicated log would take the room that large commits need."""
-        return (limit := self._database.memory_limit) is not None and limit < _AMPLE_BYTES
+        return (limit := self._database.memory.limit) is not None and limit < _AMPLE_BYTES
 
     def fits(self, size: int) -> bool:
         """Whether the memory limit leaves room for so many bytes."""
-        return (limit := self._database.memory_limit) is None or self._database.memory_used + size <= limit
+        return (limit := self._database.memory.limit) is None or self._database.memory.used + size <= limit
 
     def open_files(self) -> bool:
         """Try to provide files for a commit whose copies do not fit in memory. A member cannot refuse it later."""
         disk = self._database.disk
         with suppress(DiskError, OSError):
             free = disk_usage(disk.temporary_folder() or gettempdir()).free
-            if HAS_ROCKSDB and free > STAGED_COPIES * (self._database.memory_limit or 0):
+            if HAS_ROCKSDB and free > STAGED_COPIES * (self._database.memory.limit or 0):
                 disk.require_writable()
                 return self.has_files
         return False
@@ -297,7 +306,7 @@ class Placement:
         finally:
             if self.moves.get(store) is move:
                 self.moves.pop(store, None)
-        database.prune()
+        database.pruner.prune()
 
     def _step(self, move: Move) -> bool:
         with self._stepping:
@@ -306,9 +315,9 @@ class Placement:
     def _finish(self, move: Move) -> None:
         database, store, size = self._database, move.store, move.store.size
         move.finish(database.head[0])
-        database.memory_used += store.size - size
-        database.converting.pop(store, None)
-        database.unpruned[store] = None
+        database.memory.used += store.size - size
+        database.pruner.converting.pop(store, None)
+        database.pruner.unpruned[store] = None
         if move.done > STEP_ROWS:
             log.info('table "%s" is now %s', bare_name(store.name), "on disk" if store.is_on_disk else "in memory")
 
@@ -333,7 +342,7 @@ class Placement:
             store = next(filter(is_settled, filter(self._is_published, wanted)), None)
             to_disk = store is not None and not store.is_on_disk
         if store is None or monotonic() < self._retry_at:
-            database.prune()
+            database.pruner.prune()
             return _POLL_S
         try:
             self._move(store, to_disk)

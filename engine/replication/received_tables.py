@@ -162,7 +162,7 @@ def replace_rows(
     """Move a table to disk and call `replace_all`. The caller has the commit lock, and publishes the next version."""
     database.placement.move_now(store)
     replace_all(store, database.head[0] + 1, staged, stand_ins or {})
-    database.unpruned[store] = None
+    database.pruner.unpruned[store] = None
 
 
 def _has_conflicts(staged: SpilledWrites, index: Index, values: Iterable[Any]) -> bool:

@@ -20,7 +20,7 @@ from exdbsql.engine.txn.certifying.claims import Claim, claim_from_wire
 from exdbsql.engine.txn.certifying.history_summary import HistorySummary
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
 from exdbsql.engine.txn.sequence_ledger import Ledger, ledger_from_wire
-from exdbsql.engine.txn.shared.disk_faults import halting
+from exdbsql.engine.txn.shared.faults import halting
 from exdbsql.engine.txn.system.slots import follow_slots
 from exdbsql.schema.dictionary_wire import dictionary_from_wire
 from exdbsql.schema.errors import ProtocolError
@@ -135,7 +135,7 @@ class SnapshotImport:
         with database.commit_lock, halting(database, DiskError):  # `adopt` can refuse before it changes a table.
             dictionary = with_own_column_ids(database.dictionary, self.dictionary)
             adopt(database, dictionary, rows=lambda: self._publish_rows(committed))
-            database.state_replaced_at = database.head[0]
+            database.ddl_versions.state_replaced_at = database.head[0]
             database.sequences.replace(self._sequences, self._sequence_versions)
             database.sequences.ledgers = self._ledgers
             claims = database.certification.claims
@@ -148,7 +148,7 @@ class SnapshotImport:
                     index.created_at = self.position
             review_tables(database)
             follow_slots(database)
-        database.prune()
+        database.pruner.prune()
 
     def _publish_rows(self, committed: Iterable[PreparedCommit]) -> None:
         pending = [one for one in committed if one.is_open]

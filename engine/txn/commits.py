@@ -164,7 +164,7 @@ def check_commit(
 
 def has_checked_snapshot(transaction: Transaction) -> bool:
     """Whether a transaction has checked the constraints that are immediate now, all against its present snapshot."""
-    has_same_timing = transaction._database.deferrable_until <= transaction.snapshot
+    has_same_timing = transaction._database.ddl_versions.deferrable_until <= transaction.snapshot
     return transaction.has_one_snapshot and has_same_timing and not transaction.began_during_ddl
 
 
@@ -242,7 +242,7 @@ def _with_origins(
     transaction: Transaction, store: StoredTable, writes: Mapping[Key, Row | None]
 ) -> Mapping[Key, Row | None]:
     database = transaction._database
-    if database.in_cluster and store.kind is REPLICATED and not database.sends_keys:  # below feature level 3
+    if database.in_cluster and store.kind is REPLICATED and not database.features.sends_keys:  # below feature level 3
         return writes
     origins = {key: origin for key, origin in transaction.origins.get(store, {}).items() if key != origin}
     if departed := transaction.departures.get(store.definition.id):

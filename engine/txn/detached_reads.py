@@ -48,5 +48,5 @@ class SnapshotPin:
         if self.is_open:
             self.is_open = False
             self._engine.snapshots.holders.pop(self, None)
-            if self._engine.unpruned:
-                self._engine.prune()
+            if self._engine.pruner.unpruned:
+                self._engine.pruner.prune()

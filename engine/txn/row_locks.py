@@ -118,7 +118,7 @@ def follow_moves(
     snapshot: int,
 ) -> dict[Key, tuple[Key, Row | None]]:
     """After `lock_rows`, lock the rows that have new primary keys. Return the key and version of each changed row."""
-    if snapshot < txn._database.state_replaced_at and None in changed.values():
+    if snapshot < txn._database.ddl_versions.state_replaced_at and None in changed.values():
         raise constraints.replaced_state_conflict()  # The node has skipped the commits that tell where the row is.
     newest = {key: (key, row) for key, row in changed.items()}
     locked: dict[Key, Key | None] = {}

@@ -239,7 +239,7 @@ def check_reads(database: "EngineState", transaction: SerializableTransaction) -
             raise constraints.missing_table_conflict(store.name)
     if all(store.changed_at <= transaction.snapshot for store in reads):
         return
-    if transaction.snapshot < database.state_replaced_at and any(store.is_on_disk for store in reads):
+    if transaction.snapshot < database.ddl_versions.state_replaced_at and any(store.is_on_disk for store in reads):
         raise constraints.replaced_state_conflict()  # a snapshot replaces such a table without listing its changes
     for store, writes in database.recent.since(transaction.snapshot):
         found = reads.get(store)

@@ -88,7 +88,7 @@ class StartTimes(Protocol):
 
 
 class Released:
-    """What replaces the row versions of a released snapshot (:mod:`exdbsql.engine.txn.shared.idle_snapshots`).
+    """What replaces the row versions of a released snapshot (:mod:`exdbsql.engine.txn.shared.pruning`).
 
     Attributes:
         version: the changes up to this version may have been pruned.
@@ -270,7 +270,12 @@ class Transaction(Reads):
         if store not in self.origins:
             self.origins = {**self.origins, store: {}}
         origins, database = self.origins[store], self._database
-        if self.is_bulk and len(origins) > most_keys(database) and not self.reinsertions and database.has_level_4():
+        if (
+            self.is_bulk
+            and len(origins) > most_keys(database)
+            and not self.reinsertions
+            and database.features.has_level_4()
+        ):
             if self.departures.get(store.definition.id, [])[-1:] != [UNRECORDED]:
                 self.note_departure(store, UNRECORDED)
             return [None] * len(new)
@@ -310,7 +315,7 @@ class Transaction(Reads):
         Raises:
             ConflictError: another transaction has altered a table, and what the snapshot saw of it is gone.
         """
-        if self.snapshot < self._database.rebuilt_at:
+        if self.snapshot < self._database.ddl_versions.rebuilt_at:
             tables = self.definitions.tables
             for name in names:
                 store = tables.get(name)
@@ -332,8 +337,8 @@ class Transaction(Reads):
             self.locker.end_statement()
             if self.newer_rows:
                 self.refresh()
-        if self.bytes_bound and self._database.memory_used + self.bytes_bound > self._database.memory_ceiling:
-            self._database.check_memory(self.overlays, self.bytes_bound)
+        if self.bytes_bound and self._database.memory.used + self.bytes_bound > self._database.memory.ceiling:
+            self._database.memory.check_overlays(self.overlays, self.bytes_bound)
 
     def open_journal(self) -> Journal:
         """Return the journal, which records the changes from now on."""
@@ -379,7 +384,7 @@ class Transaction(Reads):
     @property
     def counts_memory(self) -> bool:
         """Whether the database has a memory limit."""
-        return self._database.memory_limit is not None
+        return self._database.memory.limit is not None
 
     def now(self) -> datetime:
         """now(): the same throughout the transaction."""
@@ -675,8 +680,8 @@ class Transaction(Reads):
             database.snapshots.holders.pop(self, None)
             if not self.has_one_snapshot:
                 database.snapshots.moving.pop(self, None)
-            if database.unpruned:
-                database.prune()
+            if database.pruner.unpruned:
+                database.pruner.prune()
 
     def _ended(self) -> InterfaceError:
         return InterfaceError("this transaction has ended", sqlstate=NO_ACTIVE_SQL_TRANSACTION)

@@ -251,7 +251,7 @@ class _Builder:
             if not replay.is_complete and (is_behind or target.time_us != NEVER or replay.is_blocked):
                 self._warn(f"{subject} are those of {shown(replay.point.time_us)}, where its archived commits end")
             if is_behind:
-                replay.engine.on_doubtful_rows = report
+                replay.engine.hooks.on_doubtful_rows = report
                 head = pack(["head", FORMAT, target.entry, dictionary_to_wire(dictionary)])
                 replay.engine.import_replicated([head, pack(["end", 0])])
             yield from self._section(replay.engine, own[0].node)

@@ -109,7 +109,9 @@ class MendedEngine(Engine):
                     if self._lacks_commits and _UNVERIFIED not in self.losses:
                         self.losses.append(_UNVERIFIED)
             except Exception as problem:
-                if self.failure or (isinstance(problem, OperationalError) and problem.sqlstate[:2] in ("53", "58")):
+                if self.health.failure or (
+                    isinstance(problem, OperationalError) and problem.sqlstate[:2] in ("53", "58")
+                ):
                     raise
                 is_unknown = isinstance(problem, KeyError | ConflictError)
                 skipped["they depend on a lost commit" if is_unknown else describe(problem)] += 1

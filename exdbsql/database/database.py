@@ -92,7 +92,7 @@ class Database:
         self.engine = engine
         engine.name = name
         self.statements = StatementCache(
-            engine, CacheBudget(engine.memory_limit), path=SearchPath(default_database=name)
+            engine, CacheBudget(engine.memory.limit), path=SearchPath(default_database=name)
         )
         self.locks = LockManager(replication)
         engine.exchange.lock_free_rows = self.locks.local.lock_free_rows
@@ -112,15 +112,15 @@ class Database:
         self.pids = Pids[Session](self.node_id or 0)
         self.activity = NodeActivity(self)
         self._sessions = self.pids.sessions.values()
-        engine.on_database_removed = partial(_end_sessions, self._sessions)
-        engine.has_other_writers = partial(_has_other_writers, self._sessions, replication is not None)
+        engine.hooks.on_database_removed = partial(_end_sessions, self._sessions)
+        engine.hooks.has_other_writers = partial(_has_other_writers, self._sessions, replication is not None)
         reclaimer = Reclaimer(engine, self._release_stale_plans)
-        engine.on_discarded, engine.disk.damaged_files.free_discarded = reclaimer.note, reclaimer.collect
+        engine.hooks.on_discarded, engine.disk.damaged_files.free_discarded = reclaimer.note, reclaimer.collect
         if replication is not None:
             replication.forget_plans = self.statements.forget_plans
             if replication.uses_tls:
                 self.certificates.add("cluster", replication.node.certificates)
-        engine.before_ddl = self._prefer_newest_ddl
+        engine.features.before_ddl = self._prefer_newest_ddl
         self._lock = new_reentrant_lock()  # a forgotten connection may be collected, and forgets its session, inside it
         self._closed = self.is_stopping = False
         engine.history.ready()

@@ -61,9 +61,9 @@ class ClusterSeed:
         """
         if self.data.access.admissions and cluster_id != self._cluster_id:
             self._command, self._cluster_id = None, cluster_id
-        if (access := self.data.access if engine.has_level_4() else self._basic_access) != self._access:
+        if (access := self.data.access if engine.features.has_level_4() else self._basic_access) != self._access:
             self._command, self._access = None, access
-        if (marks_checks := engine.has_level_5()) != self._marks_checks:
+        if (marks_checks := engine.features.has_level_5()) != self._marks_checks:
             self._command, self._marks_checks = None, marks_checks
         if engine.applied_position or (self.data == Seed({}, {}) and not marks_checks):
             self._command = None

@@ -53,7 +53,7 @@ from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.large.publication import run_cancellable, spill_for_commit
 from exdbsql.engine.txn.serializable import SerializableTransaction
-from exdbsql.engine.txn.shared.disk_faults import needs_room
+from exdbsql.engine.txn.shared.faults import needs_room
 from exdbsql.engine.txn.transaction import Transaction, goes_through_log
 from exdbsql.replication import commit_ids
 from exdbsql.replication.detached.detachment import Detachment, KeptTables
@@ -151,8 +151,8 @@ class Replication:
         self._start_timeout_s = start_timeout_s
         self._start_deadline = inf
         self.node: Any = None
-        engine.has_level_4 = partial(self._has_level, LEVEL_4_ROWS)
-        engine.has_level_5 = partial(self._has_level, LEVEL_5_FORMS)
+        engine.features.has_level_4 = partial(self._has_level, LEVEL_4_ROWS)
+        engine.features.has_level_5 = partial(self._has_level, LEVEL_5_FORMS)
         self._prepared: dict[bytes, PreparedCommit] = {}
         self._unknown: dict[str, bytes] = {}
         self._tokens = itertools.count()
@@ -216,9 +216,9 @@ class Replication:
             self._start_deadline = monotonic() + self._start_timeout_s
             self.storage.is_cut_off = lambda: not self.node.can_commit()
             self.log.starting = None
-            if self._engine.unreadable is not None:
+            if self._engine.health.unreadable is not None:
                 self.diverged()
-                self.node.await_repair(self.storage.last_own_position, self._engine.unreadable)
+                self.node.await_repair(self.storage.last_own_position, self._engine.health.unreadable)
             else:
                 with self._engine.commit_lock:
                     review_tables(self._engine)
@@ -338,8 +338,8 @@ class Replication:
 
     def detach(self) -> None:
         """Leave without waiting for the others; nothing happens where that was done already."""
-        if self._engine.unreadable is not None:
-            raise self._engine.unreadable.again()
+        if self._engine.health.unreadable is not None:
+            raise self._engine.health.unreadable.again()
         self.node.detach()
         self._engine.exchange.drop_kept()  # where the node has not listened yet, nobody else does that
         if self._detachment is None:
@@ -384,7 +384,7 @@ class Replication:
             self._has_former_changes = False
         discarded.add(detachment.end(discard_to=discarded.folder))
         self.is_ready = self.has_synchronised = False
-        self._engine.sends_keys = False  # It may be another cluster.
+        self._engine.features.sends_keys = False  # It may be another cluster.
         self._set_detachment(None)
         if self.storage is not None:
             self.storage.joined()
@@ -535,7 +535,7 @@ class Replication:
             self.require_quorum()
             if locks is not None and locks.epoch is not None and self.node.feature_level < LOCK_EPOCHS:
                 self.prefer_level(LOCK_EPOCHS)
-            if not self._engine.sends_keys:
+            if not self._engine.features.sends_keys:
                 self._activate_features(transaction)
             spill_for_commit(transaction)
             if transaction.has_spilled:
@@ -644,7 +644,7 @@ class Replication:
     ) -> tuple[PreparedCommit, bytes]:
         """The parts precede the origin's checks, so that few entries lie between those and certification."""
         self._drop_early(ahead)
-        self._engine.sends_keys = True
+        self._engine.features.sends_keys = True
 
         def send_and_rehearse() -> None:
             self._stages.send_rows(token, transaction, rows)
@@ -683,7 +683,7 @@ class Replication:
 
             for form in newer_forms(catalog.base, catalog.dictionary):
                 self.node.require_level(LEVEL_3_DDL, form)
-        self._engine.sends_keys = self.node.feature_level >= ENTRY_INDEX_KEYS
+        self._engine.features.sends_keys = self.node.feature_level >= ENTRY_INDEX_KEYS
 
     def _has_level(self, level: int) -> bool:
         """Recovery begins before there is a node, and the state machine of a detached node is not told the level."""

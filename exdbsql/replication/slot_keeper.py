@@ -76,7 +76,7 @@ class SlotKeeper:
 
     def warn_below_level_5(self, slot: Slot) -> None:
         """Log once for each slot what its consumer can miss."""
-        if not self._engine.has_level_5() and slot.token not in self._warned_of:
+        if not self._engine.features.has_level_5() and slot.token not in self._warned_of:
             self._warned_of.add(slot.token)
             log.warning(
                 'the consumer of replication slot "%s" can lose changes below feature level 5: the changes of a '

@@ -159,9 +159,11 @@ class ReplicatedStateMachine:
         """Set the active feature level, which selects the rules for index expressions in certification."""
         with self._engine.commit_lock:
             index_rules.use_level(self._engine, level)
-            self._engine.records_layouts = level >= LEVEL_3_DDL
+            self._engine.features.records_layouts = level >= LEVEL_3_DDL
             self._engine.sequences.has_versions = level >= logged_sequences.VERSIONS_LEVEL
-            self._engine.sends_keys = self._engine.certification.claims.are_required = level >= ENTRY_INDEX_KEYS
+            self._engine.features.sends_keys = self._engine.certification.claims.are_required = (
+                level >= ENTRY_INDEX_KEYS
+            )
             self.level = level
             self._by_column = level >= COLUMN_BATCHES
             self._has_ranges = level >= SEQUENCE_RANGES
@@ -182,14 +184,19 @@ class ReplicatedStateMachine:
         engine = self._engine
         try:
             engine.disk.is_applying = True
-            outcome = self._apply(index, origin, command) if engine.unreadable is None else None
-            if engine.unreadable is not None:
-                raise engine.unreadable.again()
+            outcome = self._apply(index, origin, command) if engine.health.unreadable is None else None
+            if engine.health.unreadable is not None:
+                raise engine.health.unreadable.again()
         except Exception as problem:
             self.has_failed = True
             error = cannot_apply(f"log entry {index} from node {origin.node_id}", problem)
-            if is_damage(problem) and engine.may_repair and engine.failure is None and self._keep_own_commit(index):
-                engine.unreadable = problem.again()
+            if (
+                is_damage(problem)
+                and engine.health.may_repair
+                and engine.health.failure is None
+                and self._keep_own_commit(index)
+            ):
+                engine.health.unreadable = problem.again()
                 self.stop_serving()
                 raise DamagedStateError(error) from problem
             raise error from problem
@@ -500,7 +507,7 @@ class ReplicatedStateMachine:
         self.stages = state.stages
         self._parts, self.named, self._local_write_tokens = parts, named, local_write_tokens
         self._kept.after_snapshot()
-        self._engine.repaired()
+        self._engine.health.repaired()
         self.has_failed = False
 
     def _prepare_node_local(self, made: Dictionary) -> None:

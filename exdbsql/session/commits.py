@@ -305,7 +305,9 @@ class Committer:
                         locks.exclude_writers(transaction, table_id)
             is_unlocked = locks.waits or all(is_concurrent(step) for step in catalog.steps)
             tables = () if is_unlocked else {*implied_locks(catalog.base, catalog.dictionary), *catalog.altered}
-            if is_unlocked and not locks.waits and self._engine.sends_keys:  # A write would abort a functional index.
+            if (
+                is_unlocked and not locks.waits and self._engine.features.sends_keys
+            ):  # A write would abort a functional index.
                 tables = {one for one, altered in catalog.altered.items() if altered.store.functional_indexes}
             locks.lock_catalog(tables)
             if catalog.merged_from is not None or (locks.waits and catalog.base is not self._engine.dictionary):

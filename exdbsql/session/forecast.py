@@ -49,7 +49,7 @@ class Forecast:
             planned.dictionary is self._plans.catalog.dictionary
             and (transaction is None or not transaction.log or replays_soon(transaction.log))
             and (
-                transaction is None or transaction.snapshot >= self._database.engine.rebuilt_at
+                transaction is None or transaction.snapshot >= self._database.engine.ddl_versions.rebuilt_at
             )  # It may build a table.
             and not (planned.writes and self._write_blocks(planned))
             and self._database.is_at_hand

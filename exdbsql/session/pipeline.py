@@ -364,7 +364,7 @@ class Pipeline:
             self._running.allow()
             if transaction.catalog is not None:
                 transaction.note_reads(planned.read_tables)
-            if transaction.snapshot < self._engine.rebuilt_at:
+            if transaction.snapshot < self._engine.ddl_versions.rebuilt_at:
                 self._check_tables(planned, transaction, None if is_batch else values)
             is_logged = transaction.log is not None
             arguments = (run_logged, block, planned, call, values) if is_logged else (call, transaction, values)
@@ -404,7 +404,7 @@ class Pipeline:
 
     def _check_tables(self, planned: PlannedStatement, transaction: Transaction, values: Any) -> None:
         """Under READ COMMITTED, start over if DDL on a table that is not locked has come just after the snapshot."""
-        is_late = transaction.snapshot < self._engine.altered_at or transaction.takes_locks
+        is_late = transaction.snapshot < self._engine.ddl_versions.altered_at or transaction.takes_locks
         if is_late and transaction.isolation == READ_COMMITTED and not (transaction.catalog or transaction.emptied):
             self._locks.settle()
             self._await_replaced_tables(planned, transaction)
@@ -418,8 +418,8 @@ class Pipeline:
         stores = filter(None, map(self._engine.tables.get, planned.tables))
         if any(store.rebuilt_at > transaction.snapshot for store in stores):
             with self._engine.commit_lock:
-                if self._engine.failure is not None:  # After a halt, the rows never come.
-                    raise self._engine.failure.again()
+                if self._engine.health.failure is not None:  # After a halt, the rows never come.
+                    raise self._engine.health.failure.again()
                 raise DefinitionsChanged
 
     def _execute_alone(
@@ -431,7 +431,7 @@ class Pipeline:
         try:
             if planned.dictionary is not self._plans.catalog.dictionary:
                 raise DefinitionsChanged
-            if transaction.snapshot < self._engine.rebuilt_at:
+            if transaction.snapshot < self._engine.ddl_versions.rebuilt_at:
                 self._await_replaced_tables(planned, transaction)
             running.allow()
             outcome = in_context(call, transaction, values)

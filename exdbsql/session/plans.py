@@ -349,7 +349,7 @@ class SessionPlans:
         replication = self._database.replication
         if replication is None or not replication.has_diverged:
             return False
-        if self._database.engine.is_suspended:  # it has started from damaged files, so all tables are in doubt
+        if self._database.engine.health.is_suspended:  # it has started from damaged files, so all tables are in doubt
             return isinstance(found, PlannedStatement | Copy)
         if isinstance(found, Copy) and found.table:
             store = self.catalog.tables.get(found.table)

@@ -135,7 +135,7 @@ class Session:
         self.block: TransactionBlock = block
         block.early = None if database.replication is None else database.replication.log.early
         restriction = Restriction(
-            "feature level 5", database.engine.has_level_5, in_startup_schema(), self._notice_once
+            "feature level 5", database.engine.features.has_level_5, in_startup_schema(), self._notice_once
         )
         self.restriction = restriction if restriction.is_startup or not restriction.is_met() else None
         guard = self._guard = ConcurrencyGuard(block, self.cancellation, self.restriction, in_cluster=in_cluster)
@@ -175,7 +175,7 @@ class Session:
         self.check_room, self.try_plan = database.watch.check_room, plans.try_plan
         self.mark_provisional, self.is_logged = plans.mark_provisional, self.forecast.is_logged
         self.host = block.given_values.host = SessionHost(self, database, guard, committer)
-        if database.engine.memory_limit is not None:
+        if database.engine.memory.limit is not None:
             self.limit_statements()
 
     def log_in(self, name: str, database: str | None = None) -> None:
@@ -509,7 +509,7 @@ class Session:
         """Put the settings `statement_timeout` and `work_mem` into force."""
         timeout_ms = milliseconds(self.settings.get("statement_timeout"))
         memory_kb = kilobytes(self.settings.get("work_mem"))
-        memory_bytes = memory_kb * 1024 or self._database.watch.default_work_memory(self.engine.memory_limit)
+        memory_bytes = memory_kb * 1024 or self._database.watch.default_work_memory(self.engine.memory.limit)
         limits = Limits(timeout_ms / 1000 if timeout_ms else None, memory_bytes)
         self._database.watch.set(self.cancellation, limits)
         self.block.given_values.work_memory = memory_bytes

@@ -115,7 +115,7 @@ class Utilities:
 
     def _run_savepoint(self, statement: SetSavepoint | Release, sql: str) -> Answer:
         block, timer = self._block, self._timer
-        if block.failed or timer.logs_all or self._engine.allowed_growth is not None:
+        if block.failed or timer.logs_all or self._engine.memory.allowed_growth is not None:
             return self._run_control(statement, sql)
         if timer.untimed_above:
             timer.started = timer.ended = perf_counter()

@@ -266,7 +266,7 @@ class SessionSlots:
 
     def emit(self, transaction: Transaction, is_transactional: bool, prefix: str, data: bytes) -> Lsn:
         """``pg_logical_emit_message``. The result is the current LSN, because a message gets its own at the commit."""
-        if not self._engine.has_level_5():
+        if not self._engine.features.has_level_5():
             hint = "Upgrade all members, and run ALTER CLUSTER UPGRADE."
             raise NotSupportedError("a logical message requires feature level 5", hint=hint)
         database, of_node = self.session.path.database, self.follows_node

@@ -54,11 +54,10 @@ def columns_of(connection, *statements):
 
 
 def sections(types, relations):
-    from exdbsql.schema.model.access import PRIVILEGES  # its path in the release
-    from exdbsql.schema.model.parts import PARTS  # its path in the release
-
     """This runs in the release, which cannot list all its types and relations. It tries those of this version."""
     from exdbsql.schema.base.manifests import extensions  # its path in the release
+    from exdbsql.schema.model.access import PRIVILEGES  # its path in the release
+    from exdbsql.schema.model.parts import PARTS  # its path in the release
 
     yield from {"parts": PARTS, "extensions": extensions(), "objects": PRIVILEGES}.items()
     with exdbsql.connect() as connection:

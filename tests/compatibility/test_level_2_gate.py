@@ -76,7 +76,7 @@ def create(connection, *statements):
 
 def test_the_forms_that_level_2_lacks():
     with exdbsql.connect() as con:
-        con.session.engine.has_level_5 = lambda: False
+        con.session.engine.features.has_level_5 = lambda: False
         create(con, *SCHEMA)
         refused = []
         for text in KNOWN + NEWER:

@@ -19,11 +19,11 @@ def test_tables_made_in_a_transaction_count() -> None:
         con.execute("CREATE TABLE t (id integer PRIMARY KEY, v text)")
         con.executemany("INSERT INTO t VALUES (?, ?)", [(i, "x" * 1000) for i in range(100)])
         con.commit()
-        used = engine.memory_used
+        used = engine.memory.used
         assert used > 100_000
         con.execute("ALTER TABLE t ADD COLUMN w integer DEFAULT 1")
         con.commit()
-        assert engine.memory_used > used
+        assert engine.memory.used > used
         con.execute("DROP TABLE t")
         con.commit()
-        assert engine.memory_used == 0
+        assert engine.memory.used == 0

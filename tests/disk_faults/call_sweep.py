@@ -105,7 +105,7 @@ class Run:
         return database_status(self.database, tables=False).ready or sleep(0.05)  # Callers poll.
 
     def has_stopped(self):
-        return 0 in self.nodes.errors or self.database.engine.failure or self.database.storage._log.has_failed
+        return 0 in self.nodes.errors or self.database.engine.health.failure or self.database.storage._log.has_failed
 
     def execute(self, statement, node=0):
         with closing(self.nodes.databases.get(node, self.database).connect()) as con:

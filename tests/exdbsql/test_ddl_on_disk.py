@@ -141,7 +141,7 @@ def test_a_rewrite_beyond_the_memory_limit_needs_feature_level_3(monkeypatch):
     with connected(monkeypatch, "disk") as sql:
         create(sql, 600)
         engine = sql.__self__._session.engine
-        engine.records_layouts, engine.memory_limit = False, 100_000
+        engine.features.records_layouts, engine.memory.limit = False, 100_000
         with pytest.raises(exdbsql.OperationalError) as caught:
             sql("ALTER TABLE t ALTER few TYPE text")
         assert caught.value.sqlstate == "53200"

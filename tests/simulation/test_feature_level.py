@@ -26,7 +26,9 @@ class Activations(World):
         positions.setdefault(level, core.applied)
         if any(other > level and core.applied >= position for other, position in positions.items()):
             raise Violation(f"node {node.id} has lost the feature level")
-        if isinstance(node.machine, EngineMachine) and node.machine.engine.has_level_5() != (level >= LEVEL_5_FORMS):
+        if isinstance(node.machine, EngineMachine) and node.machine.engine.features.has_level_5() != (
+            level >= LEVEL_5_FORMS
+        ):
             raise Violation(f"the engine of node {node.id} has another feature level")
         if level < SUPPORTED_LEVEL:
             node.replica.submit_feature_level(level + 1)

@@ -6,7 +6,7 @@ import pytest
 
 from exdbsim.engine_machine import EngineMachine
 from exdbsim.runs import first_failure, run_seed
-from exdbsql.engine.txn.shared import idle_snapshots
+from exdbsql.engine.txn.shared import pruning
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.errors import ConflictError
 from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
@@ -39,9 +39,9 @@ class IdleMachine(EngineMachine):
 
 @pytest.fixture(autouse=True)
 def release_always(monkeypatch):
-    monkeypatch.setattr(idle_snapshots, "LEAST_CHANGES", 0)
-    monkeypatch.setattr(idle_snapshots, "CHANGES_PER_SNAPSHOT", 0)
-    monkeypatch.setattr("exdbsql.engine.txn.shared.state._PRUNE_EVERY", 1)
+    monkeypatch.setattr(pruning, "LEAST_CHANGES", 0)
+    monkeypatch.setattr(pruning, "CHANGES_PER_SNAPSHOT", 0)
+    monkeypatch.setattr("exdbsql.engine.txn.shared.pruning._PRUNE_EVERY", 1)
 
 
 @pytest.mark.parametrize("seeds", SEEDS, ids=["few", "many"])
@@ -52,5 +52,5 @@ def test_a_release_loses_no_update(seeds):
 
 @pytest.mark.slow
 def test_unrecorded_stale_keys_are_found(monkeypatch):
-    monkeypatch.setattr(idle_snapshots, "_note_stale_keys", lambda transaction, released: True)
+    monkeypatch.setattr(pruning, "_note_stale_keys", lambda transaction, released: True)
     assert first_failure(range(30), lambda replica: None, IdleMachine, says="the accounts' sum") is not None

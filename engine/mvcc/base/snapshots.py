@@ -55,7 +55,7 @@ class SnapshotRegistry:
 
     The holders in `moving` may read any version from their floor on. It maps each to the earlier snapshots at which its
     statements can still begin a read. No holder needs a version before `least_floor`,
-    which passes the floors of idle transactions (:mod:`exdbsql.engine.txn.shared.idle_snapshots`).
+    which passes the floors of idle transactions (:mod:`exdbsql.engine.txn.shared.pruning`).
     """
 
     __slots__ = ("_kept", "holders", "least_floor", "moving")

@@ -109,7 +109,7 @@ class BatchSearch(NamedTuple):
             lambda results: self.criterion(results, *numbers),
             store.count(),
             lambda key, make: store.storage.cached((self.expression, key), make) if self.is_cached else make(),
-            None if database.memory_limit is None else database.room_for_scans(),
+            None if database.memory.limit is None else database.memory.room_for_scans(),
         )
 
 

@@ -136,7 +136,7 @@ class QueryLocks:
                 sample = batch[::_SAMPLE_STEP]
                 most = min(_MOST_ROWS, 1 + BATCH_BYTES * len(sample) // memory_size(sample))
             if count >= most and self._txn.takes_locks and not self._is_large:
-                self._is_large = count > room_for(self._txn, batch) and self._txn._database.has_level_4()
+                self._is_large = count > room_for(self._txn, batch) and self._txn._database.features.has_level_4()
             if self._txn.given_values.locker is not None:
                 batch = self._locked(batch)
             count += len(batch)
@@ -279,7 +279,7 @@ class SkippingLocks(QueryLocks):
     def _without_obsolete(self, table: LockedTable, rows: list[Row], mode: int) -> list[Row]:
         """Omit the rows that would fail their recheck, such as the jobs that others have finished since the snapshot."""
         changed = changed_rows(self._txn, table.store, list(map(table.key, rows)), mode, self._snapshot)
-        if not changed or table.store.moves or self._snapshot < self._txn._database.state_replaced_at:
+        if not changed or table.store.moves or self._snapshot < self._txn._database.ddl_versions.state_replaced_at:
             return rows
 
         def may_qualify(row: Row) -> bool:

@@ -109,9 +109,9 @@ def _may_stage(transaction: "Transaction", store: StoredTable, rows: int, is_on_
     Below feature level 4, certification lists no staged keys, which aborts more of the other commits.
     """
     database, placement = transaction._database, transaction._database.placement
-    if not database.has_level_4():
+    if not database.features.has_level_4():
         return False
-    if is_on_disk or not database.has_other_writers():
+    if is_on_disk or not database.hooks.has_other_writers():
         return is_on_disk
     if (
         transaction.catalog is not None
@@ -123,7 +123,7 @@ def _may_stage(transaction: "Transaction", store: StoredTable, rows: int, is_on_
     if placement.allows_disk(store.definition):
         return True
     fits = placement.fits(STAGED_COPIES * max(transaction.bytes_bound, rows * ROW_BYTES))
-    return database.allowed_growth is None and (fits or (database.in_cluster and placement.open_files()))
+    return database.memory.allowed_growth is None and (fits or (database.in_cluster and placement.open_files()))
 
 
 def late_run_to_await(database: "EngineState", transaction: "Transaction") -> DotRun | None:

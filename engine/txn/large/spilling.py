@@ -83,7 +83,7 @@ def must_spill(database: "EngineState", table: Table, size: int) -> bool:
     if size <= min(placement.spill_bytes, _EARLY_BYTES) or not placement.allows_disk(table):
         return False
     store = database.tables.get(table.name)
-    if (store is not None and store.is_on_disk) or database.allowed_growth is not None:
+    if (store is not None and store.is_on_disk) or database.memory.allowed_growth is not None:
         return True
     has_grace = size <= _GRACE * placement.spill_bytes and not database.in_cluster
     return size > placement.spill_bytes and (not has_grace or placement.wants_disk(table, size))

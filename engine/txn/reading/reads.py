@@ -13,6 +13,7 @@ from exdbsql.engine.mvcc.base.keys import AFTER, canonical
 from exdbsql.engine.mvcc.base.sorted_set import Bound
 from exdbsql.engine.mvcc.base.versions import ROWS, Key, Row
 from exdbsql.engine.mvcc.indexing.term_search import Matches, StreamedMatches
+from exdbsql.engine.mvcc.memory_account import MemoryAccount
 from exdbsql.engine.mvcc.tables.index import ALL_GROUPS, Index
 from exdbsql.engine.mvcc.tables.inverted_scan import Branch
 from exdbsql.engine.mvcc.tables.shortcuts import SHORT_RANGE
@@ -42,9 +43,7 @@ class ReadState(Protocol):
     """What reads need of :class:`exdbsql.engine.txn.shared.state.EngineState`."""
 
     head: tuple[int, int]
-    memory_limit: int | None
-
-    def room_for_scans(self) -> int: ...
+    memory: MemoryAccount
 
 
 class Reads(View):
@@ -109,7 +108,7 @@ class Reads(View):
     def cached_lists(self, store: StoredTable, *positions: int) -> list[list[Any]] | None:
         """Like `columns`. Return None if the table cannot cache them. The caller then uses a `TableScan`."""
         self.record_scan(store)
-        room = None if self._database.memory_limit is None else self._database.room_for_scans()
+        room = None if self._database.memory.limit is None else self._database.memory.room_for_scans()
         if room is not None and room < store.count() * _POINTER_BYTES and not store.storage.has_cached_rows():
             return None
         return self._lists(store, positions)
@@ -132,7 +131,7 @@ class Reads(View):
         position, values and scale.
         """
         database = self._database
-        room = None if database.memory_limit is None else database.room_for_scans()
+        room = None if database.memory.limit is None else database.memory.room_for_scans()
         found = [store.storage.cached_integers(position, values, scale, room) for position, values, scale in lists]
         made = [numbers for numbers in found if numbers is not None]
         return made if len(made) == len(found) else None
@@ -141,7 +140,7 @@ class Reads(View):
         """Rows and columns from lists that the table keeps; None if they do not have what this transaction sees."""
         self.record_scan(store)
         database = self._database
-        room = None if database.memory_limit is None else database.room_for_scans()
+        room = None if database.memory.limit is None else database.memory.room_for_scans()
         overlay = self.by_table.get(store)
         return store.storage.cached_columns(self.snapshot, positions, None if overlay is None else overlay.writes, room)
 

@@ -172,8 +172,8 @@ class LargeObjects:
         txn = self._txn
         rows: dict[Key, Row | None] = {(self.database, oid, at): (self.database, oid, at, data) for at, data in pages}
         txn.write(self._pages, rows)
-        if txn.bytes_bound and txn._database.memory_used + txn.bytes_bound > txn._database.memory_ceiling:
-            txn._database.check_memory(txn.overlays, txn.bytes_bound)
+        if txn.bytes_bound and txn._database.memory.used + txn.bytes_bound > txn._database.memory.ceiling:
+            txn._database.memory.check_overlays(txn.overlays, txn.bytes_bound)
 
     def _delete_pages(self, oid: int, first: int) -> None:
         for rows in self._batches(self._pages, (self.database, oid), first):

@@ -47,7 +47,9 @@ def check_memory(txn: "Transaction", events: int) -> None:
     """Raise OperationalError 53200 if the writes, the deferred events and so many more pass the memory limit."""
     if txn.counts_memory:
         size = EVENT_BYTES * (events + (txn.deferred_events.total if txn.deferred_events else 0))
-        txn._database.check_growth([(one.store, one.writes) for one in txn.overlays], txn.bytes_bound + size, size)
+        txn._database.memory.check_growth(
+            [(one.store, one.writes) for one in txn.overlays], txn.bytes_bound + size, size
+        )
 
 
 def defer(txn: "Transaction", event: DeferredEvent) -> None:

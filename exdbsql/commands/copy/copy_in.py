@@ -184,10 +184,10 @@ class CopyIn:
         engine = self._session.engine
         if engine.placement.allows_disk(self._table):
             return
-        if engine.memory_limit is not None and engine.memory_used + self._received > engine.memory_limit:
+        if engine.memory.limit is not None and engine.memory.used + self._received > engine.memory.limit:
             self._forget_rows()
-            raise refuse_growth(engine.memory_limit, engine.memory_used, self._received)
-        if engine.allowed_growth is not None and self._received > engine.allowed_growth:
+            raise refuse_growth(engine.memory.limit, engine.memory.used, self._received)
+        if engine.memory.allowed_growth is not None and self._received > engine.memory.allowed_growth:
             self._forget_rows()
             raise refuse_for_lack_of_memory(self._received)
 

@@ -102,7 +102,7 @@ def column_for(session: CommandSession, column: ResultColumn, stored: SqlType) -
     A start-up schema must give the definitions of the releases, which have no domain and no built-in collation.
     """
     domain, collation = column.domain, column.collation if (stored.element or stored).is_text else None
-    if in_startup_schema() or not session.engine.has_level_4():
+    if in_startup_schema() or not session.engine.features.has_level_4():
         domain, collation = None, None if collation and is_collation(collation) else collation
     named = domain and (domain.element or domain)
     if domain and named and session.dictionary.types.get(named.name) == named and domain.base.name == stored.name:
@@ -140,7 +140,7 @@ def _if_valid(session: CommandSession, transaction: Transaction, column: Column,
 
 def storable_type(session: CommandSession, kind: SqlType) -> SqlType:
     """The type of a permanent column for a query's values. Below feature level 3, those of the catalogs become text."""
-    element, has_level_3 = kind.element or kind, session.engine.before_ddl
+    element, has_level_3 = kind.element or kind, session.engine.features.before_ddl
     is_newer = element.is_oid_alias or (element.is_text and element.name in ('"char"', "aclitem"))
     if is_newer and has_level_3 is not None and not has_level_3():
         return array_of(TEXT) if kind.is_array else TEXT

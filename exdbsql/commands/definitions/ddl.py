@@ -139,7 +139,7 @@ def _warn_of_node_local_tables(session: CommandSession, name: str) -> None:
 
 def _for_feature_level(session: CommandSession, statement: DdlStatement) -> DdlStatement:
     """Earlier releases accept and ignore some clauses, so these must neither fail nor activate level 4."""
-    if session.engine.has_level_4() or session.dictionary.publications:
+    if session.engine.features.has_level_4() or session.dictionary.publications:
         return statement
     if (reduced := without_skipped_clauses(statement)) != statement:
         clauses = 'REPLICA IDENTITY, the INCLUDE of a key, COLLATE "C" of a domain, and COMMENT ON SCHEMA public'

@@ -72,11 +72,11 @@ def parse_access(session: CommandSession, statement: AccessText) -> AccessChange
         change = at_time(None if in_startup_schema() else datetime.now(UTC), parser.statement)  # for VALID UNTIL
         reader.expect_end()
     if session.database.replication is not None and not (
-        session.engine.has_level_4() or _is_temporary(session, change)
+        session.engine.features.has_level_4() or _is_temporary(session, change)
     ):
         session.database.replication.read_mark()  # A node that is joining or lagging does not know the level yet.
     # Earlier releases skip what needs level 4, so a script that has it must neither fail nor activate that level.
-    return replace(change, is_basic=not (session.engine.has_level_4() or _revokes(change.action)))
+    return replace(change, is_basic=not (session.engine.features.has_level_4() or _revokes(change.action)))
 
 
 def _is_temporary(session: CommandSession, change: AccessChange) -> bool:

@@ -135,8 +135,8 @@ class Detachment:
         engine = self._engine
         with engine.commit_lock:
             engine.publish([(store, rows) for store, rows in self._before.items() if not store.dropped], engine.head[1])
-            engine.state_replaced_at = engine.head[0]
-        engine.prune()
+            engine.ddl_versions.state_replaced_at = engine.head[0]
+        engine.pruner.prune()
 
 
 @dataclass(slots=True, eq=False)
@@ -165,7 +165,7 @@ class KeptTables:
         self.peers: Callable[[], Receivers] = lambda: Receivers((), {})
         self._engine = engine
         self._kept: list[_SetAside] = []  # the newest first; there are several if a replay starts again
-        engine.on_doubtful_rows = self._report
+        engine.hooks.on_doubtful_rows = self._report
 
     def __bool__(self) -> bool:
         return bool(self._kept)
@@ -182,7 +182,7 @@ class KeptTables:
                     self._take(store, aside)
             if aside.tables:
                 self._kept.insert(0, aside)
-        engine.prune()
+        engine.pruner.prune()
 
     def _take(self, store: StoredTable, aside: _SetAside) -> None:
         engine = self._engine
@@ -303,7 +303,7 @@ class KeptTables:
                 store.distributed.knowledge = known | old.distributed.knowledge
                 store.distributed.floor = merged(store.distributed.floor, old.distributed.floor)
                 store.distributed.conflicts.extend(old.distributed.conflicts, store.distributed.knowledge)
-        engine.prune()
+        engine.pruner.prune()
 
 
 def _restored_rows(old: StoredTable, store: StoredTable) -> Iterator[Writes]:

@@ -24,7 +24,7 @@ from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.placement.sizes import added_bytes, bytes_in_memory
 from exdbsql.engine.txn.altering.doubtful_rows import DoubtfulRows
-from exdbsql.engine.txn.shared.disk_faults import halt
+from exdbsql.engine.txn.shared.faults import halt
 from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.replication.detached.discarded_rows import timestamp, write_durably
 from exdbsql.replication.detached.local_changes import LocalChange, script_of_insertions

@@ -75,11 +75,13 @@ class DamagedStart:
 
     def lose_state(self) -> None:
         """Give up the replicated tables."""
-        self._engine.unreadable = self._engine.unreadable or DiskError(self.reason, sqlstate=DATA_CORRUPTED)
+        self._engine.health.unreadable = self._engine.health.unreadable or DiskError(
+            self.reason, sqlstate=DATA_CORRUPTED
+        )
 
     def refusal(self, why: str) -> DiskError:
         """Return the error that leaves the repair to an operator."""
-        reason = self.reason or (self._engine.unreadable and self._engine.unreadable.message)
+        reason = self.reason or (self._engine.health.unreadable and self._engine.health.unreadable.message)
         return DiskError(f"{reason}; the node cannot repair itself, because {why}", sqlstate=DATA_CORRUPTED, hint=_HINT)
 
     # The checkpoint
@@ -114,7 +116,7 @@ class DamagedStart:
         store = self._engine.tables_by_id[table_id]
         if store.kind is not REPLICATED and self.has_lost_files:
             raise self.refusal(f"these files hold the node-local table {without_prefixes(store.name)}")
-        return store.kind is not REPLICATED or self._engine.unreadable is None
+        return store.kind is not REPLICATED or self._engine.health.unreadable is None
 
     def _explain_missing(self, count: int) -> bool:
         if not self._gaps:
@@ -169,7 +171,7 @@ class DamagedStart:
         if has_log_gap and node_local_stores(engine):
             self.losses.append("the damaged part of the log may have held commits to node-local tables")
         self.lose_state()
-        engine.suspend()
+        engine.health.suspend()
 
     # The snapshot
 

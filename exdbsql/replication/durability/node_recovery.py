@@ -228,7 +228,7 @@ class NodeRecovery:
             if (record := own.take_before(index)) is None:
                 return
             follows_gap = self._gap is not None and own.taken > self._gap[0]
-            is_ahead = bool(follows_gap or self._engine.unreadable) and record[1] > self._engine.applied_position
+            is_ahead = bool(follows_gap or self._engine.health.unreadable) and record[1] > self._engine.applied_position
             try:
                 if is_ahead:
                     for token in self.damage.note_ahead(record, dict(self.replication.with_local_writes())):
@@ -249,7 +249,7 @@ class NodeRecovery:
         self.progress.finish()
         self._engine.logged_runs.clear()
         self._log.on_gap, self._head_piece = None, b""
-        if self.damage.reason or self._engine.unreadable:
+        if self.damage.reason or self._engine.health.unreadable:
             if self._former_changes:
                 raise self.damage.refusal("it has changed replicated rows while it was detached")
             self.damage.finish(dict(self.replication.with_local_writes()), has_log_gap=self._gap is not None)

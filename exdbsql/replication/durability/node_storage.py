@@ -194,7 +194,7 @@ class NodeStorage:
 
     def read(self) -> Saved | None:
         """Return the saved replicated log."""
-        if self._saved is None or self.engine.unreadable is None:
+        if self._saved is None or self.engine.health.unreadable is None:
             return self._saved
         if self._saved.snapshot is not None:
             with_room(self._recovery.load_definitions)
@@ -263,10 +263,10 @@ class NodeStorage:
             self.erase()
         self._saved, self.is_starting = None, False
         self.engine.redo = self._redo
-        self.engine.history.recovered(is_whole=self.engine.unreadable is None)
+        self.engine.history.recovered(is_whole=self.engine.health.unreadable is None)
         if detached:
             self.engine.exchange.drop_kept()
-        elif self.engine.unreadable is None:  # a damaged node ships no rows before its next checkpoint
+        elif self.engine.health.unreadable is None:  # a damaged node ships no rows before its next checkpoint
             self._recovery.write_new_dots(self._redo)
             self._save_former_changes()
         self._checkpoints.start_thread()
@@ -439,7 +439,7 @@ class NodeStorage:
         """Whether a checkpoint is due."""
         if self._is_replaced:
             return not self._replication.keeps_rows
-        if self.is_alone or self.engine.unreadable:
+        if self.is_alone or self.engine.health.unreadable:
             return False
         exchange = self.engine.exchange
         may_begin = not exchange.delays_checkpoint or (exchange.only_awaits_outcomes and self.is_cut_off())
@@ -480,8 +480,8 @@ class NodeStorage:
 
     def erase(self) -> None:
         """Switch to detached storage after the node is removed from the member list."""
-        if self.engine.unreadable is not None:
-            raise self.engine.unreadable.again()
+        if self.engine.health.unreadable is not None:
+            raise self.engine.health.unreadable.again()
         if not self.is_alone:
             self._replication.save_kept_rows()  # the checkpoint replaces their only copy on disk
             self.has_detached_changes, self.is_alone = False, True
@@ -519,7 +519,7 @@ class NodeStorage:
 
     def _saves_disk(self) -> bool:
         """References need feature level 3. A node that has started outside its cluster keeps the form that it found."""
-        return (self.engine.records_layouts and not self.is_starting) or self._log.table_files is not None
+        return (self.engine.features.records_layouts and not self.is_starting) or self._log.table_files is not None
 
     def _content_if_alone(self) -> Callable[[], Content] | None:
         """The checkpoint of a member begins between two entries, so only the replica can begin it."""

@@ -103,7 +103,9 @@ class OutgoingRows:
             for batch in writes.batches():
                 claims = None
                 if has_claims:
-                    claims = IndexKeys(0, CostlyKeys().for_entry(store, batch, self._database.has_level_5()).claimed)
+                    claims = IndexKeys(
+                        0, CostlyKeys().for_entry(store, batch, self._database.features.has_level_5()).claimed
+                    )
                     add_hashes(writes, batch, claims)
                 are_new = (
                     keys.are_new
@@ -128,7 +130,7 @@ class OutgoingRows:
             writes.rejected.clear()  # Only this node has them, so they must not decide the entry (R2).
         tables = tuple(map(without_spilled_rows, write_set.tables))
         rest = WriteSet(write_set.snapshot_position, tables, write_set.read_set, write_set.waivers, write_set.stamp)
-        listed = [True] if are_few(self.tables.values()) and self._database.has_level_4() else []
+        listed = [True] if are_few(self.tables.values()) and self._database.features.has_level_4() else []
         return rest.to_bytes(), [[one, *keys, deletes, *listed] for one, (keys, deletes) in self._outlines.items()]
 
 

@@ -76,7 +76,7 @@ class MemoryBudget:
         if (resident > self._full_bytes or self._wants_release) and now >= self._release_at:
             self._wants_release, started = False, thread_time()
             if resident > self._full_bytes:
-                engine.forget_scans()
+                engine.memory.forget_scans()
                 evict_caches()
                 collect_all(engine.created_at)  # a dropped table is part of reference cycles
             release_free_memory()
@@ -88,11 +88,11 @@ class MemoryBudget:
         reusable = self._reusable_bytes(resident)
         self._has_much_reusable = reusable > self._total_bytes * _MUCH_REUSABLE
         if resident <= self._full_bytes:
-            engine.allowed_growth = None
+            engine.memory.allowed_growth = None
             return resident
         is_exhausted = resident > self._total_bytes * (1 if self._has_much_reusable else _EXHAUSTED)
-        engine.allowed_growth = min(reusable, SMALL_BYTES) if is_exhausted else max(reusable, SMALL_BYTES)
-        engine.memory_ceiling = 0  # fast paths then leave the check to `check_growth`
+        engine.memory.allowed_growth = min(reusable, SMALL_BYTES) if is_exhausted else max(reusable, SMALL_BYTES)
+        engine.memory.ceiling = 0  # fast paths then leave the check to `check_growth`
         if now >= self._warn_at:
             self._warn_at = now + _WARNING_PAUSE_S
             log.warning(
@@ -115,7 +115,7 @@ class MemoryBudget:
 
     def _reusable_bytes(self, resident: int) -> int:
         """Take a sample, and estimate the memory that removed rows have left free within the process."""
-        row_bytes, returned = self._engine.memory_used, max(self._resident_with_room - resident, 0)
+        row_bytes, returned = self._engine.memory.used, max(self._resident_with_room - resident, 0)
         self._room_for_rows -= returned
         self._resident_with_room -= returned
         if row_bytes >= self._room_for_rows:

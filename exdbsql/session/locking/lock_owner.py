@@ -321,9 +321,9 @@ class LockOwner:
             if locks is self._local:
                 outcome = locks.acquire(requests)
             else:
-                if self.lock_timeout_s < inf and _is_timed(requests[0]) and self._engine.has_level_5():
+                if self.lock_timeout_s < inf and _is_timed(requests[0]) and self._engine.features.has_level_5():
                     timer = _LockTimer(self.lock_timeout_s, requests)
-                requests[0].refuses_loans = self.reads_locally and self._engine.has_level_5()
+                requests[0].refuses_loans = self.reads_locally and self._engine.features.has_level_5()
                 outcome = self._running.shielded(locks.acquire, requests)  # The call may run the node's replica.
             if isinstance(outcome, Call):
                 outcome = self._wait(locks, requests, outcome, timer)

@@ -116,7 +116,7 @@ class StatementLocks(LockOwner):
                     continue
                 requests = local if cluster is None or store.kind is not REPLICATED else remote
                 requests.append(request := LockRequest(self.owner, space, missing, mode, waits))
-                request.is_new = wanted == NEW_KEY and self._engine.has_level_5()
+                request.is_new = wanted == NEW_KEY and self._engine.features.has_level_5()
         if local and not self._acquire(self._local, local):
             return False
         if cluster is None or not remote:
@@ -140,13 +140,15 @@ class StatementLocks(LockOwner):
     def _escalate(self, store: StoredTable, single: Need, are_new: bool, is_claim: bool) -> bool:
         """Lock all keys of a space if it is time, and return whether `single` may be released. A claim does not wait."""
         (space, keys, mode), is_expected, self._expects_many = single, self._expects_many, False
-        is_limited = self._engine.memory_limit is not None and self._engine.in_cluster and self._engine.has_level_4()
+        is_limited = (
+            self._engine.memory.limit is not None and self._engine.in_cluster and self._engine.features.has_level_4()
+        )
         if mode == modes.PROBE or not (is_limited or self._engine.placement.allows_disk(store.definition)):
             return False
         needs: list[Need] = [(("unique", space[1]), [_LARGE_WRITER], modes.EXCLUSIVE)] if mode & _WRITING else []
         needs.append((space, [ALL], KEY_SHARE if are_new else mode))
         count, most = len(self._held_keys(space, mode)) + len(keys), self._most_keys
-        if space[0] == modes.EXCLUSION and not self._engine.has_level_4():
+        if space[0] == modes.EXCLUSION and not self._engine.features.has_level_4():
             # An older leader would take ALL for a value. Further values stay unlocked, and the commit checks them.
             return count > most
         if is_expected or sum([len(one) for held in self._held.values() for one in held.values()]) > _SPACES * most:
@@ -256,7 +258,7 @@ class StatementLocks(LockOwner):
         keys = [key for key in keys if key not in self._held_keys(space, mode)]
         if not keys or self._unavailable(transaction, store, keys, mode):
             return not keys
-        position, escalates = self.position, self.waits and self._engine.has_level_4()
+        position, escalates = self.position, self.waits and self._engine.features.has_level_4()
         if not self.lock([(space, keys, mode)], waits=False, escalates=escalates, is_claim=True):
             return False
         if not self.waits and self._changed(transaction, store, keys, mode):  # The last holder has just committed.
@@ -292,7 +294,7 @@ class StatementLocks(LockOwner):
     ) -> dict[Key, bool]:
         """Lock the first `most` free keys. Return whether each key is locked, up to the last one that was examined."""
         cluster, position = self.manager.cluster if store.kind is REPLICATED else None, self.position
-        if not ((cluster is None or self._engine.has_level_5()) and self.count_keys(min(most, len(keys)))):
+        if not ((cluster is None or self._engine.features.has_level_5()) and self.count_keys(min(most, len(keys)))):
             return self._claim_by_halves(transaction, store, keys[:most], mode)
         request = LockRequest(self.owner, rows_of(store), keys, self._claim_mode(mode), False)
         request.most, request.after = most, after

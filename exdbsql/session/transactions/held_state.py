@@ -27,7 +27,7 @@ class HeldState:
 
     def check_growth(self, size: int) -> None:
         """Raise 53200 if the session may not keep a further entry of `size` bytes."""
-        growth = self._engine.allowed_growth
+        growth = self._engine.memory.allowed_growth
         if growth is None:
             return
         allowed = ALLOWED_BYTES if growth else _ALLOWED_WHEN_EXHAUSTED

@@ -34,7 +34,7 @@ def run_restartable(
         if not _is_overtaken(block, planned, transaction, snapshot):
             raise
     else:
-        if engine.altered_at <= snapshot or not (
+        if engine.ddl_versions.altered_at <= snapshot or not (
             planned.writes and _is_overtaken(block, planned, transaction, snapshot)
         ):
             if journal is None and type(outcome) in (int, list) and not block.cursors:
@@ -52,7 +52,7 @@ def _is_overtaken(block: TransactionBlock, planned: PlannedStatement, transactio
     """Whether remote DDL may have affected the statement, and it can run again. Routines can use any table."""
     engine = transaction._database
     with engine.commit_lock:  # waits for the end of the installation
-        has_remote_ddl = engine.own_ddl_at <= snapshot < engine.altered_at
+        has_remote_ddl = engine.ddl_versions.has_only_remote_ddl(snapshot)
     if not has_remote_ddl or block.transaction is not transaction or block.locks.has_lost_locks:
         return False
     return planned.statement.calls_routines or not is_current(block, planned)

@@ -46,7 +46,7 @@ class TemporaryTables:
         copied = _sizes(_beside(after, before))
         if after is not before:
             changes: Changes = [(overlay.store, overlay.writes) for overlay in transaction.overlays]
-            self._engine.check_rewrite(_beside(before, after), _beside(after, before), changes)
+            self._engine.memory.check_rewrite(_beside(before, after), _beside(after, before), changes)
         has_ddl = transaction.catalog is not None
         commit(transaction)
         self.catalog = None if after is None or is_empty(after) else after
@@ -65,10 +65,10 @@ class TemporaryTables:
         with engine.commit_lock:
             for store in stores:
                 store.dropped = True
-                engine.unpruned.pop(store, None)
+                engine.pruner.unpruned.pop(store, None)
                 growth -= _sizes([store])
-            engine.memory_used += growth
-        engine.on_discarded(footprint_of(stores))
+            engine.memory.used += growth
+        engine.hooks.on_discarded(footprint_of(stores))
 
 
 def _before_commit(transaction: Transaction) -> None:

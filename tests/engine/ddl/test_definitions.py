@@ -114,7 +114,7 @@ def test_the_memory_limit_fails_before_commit_and_loses_nothing(make_database: M
     db = make_database(DDL, memory_limit=60_000)
     store = db.tables["t"]
     write(db, "t", *((n, "x" * 100) for n in range(100)))
-    used = db.memory_used
+    used = db.memory.used
     assert 20_000 < used < 60_000
     txn = db.begin()
     writing(txn).insert(store, (1000, "small"))
@@ -129,9 +129,9 @@ def test_the_memory_limit_fails_before_commit_and_loses_nothing(make_database: M
     for _ in range(5):
         write(db, "t", *((n, "y" * 100) for n in range(100)))
     write(db, "t", delete=(1000,))
-    assert db.memory_used == used, "the account does not drift"
+    assert db.memory.used == used, "the account does not drift"
     write(db, "t", delete=tuple(range(100)))
-    assert db.memory_used == 0
+    assert db.memory.used == 0
 
 
 @pytest.mark.memory_store

@@ -198,7 +198,7 @@ class Run:
         totals = self.sql("SELECT count(*), coalesce(sum({id} * {a}), 0) FROM t").fetchone()
         assert totals == (len(products), sum(products))
         self.engine.tables["t"].check()
-        assert self.engine.memory_used == self.engine.tables["t"].size
+        assert self.engine.memory.used == self.engine.tables["t"].size
 
 
 def ordered_indexes(store):

@@ -280,7 +280,7 @@ def test_a_large_commit_records_the_totals_of_its_replay_in_steps(tmp_path, monk
     monkeypatch.setattr("exdbsql.engine.txn.large.publication.MOST_UNSTAGED", 20)
     with closing(exdbsql.connect(tmp_path / "live")) as con:
         con.autocommit, engine = True, con.session.engine
-        monkeypatch.setattr(engine, "has_other_writers", lambda: True)
+        monkeypatch.setattr(engine.hooks, "has_other_writers", lambda: True)
         con.execute(TABLE.format("int", ""))
         for number, script in enumerate(LARGE_CHANGES):
             assert_totals_are_late(con, monkeypatch, script)

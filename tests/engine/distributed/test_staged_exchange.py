@@ -48,7 +48,7 @@ class Node:
         yield from self.exchange.finish("op", True)
 
     def assert_clean(self):
-        self.engine.prune()
+        self.engine.pruner.prune()
         self.exchange.free_garbage()
         assert not (self.exchange._pending or self.exchange._garbage or self.engine.snapshots.holders)
         for store in self.engine.tables.values():

@@ -164,7 +164,7 @@ def test_a_commit_needs_no_room_for_padding(log, monkeypatch):
 def test_a_database_pads_a_long_log_at_level_4(tmp_path, level):
     with closing(exdbsql.connect(folder := tmp_path / "live")) as con:
         con.autocommit = True
-        con.session.engine.has_level_4 = lambda: level == 4
+        con.session.engine.features.has_level_4 = lambda: level == 4
         con.execute("CREATE TABLE t (body text)")
         assert segment(folder).stat().st_size < 4096
         for _ in range(40):

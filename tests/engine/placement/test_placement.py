@@ -55,7 +55,7 @@ def test_the_largest_table_moves_and_grows_beyond_the_limit(database, sql):
         sql(f"CREATE TABLE {table} (id int PRIMARY KEY, n int, note text UNIQUE)")
         fill(sql, table, count)
     assert places(database) == {"small": "memory", "large": "disk"}
-    assert database.engine.memory_used == database.engine.table("small").size
+    assert database.engine.memory.used == database.engine.table("small").size
     assert sql("SELECT count(n), max(id) FROM large").fetchall() == [(15_000, 14_999)]
     before = database_status(database).disk
     for _ in range(3):
@@ -84,9 +84,9 @@ def test_ddl_within_the_memory_limit_keeps_the_scan_caches_of_other_tables(datab
     fill(sql, "t", 1000)
     for _ in range(2):
         sql("SELECT sum(n) FROM t")
-    cached = database.engine.scan_bytes
+    cached = database.engine.memory.scan_bytes
     sql("CREATE TABLE other (id int)")
-    assert database.engine.scan_bytes == cached > 0
+    assert database.engine.memory.scan_bytes == cached > 0
 
 
 def test_a_table_that_must_stay_in_memory_meets_the_limit(database, sql):

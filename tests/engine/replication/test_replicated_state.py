@@ -256,7 +256,7 @@ def away_and_back(
 ) -> tuple[Database, int]:
     """A node with rows of its own takes over a state in which their tables were altered; the node, and its former origin."""
     source, target = make_database(SPREAD), make_database(SPREAD)
-    source.records_layouts = has_layouts
+    source.features.records_layouts = has_layouts
     for db, node_id in ((source, 1), (target, 2)):
         db.enter_cluster(node_id, 7)
     txn = target.begin()
@@ -389,7 +389,7 @@ def test_column_ids_of_another_cluster_are_not_trusted(make_database: Make) -> N
     apply_ddl(target, 1, "alter table here add ours integer")
     target.publish([(target.tables["here"], {1: (1, 2)})], 1)
     reported = []
-    target.on_doubtful_rows = lambda definitions, rows: reported.extend(rows)
+    target.hooks.on_doubtful_rows = lambda definitions, rows: reported.extend(rows)
     target.import_replicated(source.export_replicated())
     assert not target.tables["here"].rows_at()
     assert [(one.fate, one.store.rows_at()) for one in reported] == [("discarded", {1: (1, 2)})]

@@ -44,7 +44,7 @@ def test_an_entry_below_level_3_has_the_released_form_and_its_moves_are_guessed(
 
 
 def test_a_commit_in_parts_keeps_its_moves(database):
-    database.in_cluster = database.sends_keys = True
+    database.in_cluster = database.features.sends_keys = True
     waiter = database.begin()
     entry = database.prepare_commit(changed(database, "UPDATE t SET id = 4 - id")).to_bytes()
     assert database.apply_write_set(1, 2, put_together([], [], WriteSet.from_bytes(entry)), None) is None

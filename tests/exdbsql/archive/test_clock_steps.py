@@ -32,7 +32,7 @@ def await_backup(archive, con, clock):
 @pytest.mark.parametrize("has_level_5", [False, True])
 def test_a_clock_that_was_ahead(archive, clock, has_level_5, ahead):
     with archive.connect() as con:
-        con.session.engine.has_level_5 = lambda: has_level_5
+        con.session.engine.features.has_level_5 = lambda: has_level_5
         archive.write(con, CREATE)
         earlier = clock.now()
         archive.write(con, *inserts(1))
@@ -56,7 +56,7 @@ def test_a_clock_that_was_ahead(archive, clock, has_level_5, ahead):
 @pytest.mark.parametrize("has_level_5", [False, True])
 def test_a_clock_that_was_behind(archive, clock, has_level_5):
     with archive.connect() as con:
-        con.session.engine.has_level_5 = lambda: has_level_5
+        con.session.engine.features.has_level_5 = lambda: has_level_5
         archive.write(con, CREATE, *inserts(1))
         moment = clock.now()
         with clock.stepped(-2 * HOUR):

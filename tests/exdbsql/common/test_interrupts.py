@@ -145,7 +145,7 @@ def test_temporary_tables(database: Database, query: Query) -> None:
         assert query(con, "SELECT count(*) FROM kept WHERE a < 0") == [(0,)]
     assert number > 10
     con.close()
-    assert not database.engine.unpruned
+    assert not database.engine.pruner.unpruned
 
 
 def test_a_connection_over_the_network_outlives_it(service: SqlService) -> None:

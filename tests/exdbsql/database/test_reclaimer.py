@@ -106,7 +106,7 @@ def test_storage_is_freed_beside_idle_sessions_with_prepared_statements(database
         use(con)
     for sql in statements.split("; "):
         owner.execute(sql)
-    while database.engine.converting:
+    while database.engine.pruner.converting:
         database.engine.begin().rollback()
     eventually(lambda: not strays(made, database))
 

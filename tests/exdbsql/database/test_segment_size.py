@@ -68,7 +68,7 @@ def test_a_write_past_the_limit_is_refused(db, kind, way, type_name):
     assert con.execute("SELECT * FROM t ORDER BY id").fetchall() == [(n, None) for n in range(1, 51)]
     con.execute("UPDATE t SET v = ? WHERE id = 1", (VALUES[type_name],))
     con.execute("DELETE FROM t")
-    assert db.engine.memory_used == 0
+    assert db.engine.memory.used == 0
 
 
 def test_a_stored_database_over_its_limit_opens_and_shrinks(tmp_path):
@@ -101,10 +101,10 @@ def test_ddl_is_checked_before_the_cluster_log_and_never_when_applied(db):
     connected(db).execute("CREATE TABLE t AS SELECT generate_series(1, 50) AS id")
     text = f"ALTER TABLE t ADD v jsonb DEFAULT '{VALUES['jsonb']}'"
     assert "exceeds the limit" in str(apply_ddl(db.engine, 1, text))
-    db.engine.memory_limit = None  # as on an origin without a limit
+    db.engine.memory.limit = None  # as on an origin without a limit
     transaction = db.engine.begin()
     execute_ddl(transaction, text)
     prepared = db.engine.prepare_commit(transaction)
-    db.engine.memory_limit = LIMIT
+    db.engine.memory.limit = LIMIT
     assert apply_prepared(db.engine, 1, prepared) is None
-    assert db.engine.memory_used > LIMIT
+    assert db.engine.memory.used > LIMIT

@@ -185,9 +185,9 @@ def test_the_cache_is_counted_and_evicted(con, monkeypatch):
     engines, create = [], batch_forms.BatchSearch._request
     monkeypatch.setattr(batch_forms.BatchSearch, "_request", lambda s: engines.append(s.txn._database) or create(s))
     check(con, NEAREST)
-    assert engines[0].scan_bytes > 200 * (4 * 4 + 40)
-    engines[0].forget_scans()
-    assert engines[0].scan_bytes == 0
+    assert engines[0].memory.scan_bytes > 200 * (4 * 4 + 40)
+    engines[0].memory.forget_scans()
+    assert engines[0].memory.scan_bytes == 0
     check(con, NEAREST)
 
 

@@ -31,7 +31,7 @@ class Engines:
         self.origin = self.all[0]
         for node, engine in enumerate(self.all if count > 1 else ()):
             engine.enter_cluster(node, 1)
-            engine.sends_keys = engine.certification.claims.are_required = True
+            engine.features.sends_keys = engine.certification.claims.are_required = True
         for sql in ddl:
             self.commit(sql)
 
@@ -169,6 +169,6 @@ def test_no_session_sees_the_old_keys_of_an_entry_that_aborts(monkeypatch):
 def test_an_entry_with_ddl_and_without_keys_is_compared_with_all_rows():
     engines = Engines(2, TABLE, "ALTER TABLE t ADD EXCLUDE (repeat(body, 2) WITH =) INITIALLY DEFERRED")
     for engine in engines.all:
-        engine.sends_keys = engine.certification.claims.are_required = False
+        engine.features.sends_keys = engine.certification.claims.are_required = False
     engines.commit("INSERT INTO t VALUES (1, 'a')")
     assert engines.apply(engines.prepare("CREATE TABLE u (id int)", "INSERT INTO t VALUES (2, 'a')")) == "23P01"

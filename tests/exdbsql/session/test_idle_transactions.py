@@ -6,7 +6,7 @@ from contextlib import ExitStack, closing
 import pytest
 
 import exdbsql
-from exdbsql.engine.txn.shared import idle_snapshots
+from exdbsql.engine.txn.shared import pruning
 from exdbsql.session.locking.priority import Losses
 from tests.interleaving import at_each_line, intruders
 
@@ -31,9 +31,9 @@ def outcome(con, sql):
 
 
 def release_always(monkeypatch, *, always=True):
-    monkeypatch.setattr(idle_snapshots, "LEAST_CHANGES", 0 if always else 10**9)
-    monkeypatch.setattr(idle_snapshots, "CHANGES_PER_SNAPSHOT", 0)
-    monkeypatch.setattr("exdbsql.engine.txn.shared.state._PRUNE_EVERY", 1)
+    monkeypatch.setattr(pruning, "LEAST_CHANGES", 0 if always else 10**9)
+    monkeypatch.setattr(pruning, "CHANGES_PER_SNAPSHOT", 0)
+    monkeypatch.setattr("exdbsql.engine.txn.shared.pruning._PRUNE_EVERY", 1)
 
 
 @pytest.fixture
@@ -76,7 +76,7 @@ def test_an_idle_transaction_does_not_keep_a_truncated_table(database, other, co
     con.execute("SELECT 1")
     other.execute("INSERT INTO t (id) SELECT generate_series(1000, 6000)")
     other.execute("TRUNCATE t")
-    assert not database.engine.unpruned
+    assert not database.engine.pruner.unpruned
 
 
 def test_a_commit_ends_the_snapshot_that_its_routine_has_moved(database, other):

@@ -42,7 +42,7 @@ def write_config(folder, keys):
 )
 def test_the_limits_follow_from_the_configuration(tmp_path, keys, rows, statements):
     with open_configured(load_config(write_config(tmp_path, keys))) as database:
-        assert database.engine.memory_limit == rows
+        assert database.engine.memory.limit == rows
         assert database.watch.default_work_memory(rows) == statements
 
 
@@ -77,7 +77,7 @@ def test_a_full_node_refuses_growth_and_recovers(tmp_path, monkeypatch):
 
         def reach(megabytes, allowed):
             size[0] = megabytes
-            eventually(lambda: database.engine.allowed_growth == allowed)
+            eventually(lambda: database.engine.memory.allowed_growth == allowed)
 
         large = "INSERT INTO t SELECT n, repeat('x', 1000) FROM generate_series(10, 3000) n"
         reach(850, MB)
@@ -178,25 +178,25 @@ def test_the_watchdog_knows_the_command_that_removes_rows(database, monkeypatch)
     ],
 )
 def test_a_full_node_reuses_the_memory_of_removed_rows(monkeypatch, samples, allowed):
-    engine = SimpleNamespace(forget_scans=lambda: None)
+    engine = SimpleNamespace(memory=SimpleNamespace(forget_scans=lambda: None))
     budget = memory_budget.MemoryBudget(engine, 1000 * MB)
     budget._release_at = float("inf")
     for resident, rows in samples:
         monkeypatch.setattr(memory_budget, "resident_bytes", lambda resident=resident: resident * MB)
-        engine.memory_used = rows * MB
+        engine.memory.used = rows * MB
         budget.enforce()
-    assert engine.allowed_growth == allowed * MB
+    assert engine.memory.allowed_growth == allowed * MB
     if samples[-1][0] > 900:
         assert budget.is_scarce(samples[-1][0] * MB, "INSERT") == (allowed <= 1)
 
 
 def test_free_memory_is_returned_between_two_collections(monkeypatch):
-    size, engine = [850 * MB], SimpleNamespace(memory_used=0)
+    size, engine = [850 * MB], SimpleNamespace(memory=SimpleNamespace(used=0))
     monkeypatch.setattr(memory_budget, "resident_bytes", lambda: size[-1])
     monkeypatch.setattr(memory_budget, "release_free_memory", lambda: size.append(500 * MB))
     budget = memory_budget.MemoryBudget(engine, 1000 * MB)
     budget._release_at = float("inf")
-    assert (budget.enforce(), engine.allowed_growth) == (500 * MB, None)
+    assert (budget.enforce(), engine.memory.allowed_growth) == (500 * MB, None)
 
 
 @pytest.mark.slow

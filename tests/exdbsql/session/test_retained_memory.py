@@ -116,7 +116,7 @@ def test_a_full_node_evicts_large_caches_before_it_refuses_writes(database, sess
     monkeypatch.setattr(memory_budget, "resident_bytes", lambda: 99 * MB if cached else 10 * MB)
     memory_budget.MemoryBudget(database.engine, 100 * MB).enforce()
     assert not cached
-    assert database.engine.allowed_growth is None
+    assert database.engine.memory.allowed_growth is None
 
 
 def test_eviction_spares_small_caches(session):
@@ -145,14 +145,14 @@ def test_a_session_cannot_hoard_on_a_full_node(database, session, script):
                 session.run(sql)
         session.run("COMMIT")
 
-    database.engine.allowed_growth = MB
+    database.engine.memory.allowed_growth = MB
     run(0, 2)
     with pytest.raises(exdb.OperationalError, match="this session holds too much") as caught:
         run(2, 50)
     assert caught.value.sqlstate == "53200"
     for sql in ("ROLLBACK", "SET statement_timeout = 0", "UNLISTEN *", "RESET ALL", "DEALLOCATE ALL"):
         session.run(sql)
-    database.engine.allowed_growth = None
+    database.engine.memory.allowed_growth = None
     run(100, 50)
 
 
@@ -162,7 +162,7 @@ def test_named_statements_and_portals_cannot_hoard_on_a_full_node(database, sess
     executor.is_in_pool = True
     handler = MessageHandler(executor, Output(session, Mock()), MB)
     session.run("BEGIN")
-    database.engine.allowed_growth = MB
+    database.engine.memory.allowed_growth = MB
     data, long = message(b"P", b"\0SELECT $1\0\0\0"), LONG[:5000].encode()
     for n in range(10):
         if kind == "statements":

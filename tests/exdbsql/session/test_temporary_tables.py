@@ -65,22 +65,22 @@ def test_the_memory_comes_back(query: Query) -> None:
         con.autocommit = True
         con.execute("CREATE TEMP TABLE mine (a integer PRIMARY KEY, b text)")
         con.executemany("INSERT INTO mine VALUES (?, ?)", [(n, "x" * 100) for n in range(1000)])
-        used = engine.memory_used
+        used = engine.memory.used
         assert used > 100_000
         con.execute("ALTER TABLE mine ADD COLUMN c integer DEFAULT 1")
         con.execute("BEGIN")
         con.execute("ALTER TABLE mine DROP COLUMN b")
         con.execute("INSERT INTO mine VALUES (5000, 1)")
         con.execute("ROLLBACK")
-        assert used < engine.memory_used < used * 1.5
+        assert used < engine.memory.used < used * 1.5
         con.execute("CREATE TEMP TABLE more AS SELECT * FROM mine")
         con.execute("DROP TABLE more")
         con.close()
         del con
         gc.collect()
-        assert engine.memory_used == 0
+        assert engine.memory.used == 0
         assert [o for o in gc.get_objects() if isinstance(o, StoredTable) and o.name in ("mine", "more")] == []
-        assert not engine.unpruned
+        assert not engine.pruner.unpruned
         assert len(engine.snapshots) == 0
 
 
@@ -96,7 +96,7 @@ def test_a_client_that_vanishes(database: Database, service: SqlService) -> None
         time.sleep(0.01)
     assert database.n_sessions == 0
     gc.collect()
-    assert not database.engine.unpruned
+    assert not database.engine.pruner.unpruned
     assert "mine" not in database.engine.tables
 
 
@@ -169,7 +169,7 @@ def test_a_cluster_knows_nothing_of_them(nodes: list[Database], log: Any, query:
         con.commit()
     assert query(con, "SELECT count(*) FROM mine, copy") == [(3,)]
     con.close()
-    assert not nodes[0].engine.unpruned
+    assert not nodes[0].engine.pruner.unpruned
 
 
 def test_an_outcome_that_is_known_later(nodes: list[Database], log: Any, query: Query) -> None:

@@ -94,7 +94,7 @@ def test_ddl_that_arrives_in_a_snapshot(script, has_ids, is_kept):
     permanent, _, temporary = SETUP.partition("CREATE TEMP")
     with Database("db", Engine(Dictionary())) as source, Database("db", Engine(Dictionary())) as target:
         for database in (source, target):
-            database.engine.records_layouts = has_ids
+            database.engine.features.records_layouts = has_ids
             run(database.connect(), f"{permanent} ALTER TABLE s.two DROP a, ADD a int DEFAULT 3")
         con = target.connect()
         run(con, f"CREATE TEMP {temporary}")
@@ -148,7 +148,7 @@ def test_definitions_keep_their_objects(owner, connect, query, definition, scrip
 @pytest.mark.parametrize("script", KEEPING[8:11])
 def test_a_view_follows_renames_that_change_oids(script):
     with Database("db", Engine(Dictionary())) as database:
-        database.engine.before_ddl = lambda: False  # The answer of a cluster at an earlier feature level.
+        database.engine.features.before_ddl = lambda: False  # The answer of a cluster at an earlier feature level.
         run(con := database.connect(), SETUP)
         run(database.connect(), f"BEGIN; {script}; COMMIT")
         assert not database.engine.dictionary.oids

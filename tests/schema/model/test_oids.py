@@ -64,13 +64,13 @@ def test_a_renamed_database_keeps_its_objects(con):
 
 
 def test_a_rename_records_nothing_below_feature_level_3(con):
-    con.session.engine.before_ddl = lambda: False
+    con.session.engine.features.before_ddl = lambda: False
     con.execute("ALTER TABLE a RENAME TO b")
     assert not con.session.dictionary.oids
 
 
 def test_feature_level_3_has_only_the_seeds_that_its_release_maintains(con):
-    con.session.engine.has_level_4 = lambda: False
+    con.session.engine.features.has_level_4 = lambda: False
     con.execute("ALTER TABLE a ADD UNIQUE (x)")
     con.execute("ALTER TABLE a ADD PRIMARY KEY (x)")
     con.execute("CREATE TYPE e AS ENUM ('old')")

@@ -61,7 +61,7 @@ class PlacedDurableExchanges(PlacedExchanges, DurableExchanges):
         kept_records = ExchangeLog.kept_records
 
         def in_either_form(exchange):
-            with patch.object(exchange._database, "sends_keys", self.seed % 2 == 1):
+            with patch.object(exchange._database.features, "sends_keys", self.seed % 2 == 1):
                 return kept_records(exchange)
 
         with (

@@ -125,13 +125,13 @@ def test_memory_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     engine = con._session.engine  # type: ignore[attr-defined]  # the embedded kind
     for _ in range(2):
         con.execute("SELECT sum(v) FROM t").fetchall()
-    before = engine.scan_bytes
+    before = engine.memory.scan_bytes
     scans = engine.tables["t"].storage._scans
     assert scans is not None
     (made,) = [made for _, made, _ in scans.fixed.values()]
     scans.fixed.clear()
     assert made is not None
-    assert before - engine.scan_bytes == 1000 * fixed_point.BYTES
+    assert before - engine.memory.scan_bytes == 1000 * fixed_point.BYTES
     values = scans.lists[1][1]
     store = engine.tables["t"]
     assert [store.storage.cached_integers(1, values, 2, room) for room in (10**9, 10**4, 10**9)] == [

@@ -9,7 +9,7 @@ import pytest
 import exdbsql
 from exdbsql.engine.ddl.remote_ddl import _check_unchanged
 from exdbsql.engine.mvcc import old_snapshots
-from exdbsql.engine.txn.shared import state
+from exdbsql.engine.txn.shared import pruning
 from exdbsql.monitoring.status import database_status
 from exdbsql.schema.errors import ConflictError
 from exdbsql.shell.render.status import status_lines
@@ -21,7 +21,7 @@ ROWS = 300
 def connect(tmp_path, monkeypatch):
     monkeypatch.setattr(old_snapshots, "REVIEW_BYTES", 1)
     monkeypatch.setattr(old_snapshots, "MOST_POSTPONEMENTS", 0)
-    monkeypatch.setattr(state, "_PRUNE_EVERY", 1)
+    monkeypatch.setattr(pruning, "_PRUNE_EVERY", 1)
     with ExitStack() as stack:
 
         def connect(*statements):

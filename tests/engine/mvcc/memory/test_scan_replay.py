@@ -175,7 +175,7 @@ def test_lists_count_as_memory_and_make_room_for_rows() -> None:
     reader = database.begin()
     check(reader, store)
     assert database.stats()["memory_used"] > used + 1000 * 3 * 32
-    database.memory_limit = used + 60_000
+    database.memory.limit = used + 60_000
     transaction = database.begin()
     for key in range(1000, 1100):
         writing(transaction).insert(store, (key, 1, 1.0))
@@ -183,7 +183,7 @@ def test_lists_count_as_memory_and_make_room_for_rows() -> None:
     transaction.commit()
     assert store.storage._scans is None
     check(database.begin(), store)
-    assert database.stats()["memory_used"] <= database.memory_limit
+    assert database.stats()["memory_used"] <= database.memory.limit
     with pytest.raises(OperationalError):
         transaction = database.begin()
         for key in range(1100, 2000):

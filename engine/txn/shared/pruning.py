@@ -1,5 +1,6 @@
-"""Lets pruning pass the snapshots of READ COMMITTED transactions that are between two statements.
+"""Removes the row versions that no open snapshot needs. Commits and ending readers do this under the commit lock.
 
+Pruning can pass the snapshot of a READ COMMITTED transaction that is between two statements (`IdleSnapshots`).
 The next statement of such a transaction takes a new snapshot. The old one serves only to find the written rows that
 others have changed. When old versions accumulate, the pruning thread finds these *stale* keys and *releases* the snapshot.
 
@@ -16,7 +17,9 @@ others have changed. When old versions accumulate, the pruning thread finds thes
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
+from exdbsql.engine.mvcc.old_snapshots import OldSnapshots
 from exdbsql.engine.mvcc.tables.overlay import changed_among
+from exdbsql.engine.mvcc.tables.table import StoredTable, footprint_of
 from exdbsql.engine.txn.transaction import Released, Transaction
 from exdbsql.schema.errors import Error
 from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
@@ -24,11 +27,91 @@ from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
 if TYPE_CHECKING:
     from exdbsql.engine.txn.shared.state import EngineState
 
+_FEW_CHAINS: Final = 64
+_PRUNE_EVERY: Final = 16
+"""While snapshots are open and no table has old versions of more than `_FEW_CHAINS` rows, few versions prune."""
+
 LEAST_CHANGES: Final = 48
 CHANGES_PER_SNAPSHOT: Final = 16
 """A release visits every snapshot. It waits for so many changed rows, so its cost for each is constant."""
 
 _MANY_INTERVALS: Final = 8
+
+
+class Pruner:
+    """Tracks the tables with old row versions or rows of an earlier layout, and decides when to clean them.
+
+    Attributes:
+        unpruned: tables that retain old row versions, and the first of `converting`.
+        converting: the tables with rows of an earlier layout. Each pruning takes a step for one of them.
+        is_wanted: a snapshot ended during a commit, which must prune after it releases the lock.
+    """
+
+    __slots__ = ("_database", "_old_snapshots", "_snapshots", "converting", "idle_snapshots", "is_wanted", "unpruned")
+
+    def __init__(self, database: "EngineState") -> None:
+        self.unpruned: dict[StoredTable, None] = {}
+        self.converting: dict[StoredTable, None] = {}
+        self.is_wanted = False
+        self.idle_snapshots = IdleSnapshots()
+        self._database = database
+        self._snapshots = database.snapshots
+        self._old_snapshots = OldSnapshots(database.disk, database.snapshots)
+
+    def prune(self) -> None:
+        """Remove row versions that no snapshot needs, or leave that to a commit in progress."""
+        self.is_wanted = True
+        while self.is_wanted and not self._database.commit_lock.locked():
+            with self._database.commit_lock:
+                self.is_wanted = False
+                self.prune_if_worthwhile()
+
+    def prune_if_worthwhile(self) -> None:
+        """Prune at intervals, or if a table has many old versions. The caller holds the commit lock."""
+        version, rebuilt_at = self._database.head[0], self._database.ddl_versions.rebuilt_at
+        is_due = not self._snapshots.holders or not version % _PRUNE_EVERY or rebuilt_at == version
+        for store in self.unpruned:
+            if is_due or store.version_count() > _FEW_CHAINS:
+                self.prune_locked()
+                return
+
+    def prune_if_wanted(self) -> None:
+        """Prune for a reader that ended during a commit. Call this after releasing the commit lock."""
+        if self.is_wanted:
+            self.prune()
+
+    def prune_locked(self) -> None:
+        """Drop what no open snapshot needs; the caller holds the commit lock."""
+        self.prune_tables()
+        if self.unpruned:
+            self.idle_snapshots.release_if_due(self._database)
+            if self._old_snapshots.is_due:
+                self._old_snapshots.review(self.unpruned.keys() - self._database.installing, self._database.head[0])
+        if self.converting:
+            self.convert_some(next(iter(self.converting)))
+
+    def prune_tables(self) -> None:
+        """Drop the row versions before the oldest floor. The caller holds the commit lock."""
+        floor = self._snapshots.oldest_floor() if self._snapshots.holders else None
+        kept: dict[StoredTable, None] = {}
+        for store in self.unpruned:
+            if store.former is not None:
+                store.forget_formers(floor)
+            if not store.storage.prune(floor) or store.former is not None:
+                kept[store] = None
+        self.unpruned = kept
+
+    def convert_some(self, store: StoredTable, least: int = 0) -> None:
+        """Rewrite some rows of a table in `converting`, and move it to the end. The caller holds the commit lock."""
+        earlier = store.disposals()[0]
+        self._database.memory.used += store.storage.convert_some(least)
+        del self.converting[store]
+        if store.storage.is_converting:
+            self.converting[store] = None
+        else:
+            self._database.hooks.on_discarded({earlier: footprint_of([store]).get(store.disposals()[0], 0)})
+        if self.converting:
+            self.unpruned[next(iter(self.converting))] = None
 
 
 class IdleSnapshots:
@@ -45,9 +128,10 @@ class IdleSnapshots:
         has_fewer_holders = len(snapshots.holders) < self._holders
         is_due = (
             max(rows - self._rows, self.written_rows) >= interval
-            or database.rebuilt_at > self._version
+            or database.ddl_versions.rebuilt_at > self._version
             or (
-                has_fewer_holders and (rows > _MANY_INTERVALS * interval or database.rebuilt_at > snapshots.least_floor)
+                has_fewer_holders
+                and (rows > _MANY_INTERVALS * interval or database.ddl_versions.rebuilt_at > snapshots.least_floor)
             )
         )
         if not is_due or database.in_force is None:
@@ -57,13 +141,13 @@ class IdleSnapshots:
             if (floor := snapshots.holders.get(holder)) is not None:
                 floors.append(max(floor, _release(database, holder)) if isinstance(holder, Transaction) else floor)
         snapshots.least_floor = max(snapshots.least_floor, min(floors))
-        database.prune_tables()
+        database.pruner.prune_tables()
         self.written_rows = 0
         self._version, self._rows, self._holders = database.head[0], _rows_with_versions(database), len(snapshots)
 
 
 def _rows_with_versions(database: "EngineState") -> int:
-    return sum([store.version_count() for store in database.unpruned])
+    return sum([store.version_count() for store in database.pruner.unpruned])
 
 
 def _release(database: "EngineState", txn: Transaction) -> int:
