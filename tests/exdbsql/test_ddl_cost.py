@@ -120,3 +120,20 @@ def test_the_work_of_alter_table_is_about_proportional_to_its_actions(database):
     with database.connect() as con:
         con.autocommit = True
         assert cost("long", 40) < 5 * cost("short", 10)
+
+
+@pytest.mark.parametrize(
+    ("kind", "storage"), [("", "disk"), ("LOCAL", "disk"), ("DISTRIBUTED", "disk"), ("DISTRIBUTED", "memory")]
+)
+def test_the_work_of_alter_table_does_not_grow_with_the_earlier_ones(nodes, kind, storage):
+    cycle = "ALTER TABLE m ADD c int DEFAULT 7", "SELECT * FROM m WHERE id = 1", "ALTER TABLE m DROP c"
+    with nodes[0].connect() as con:
+        con.autocommit = True
+        con.execute(f"CREATE {kind} TABLE m (id int PRIMARY KEY) WITH (storage = {storage})")
+        con.execute("INSERT INTO m VALUES (1)")
+        measured = []
+        for cycles in (2, 15):
+            for statement in cycle * cycles:
+                con.execute(statement)
+            measured.append(lines_of(con, *cycle))
+    assert {name: lines for name, lines in (measured[1] - measured[0]).items() if lines >= 60} == {}

@@ -2,6 +2,9 @@
 
 A stored row is the number of its layout and the output of that layout's codec. A hidden row id is one more column.
 ALTER TABLE only adds a layout: an older row is converted on each read, until a commit replaces it.
+
+A column keeps its identity from one layout to the next. The conversion of a layout follows from these identities when
+a read first needs it. Neither ALTER TABLE nor that read visits the other layouts.
 """
 
 from collections.abc import Callable, Sequence
@@ -27,29 +30,72 @@ _tag: Final = itemgetter(slice(_TAG_BYTES))
 _payload: Final = itemgetter(slice(_TAG_BYTES, None))
 
 
+_Source = tuple[int | None, object]
+"""The position of a column in a stored row, or None and the value that such rows get."""
+
+
+class _Column:
+    """The identity of a column. In older rows, it has the value of the column `copied`, or else `missing_value`."""
+
+    __slots__ = ("copied", "missing_value")
+
+    def __init__(self, missing_value: object = None, copied: "_Column | None" = None) -> None:
+        self.missing_value, self.copied = missing_value, copied
+
+
 class _Layout(NamedTuple):
     codec: RowCodec
-    projection: Projection
-    """Converts a decoded row to the present columns."""
+    width: int
+    sources: dict[_Column, _Source]
+
+    def source(self, column: _Column) -> _Source:
+        while column not in self.sources and column.copied is not None:
+            column = column.copied
+        return self.sources.get(column, (None, column.missing_value))
+
+    def conversion(self, columns: Sequence[_Column]) -> tuple[int, tuple[int | None, ...], tuple[object, ...]]:
+        """Return the arguments of the `Projection` from a decoded row to `columns`."""
+        sources = list(map(self.source, columns))
+        return self.width, tuple(at for at, _ in sources), tuple(constant for _, constant in sources)
+
+
+class _Readers(dict[bytes, tuple[RowCodec, Projection]]):
+    """The codec of each tag, and the conversion to the present columns. It is filled on demand."""
+
+    def __init__(self, layouts: Sequence[_Layout], columns: Sequence[_Column]) -> None:
+        self.layouts, self.columns = layouts, columns
+
+    def __missing__(self, tag: bytes) -> tuple[RowCodec, Projection]:
+        if len(tag) != _TAG_BYTES or (number := int.from_bytes(tag)) >= len(self.layouts):
+            raise KeyError(tag)
+        layout = self.layouts[number]
+        return self.setdefault(tag, (layout.codec, Projection(*layout.conversion(self.columns))))
 
 
 class Layouts:
     """The immutable list of a table's layouts. The last is that of its definition."""
 
-    __slots__ = ("_codec", "_key_of", "_layouts", "_positions", "_tag", "decoders", "key_positions")
+    __slots__ = ("_codec", "_key_of", "_positions", "_readers", "_tag", "decoders", "key_positions")
 
-    def __init__(self, store: StoredTable, layouts: Sequence[_Layout] = ()) -> None:
-        layouts = layouts or [_present(store)]
-        self._layouts = {number.to_bytes(_TAG_BYTES): layout for number, layout in enumerate(layouts)}
-        self._tag, self._codec = max(self._layouts), layouts[-1].codec
+    def __init__(self, store: StoredTable, layouts: Sequence[_Layout] = (), columns: Sequence[_Column] = ()) -> None:
+        if not layouts:
+            columns = [_Column() for _ in store.definition.columns]
+            layouts = [_present(store, columns)]
+        self._readers = _Readers(layouts, columns)
+        self._tag, self._codec = (len(layouts) - 1).to_bytes(_TAG_BYTES), layouts[-1].codec
         self._key_of: Callable[[Row], Key] | None = store.key_of
         self.key_positions = frozenset((-1,) if store.key_of is None else store.definition.key_positions)
-        self.decoders, self._positions = self._codec.column_decoders, range(len(layouts[-1].projection.positions))
+        self.decoders, self._positions = self._codec.column_decoders, range(len(columns))
 
     def projected(self, store: StoredTable, projection: Projection) -> "Layouts":
         """Return the layouts of the table's next definition, which has the same keys."""
-        earlier = [_Layout(codec, before.then(projection)) for codec, before in self._layouts.values()]
-        return Layouts(store, [*earlier, _present(store)])
+        former = self._readers.columns
+        unused = dict(enumerate(former))
+        columns = [
+            _Column(constant) if at is None else unused.pop(at, None) or _Column(copied=former[at])
+            for at, constant in zip(projection.positions, projection.constants, strict=True)
+        ]
+        return Layouts(store, [*self._readers.layouts, _present(store, columns)], columns)
 
     @property
     def present(self) -> tuple[bytes, bytes]:
@@ -68,7 +114,7 @@ class Layouts:
 
     def decode(self, data: bytes) -> Item:
         """Return the key and the row."""
-        codec, projection = self._layouts[data[:_TAG_BYTES]]
+        codec, projection = self._readers[data[:_TAG_BYTES]]
         stored = codec.decode(data[_TAG_BYTES:])
         row = projection.convert(stored)
         return stored[-1] if self._key_of is None else self._key_of(row), row
@@ -81,7 +127,7 @@ class Layouts:
             return [key for key, _ in items], [row for _, row in items]
         if columns is not None:
             return self.join(self.split(datas, columns | self.key_positions), len(datas), True)
-        codec, projection = self._layouts[tags.pop()]
+        codec, projection = self._readers[tags.pop()]
         stored = codec.decode_many(list(map(_payload, datas)))
         rows = list(map(projection.convert, stored))
         return list(map(itemgetter(-1), stored) if self._key_of is None else map(self._key_of, rows)), rows
@@ -93,7 +139,7 @@ class Layouts:
         if len(tags := set(map(_tag, datas))) != 1:
             converted = iter(self.encode(*self.decode_many([one for one in datas if _tag(one) != self._tag])))
             datas, tags = [one if _tag(one) == self._tag else next(converted) for one in datas], {self._tag}
-        codec, projection = self._layouts[tags.pop()]
+        codec, projection = self._readers[tags.pop()]
         rows, found = stored_rows(list(map(_payload, datas))), StoredColumns()
         for at in positions:
             if (stored := at if at < 0 else projection.positions[at]) is None:
@@ -113,20 +159,24 @@ class Layouts:
 
     def to_wire(self) -> list[Any]:
         """Return the form for a checkpoint."""
-        return [[codec.to_wire(), one.width, one.positions, one.constants] for codec, one in self._layouts.values()]
+        return [[one.codec.to_wire(), *one.conversion(self._readers.columns)] for one in self._readers.layouts]
 
     @staticmethod
     def from_wire(store: StoredTable, wire: Sequence[Any]) -> "Layouts":
         """The inverse of `to_wire`."""
-        return Layouts(store, [_Layout(RowCodec.from_wire(codec), Projection(*rest)) for codec, *rest in wire])
+        columns, layouts = [_Column() for _ in store.definition.columns], []
+        for codec, width, positions, constants in wire:
+            sources = zip(positions, constants, strict=True)
+            layouts.append(_Layout(RowCodec.from_wire(codec), width, dict(zip(columns, sources, strict=True))))
+        return Layouts(store, layouts, columns)
 
 
 def codec_of(store: StoredTable) -> RowCodec:
     """Return the codec for new rows of a table."""
-    return _present(store).codec
+    types = [column.type for column in expanded(store.definition).columns]
+    return RowCodec([*types, None] if store.key_of is None else types)
 
 
-def _present(store: StoredTable) -> _Layout:
-    columns = expanded(store.definition).columns
-    types = [*(column.type for column in columns), *([None] if store.key_of is None else [])]
-    return _Layout(RowCodec(types), Projection(len(types), range(len(columns)), [None] * len(columns)))
+def _present(store: StoredTable, columns: Sequence[_Column]) -> _Layout:
+    sources: dict[_Column, _Source] = {column: (at, None) for at, column in enumerate(columns)}
+    return _Layout(codec_of(store), len(columns) + (store.key_of is None), sources)
