@@ -3,7 +3,6 @@
 They are compared with a replay, and with a twin that records all dots at once.
 """
 
-import shutil
 from contextlib import closing
 from dataclasses import replace
 from random import Random
@@ -11,6 +10,7 @@ from random import Random
 import pytest
 
 import exdbsql
+from crash_images import copy_at_one_moment
 from exdbsql.engine.distributed.exchange import Exchange
 from exdbsql.engine.mvcc.dots import version_vectors
 from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
@@ -71,7 +71,7 @@ def run_seed(folder, seed, options):
                 assert shipped == state(engine)[0]
         for one in (con, twin):
             one.execute("INSERT INTO t VALUES (-1, 0)")
-        shutil.copytree(folder / f"{seed}", folder / f"{seed}b", ignore=shutil.ignore_patterns(engine.disk.folder.name))
+        copy_at_one_moment(folder / f"{seed}", folder / f"{seed}b")
         with closing(exdbsql.connect(folder / f"{seed}b")) as again:
             assert state(again.session.engine) == state(engine) == state(twin.session.engine)
 
@@ -97,7 +97,7 @@ def test_commits_during_a_sweep_get_the_same_dots_in_a_replay(tmp_path, monkeypa
             for _ in engine.exchange.forget_tombstones("t", []):
                 commit([engine], rng, rng.choice((1, 12)))
         con.execute("INSERT INTO t VALUES (-1, 0)")
-        shutil.copytree(tmp_path / "live", tmp_path / "copy", ignore=shutil.ignore_patterns(engine.disk.folder.name))
+        copy_at_one_moment(tmp_path / "live", tmp_path / "copy")
         with closing(exdbsql.connect(tmp_path / "copy")) as again:
             assert state(again.session.engine) == state(engine)
             assert again.session.engine.tables["t"].distributed.floor == engine.tables["t"].distributed.floor
@@ -124,7 +124,7 @@ def test_a_tombstone_that_fills_a_gap_during_a_sweep_survives_the_replay(tmp_pat
         list(steps)
         assert store.distributed.swept[other] == 4
         con.execute("INSERT INTO t VALUES (-1)")
-        shutil.copytree(tmp_path / "live", tmp_path / "copy", ignore=shutil.ignore_patterns(engine.disk.folder.name))
+        copy_at_one_moment(tmp_path / "live", tmp_path / "copy")
         with closing(exdbsql.connect(tmp_path / "copy")) as again:
             assert state(again.session.engine) == state(engine) and 5 in state(engine)[0]
         list(engine.exchange.forget_tombstones("t", []))

@@ -1,12 +1,12 @@
 """A transaction alters a table on disk and writes some of its rows. The other rows stay where they are."""
 
 import random
-import shutil
 from contextlib import closing
 
 import pytest
 
 import exdbsql
+from crash_images import copy_at_one_moment
 from exdbsql.engine.disk.masked_space import MaskedSpace
 from exdbsql.engine.placement import settings
 
@@ -73,7 +73,7 @@ def results(folder, script):
         assert run(reader, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SELECT 1") is None
         outcome = run(con, f"BEGIN; {script}; COMMIT")
         earlier = reader.execute("SELECT id, u, n, s FROM p WHERE n = 3 ORDER BY id").fetchall()
-        with opened(shutil.copytree(folder, folder.with_suffix(".crashed"))) as recovered:
+        with opened(copy_at_one_moment(folder, folder.with_suffix(".crashed"))) as recovered:
             assert contents(recovered) == contents(con)
         return outcome, earlier, contents(con)
 

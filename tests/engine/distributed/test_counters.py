@@ -1,6 +1,5 @@
 """Counter columns. Node 0 is the hub."""
 
-import shutil
 from contextlib import closing
 from decimal import Decimal
 
@@ -9,6 +8,7 @@ import pytest
 from confined_network import ConfinedNetwork
 
 import exdbsql
+from crash_images import copy_at_one_moment
 from exdbsql.engine.distributed.counter_merge import with_own_totals
 from exdbsql.engine.mvcc.dots.tallies import Tally, Total
 from exdbsql.engine.mvcc.tables import commit_dots
@@ -284,9 +284,7 @@ def test_a_large_commit_records_the_totals_of_its_replay_in_steps(tmp_path, monk
         con.execute(TABLE.format("int", ""))
         for number, script in enumerate(LARGE_CHANGES):
             assert_totals_are_late(con, monkeypatch, script)
-            copy = shutil.copytree(
-                tmp_path / "live", tmp_path / f"{number}", ignore=lambda *_: [engine.disk.folder.name]
-            )
+            copy = copy_at_one_moment(tmp_path / "live", tmp_path / f"{number}")
             with closing(exdbsql.connect(copy)) as replayed:
                 assert dots_of(replayed) == dots_of(con)
 

@@ -1,7 +1,6 @@
 """Eviction and the sweep of tombstones, through real coordinators. Node 0 is the hub."""
 
 import gc
-import shutil
 import tracemalloc
 from contextlib import ExitStack, closing
 from dataclasses import replace
@@ -10,6 +9,7 @@ from unittest.mock import patch
 import pytest
 
 import exdbsql
+from crash_images import copy_at_one_moment
 from exdbsql.cluster.exchange import tasks
 from exdbsql.commands.exchange_tables import ExchangeTables
 from exdbsql.engine.distributed import pieces
@@ -77,8 +77,7 @@ def test_only_received_versions_go_and_the_hub_keeps_them(start, tmp_path):
     assert evict(site, lambda row: row[0] < 8) == (5, 1)
     dots = site.engine.tables["t"].distributed
     assert ids(site) == [1, 8] and sorted(dict(dots.items())) == [1, 2, 8]
-    working = site.engine.disk.folder
-    shutil.copytree(tmp_path / "1", tmp_path / "crashed", ignore=working and shutil.ignore_patterns(working.name))
+    copy_at_one_moment(tmp_path / "1", tmp_path / "crashed")
     with closing(exdbsql.connect(str(tmp_path / "crashed"))) as again:
         found = again.session.engine.tables["t"].distributed
         assert (dict(found.items()), found.knowledge) == (dict(dots.items()), dots.knowledge)

@@ -1,7 +1,6 @@
 """DISTRIBUTED tables on disk: their dots, and exchanges that do not fit in memory."""
 
 import random
-import shutil
 import tracemalloc
 from contextlib import ExitStack, closing
 from itertools import chain, count
@@ -9,6 +8,7 @@ from itertools import chain, count
 import pytest
 
 import exdbsql
+from crash_images import copy_at_one_moment
 from exdbsql.cluster.exchange import frames
 from exdbsql.engine.ddl.rehearsal import rehearse_transaction
 from exdbsql.engine.disk.disk import Disk
@@ -80,8 +80,7 @@ def start(tmp_path, monkeypatch):
         monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings(default, budget, 1 << 20, spill))
         origin = next(origins)
         if crashed:
-            working = crashed.engine.disk.folder.name
-            shutil.copytree(crashed.folder, tmp_path / str(origin), ignore=shutil.ignore_patterns(working))
+            copy_at_one_moment(crashed.folder, tmp_path / str(origin))
         node = Node(tmp_path / str(origin), origin)
         nodes.callback(node.con.close)
         if not crashed:

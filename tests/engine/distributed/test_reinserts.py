@@ -1,12 +1,12 @@
 """Writes to evicted keys, equal concurrent changes, and the table parameter strict_conflicts. Node 0 is the hub."""
 
-import shutil
 from contextlib import ExitStack, closing
 from itertools import count
 
 import pytest
 
 import exdbsql
+from crash_images import copy_at_one_moment
 from exdbsql.commands.exchange_tables import ExchangeTables
 from exdbsql.engine.distributed import pieces
 from exdbsql.engine.mvcc.dots import conflict_log, memory_dots
@@ -29,9 +29,8 @@ def start(request, tmp_path, monkeypatch):
         con.autocommit = True
         host = network.start(node, con.session.engine, con.session.engine.redo._log.sync)
         host.run, host.checkpoint = con.execute, con.session._database.storage.write_checkpoint
-        scratch = shutil.ignore_patterns(host.engine.disk.folder.name)
         host.session = con.session
-        host.crashed = lambda: open_node(node, shutil.copytree(folder, next(folders), ignore=scratch))
+        host.crashed = lambda: open_node(node, copy_at_one_moment(folder, next(folders)))
         return host
 
     def start_nodes(*parameters, nodes=2):

@@ -1,13 +1,13 @@
 """Large exchanges, with readers and writers between their steps."""
 
 import random
-import shutil
 from contextlib import closing, suppress
 
 import pytest
 from long_runs import soak_after
 
 import exdbsql
+from crash_images import copy_at_one_moment
 from exdbsql.engine.ddl import ddl_commits
 from exdbsql.engine.distributed import pieces
 from exdbsql.engine.placement import settings
@@ -259,7 +259,7 @@ def test_ddl_on_another_table_between_the_steps_survives_a_crash(pair, tmp_path,
                 kept_installing += target.exchange.is_installing
                 assert target.content() == empty
         assert kept_installing
-        shutil.copytree(tmp_path / "live", tmp_path / "copy", ignore=lambda *_: [target.engine.disk.folder.name])
+        copy_at_one_moment(tmp_path / "live", tmp_path / "copy")
         with closing(exdbsql.connect(tmp_path / "copy")) as recovered:
             for table, model in (("apart", twin), *((one, source) for one in TABLES)):
                 query = f"TABLE {table} ORDER BY 1"
@@ -326,7 +326,7 @@ def test_a_crash_leaves_all_rows_or_none_even_with_ddl_between_the_logged_pieces
         for node in () if is_altered else (source, target):
             node.con.execute("ALTER TABLE child ADD COLUMN more int DEFAULT 7")
         is_altered = True
-        with closing(exdbsql.connect(str(shutil.copytree(tmp_path / "db", tmp_path / str(step))))) as con:
+        with closing(exdbsql.connect(str(copy_at_one_moment(tmp_path / "db", tmp_path / str(step))))) as con:
             found = [con.execute(f"SELECT * FROM {table} ORDER BY 1").fetchall() for table in TABLES]
         outcomes.append([[[], [], []], source.content()].index(found))
     target.con.close()

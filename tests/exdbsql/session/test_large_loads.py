@@ -1,7 +1,6 @@
 """Loads that spill: their memory, their conflicts, and their commit across checkpoints, kills and interrupts."""
 
 import gc
-import shutil
 import tracemalloc
 from contextlib import ExitStack
 from itertools import count
@@ -9,6 +8,7 @@ from itertools import count
 import pytest
 
 import exdbsql
+from crash_images import copy_at_one_moment
 from exdbsql.engine.disk.key_space import KeySpace
 from exdbsql.engine.disk.sorted_files import SortedFiles
 from exdbsql.engine.mvcc.spill import spilled_writes
@@ -200,7 +200,7 @@ def test_a_kill_leaves_all_rows_or_none(con, open_folder, tmp_path, monkeypatch,
     parts, calls = SpilledWrites.parts, count()
 
     def keep_files(name):
-        shutil.copytree(tmp_path / "db", tmp_path / name, ignore=lambda *_: [con._session.engine.disk.folder.name])
+        copy_at_one_moment(tmp_path / "db", tmp_path / name)
 
     def observed(writes):
         for part in parts(writes):

@@ -18,6 +18,7 @@ from unittest.mock import patch
 
 from confined_network import ConfinedNetwork
 
+from crash_images import copy_at_one_moment
 from exdbsim.scenario import Scenario, ScenarioNetwork
 from exdbsql.cluster.exchange import tasks
 from exdbsql.engine.distributed import pieces
@@ -36,9 +37,7 @@ class ChainNetwork(ScenarioNetwork, ConfinedNetwork):
 
     def crash(self, node_id):
         host, folder = self.hosts[node_id], self.folder / str(node_id)
-        left = shutil.copytree(
-            folder, self.folder / "left", ignore=shutil.ignore_patterns(host.engine.disk.folder.name)
-        )
+        left = copy_at_one_moment(folder, self.folder / "left")
         self.connections[node_id].close()
         shutil.rmtree(folder)
         left.rename(folder)

@@ -1,9 +1,9 @@
 """A network of databases with real folders and skewed clocks, whose events happen in random order."""
 
-import shutil
 from itertools import count
 
 import exdbsql
+from crash_images import copy_at_one_moment
 from exdbsim.scenario import ScenarioNetwork
 
 EPOCH_US = 1_800_000_000_000_000
@@ -29,7 +29,7 @@ class ReplicaNetwork(ScenarioNetwork):
     def copy(self, node):
         """Return a folder with what a crash would leave now."""
         folder = self.root / f"copy{next(self.incarnations)}"
-        return shutil.copytree(node.folder, folder, ignore=shutil.ignore_patterns(node.engine.disk.folder.name))
+        return copy_at_one_moment(node.folder, folder)
 
     def settle(self):
         while self.step():
