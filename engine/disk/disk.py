@@ -103,7 +103,7 @@ class Disk:
         self._dropped: deque[Usage] = deque()
         self._cursors: weakref.WeakSet[Cursor] = weakref.WeakSet()
         self._tickers = [Ticker("flushes", self._resume, supervisor), Ticker("compaction", self.free_space, supervisor)]
-        self.scrub, self._rebuild = Scrub(self.damaged_files, jobs), Rebuild()
+        self.scrub, self._rebuild = Scrub(self.damaged_files, jobs), Rebuild(jobs)
         self.scrubbing = Task("scrub", self._scrub, supervisor)
         self._rebuilding = Ticker("renewal", self._rebuild_step, supervisor)  # The metrics show this released name.
         self._removals: dict[weakref.ref[Rocks], Callable[[], object]] = {}

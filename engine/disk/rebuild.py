@@ -8,7 +8,7 @@
 """
 
 import logging
-from collections.abc import Callable, Generator
+from collections.abc import Callable
 from time import monotonic
 from typing import TYPE_CHECKING, Final
 from weakref import WeakSet
@@ -18,7 +18,9 @@ from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.disk.key_space import PREFIX_BYTES
 from exdbsql.engine.disk.readable import Gap, readable
 from exdbsql.engine.disk.rocks import BEYOND_KEYS, Rocks
+from exdbsql.schema.threads.jobs import Scheduler
 from exdbsql.schema.threads.locks import new_lock
+from exdbsql.schema.threads.steps import Steps
 
 if TYPE_CHECKING:
     from exdbsql.engine.disk.disk import Disk
@@ -26,7 +28,6 @@ if TYPE_CHECKING:
 log = logging.getLogger("exdbsql.engine")
 
 RETRY_S: Final = 10.0
-_STEP_S: Final = 0.005
 _FILES_WITH_BOUNDS: Final = 4
 """Among fewer files, RocksDB looks for a key in each, so a file that does not open would fail every read."""
 _TICKS_PER_COLLECTION: Final = 64
@@ -79,8 +80,9 @@ class _Copy:
 class Rebuild:
     """The progress of one disk through these rules."""
 
-    def __init__(self) -> None:
-        self._steps: Generator[bool, None, None] | None = None
+    def __init__(self, jobs: Scheduler) -> None:
+        self._job = jobs.job("file rebuild")
+        self._steps: Steps[None] | None = None
         self._loss: Gap | None = None
         self._retry_at = 0.0
         self._unowned_ticks = 0
@@ -94,16 +96,16 @@ class Rebuild:
             if self._steps is None and self._is_due(disk):
                 self._steps = self._copy(disk, disk.rocks)
                 disk.damaged_files.has_copy_failed = False
-            end = monotonic() + _STEP_S
-            while self._steps is not None and next(self._steps, False):
-                if monotonic() > end:
-                    return True
+                self._job.report("replacing damaged table files")
+            if self._steps is not None and self._job.turn(self._steps):
+                return True
         except DiskError as error:
             self._retry_at = monotonic() + RETRY_S
             if disk.damage and disk.failure is None and self._warned != error.message:
                 self._warned = error.message
                 log.warning("could not replace the damaged table files yet: %s", error.message)
         self._steps = None
+        self._job.end()
         disk.damaged_files.has_copy_failed = monotonic() < self._retry_at
         return False
 
@@ -121,7 +123,7 @@ class Rebuild:
                 disk.damaged_files.free_discarded()
         return monotonic() >= self._retry_at and bool(disk.rocks.damaged_paths())
 
-    def _copy(self, disk: "Disk", source: Rocks) -> Generator[bool, None, None]:
+    def _copy(self, disk: "Disk", source: Rocks) -> Steps[None]:
         confine_unopened_files(source)
         names = {path.name for path in source.damaged_paths()}
         suspects = [] if self._loss is None else [self._loss[:2]]  # the fault may have been transient
@@ -151,7 +153,7 @@ class Rebuild:
 
     def _read(
         self, disk: "Disk", ranges: list[tuple[bytes, bytes]], receive: Callable[[list[bytes]], object]
-    ) -> Generator[bool, None, bool]:
+    ) -> Steps[bool]:
         """Pass on the keys of the ranges. Return False at the first loss."""
         for start, stop in ranges:
             for found in readable(disk.rocks, start, stop) if start < stop else ():
@@ -160,5 +162,5 @@ class Rebuild:
                     disk.damaged_files.name_loss(disk.rocks.folder / table_file_in(found.cause), found.start)
                     return False
                 receive(found[0])
-                yield True
+                yield len(found[0])
         return True

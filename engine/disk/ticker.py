@@ -2,10 +2,10 @@
 
 from typing import Final
 
+from exdbsql.schema.threads.jobs import SLICE_S
 from exdbsql.schema.threads.supervisor import Task
 
 TICK_S: Final = 0.5
-_BUSY_TICK_S: Final = 0.005
 
 
 class Ticker(Task):
@@ -18,4 +18,4 @@ class Ticker(Task):
     def _call(self) -> float | None:
         if (method := self._method()) is None:
             return None
-        return _BUSY_TICK_S if method() else TICK_S
+        return SLICE_S if method() else TICK_S

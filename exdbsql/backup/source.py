@@ -132,6 +132,7 @@ class _Snapshot:
         self._is_marked = is_marked
         self._engine = engine
         self._stack = stack
+        self._job = stack.enter_context(engine.jobs.job("backup", is_cancellable=not is_marked))
         self._sections: dict[int, Iterable[bytes]] = {}
         self._cluster_id = 0
         self._is_current = True
@@ -212,6 +213,8 @@ class _Snapshot:
             for chunk in chunks:
                 kind, rows = chunk_summary(chunk)
                 self.rows_read += rows
+                self._job.report("reading rows", self.rows_read, self._rows)
+                self._job.check()  # The receiver sets the pace.
                 if kind not in ("head", "end"):
                     yield section, chunk
         if self.rows_read != self._rows:

@@ -8,14 +8,15 @@ therefore makes jobs rest:
 
 1. A job takes steps for one slice of `SLICE_S`.
 2. It then rests in proportion to the processor time that it has used. Its `Priority` gives the proportion.
-3. A job of `NORMAL` priority rests only while the database is busy, which means that others commit.
+3. A job of `NORMAL` priority rests only while the database is busy, which means that others commit. All such jobs
+   then rest together, so the commits keep their share however many jobs run.
 4. Every slice ends with a very short sleep. Locks are not fair, so a waiter for the commit lock might otherwise starve.
 
-There is no queue of jobs, so neither the log nor another job waits for a resting one. Steps run in one of three places:
+Jobs have no queue and no common thread, so a slow step delays no other job. Steps run in one of three places:
 
 - `Job.run` takes them in the calling thread. Work that is no generator calls `Job.pause` between its steps.
 - `Job.start` gives them a thread.
-- `Job.turn` takes one slice for a caller that must not sleep, such as the event loop. It returns after `Job.rest_s`.
+- `Job.turn` takes one slice for a caller that must not sleep, such as the event loop. The next is due in `rest_s`.
 """
 
 from collections.abc import Callable, Iterator
@@ -48,18 +49,17 @@ MOST_STEP_ITEMS: Final = 4096
 
 
 class Priority(NamedTuple):
-    """The seconds of rest for each second of work, in a busy and in a quiet database, and the longest rest."""
+    """The seconds of rest for each second of work, and the longest rest."""
 
-    busy: float
-    quiet: float
+    rest_per_work: float
     longest_s: float
 
 
-NORMAL: Final = Priority(0.5, 0, 0.1)
+NORMAL: Final = Priority(0.5, 0.1)
 """Somebody waits for the result."""
-LOW: Final = Priority(10, 10, inf)
+LOW: Final = Priority(10, inf)
 """Housekeeping whose steps stop all threads."""
-IDLE: Final = Priority(50, 50, 10.0)
+IDLE: Final = Priority(50, 10.0)
 """Work that is repeated for ever."""
 
 
@@ -74,7 +74,7 @@ class Scheduler:
     def __init__(self, supervisor: Supervisor = PROCESS, last_commit: Callable[[], object] = bool) -> None:
         self.supervisor, self.last_commit = supervisor, last_commit
         self._running: dict[int, ref[Job]] = {}
-        self._busy_until = -inf
+        self._busy_until = self._rest_until = -inf
         self._is_closed = False
 
     def job(self, kind: str, priority: Priority = NORMAL, *, is_cancellable: bool = False) -> "Job":
@@ -94,12 +94,17 @@ class Scheduler:
         """Cancel the present and later jobs that allow it. This does not wait for their steps."""
         self._is_closed = True
 
-    def _rest_after(self, job: "Job", worked_s: float) -> float:
-        """Apply rules 2 and 3."""
-        priority = job.priority
-        if priority is NORMAL and job._last_commit != (latest := self.last_commit()):
-            job._last_commit, self._busy_until = latest, monotonic() + BUSY_S
-        return min(worked_s * (priority.busy if self.is_contended else priority.quiet), priority.longest_s)
+    def _charge(self, job: "Job", worked_s: float) -> None:
+        """Apply rules 2 and 3 after a slice."""
+        share, longest_s = job.priority
+        now, rest_s = monotonic(), min(worked_s * share, longest_s)
+        if job.priority is not NORMAL:
+            job._rest_until = now + rest_s
+            return
+        if job._last_commit != (latest := self.last_commit()):
+            job._last_commit, self._busy_until = latest, now + BUSY_S
+        if now < self._busy_until:
+            self._rest_until = min(max(self._rest_until, now) + rest_s, now + longest_s)
 
 
 PROCESS_JOBS: Final = Scheduler()
@@ -124,7 +129,7 @@ class Job:
         self.progress: tuple[str, int, int] | None = None
         self.owner: object = None
         self.id, self._cancelled_id = 0, -1
-        self.started_at = self._resume_at = 0.0
+        self.started_at, self._rest_until = 0.0, -inf
         self._last_commit, self._slice = scheduler.last_commit(), Slice()
 
     # Progress
@@ -181,10 +186,12 @@ class Job:
         This is also a yield point of the calling statement. Raises the error of `check`.
         """
         give_way()
-        if cost == BLOCKED or self._slice.is_used:
-            rest_s = self.scheduler._rest_after(self, self._slice.used_s)
-            sleep(max(rest_s, BLOCKED_S if cost == BLOCKED else HAND_OVER_S))
+        if self._slice.is_used:
+            self.scheduler._charge(self, self._slice.used_s)
+            sleep(HAND_OVER_S)
             self._slice = Slice()
+        if rest_s := max(self.rest_s, BLOCKED_S * (cost == BLOCKED)):
+            sleep(rest_s)
         self.check()
 
     def run(self, steps: Steps[T]) -> T:
@@ -231,15 +238,17 @@ class Job:
             if monotonic() >= ends_at:
                 sleep(HAND_OVER_S)
                 break
-        is_brief = self.priority is NORMAL and monotonic() < ends_at
-        rest_s = 0.0 if is_brief else self.scheduler._rest_after(self, used.used_s)
-        self._resume_at = monotonic() + max(rest_s, BLOCKED_S * (cost == BLOCKED))
+        if self.priority is not NORMAL or monotonic() >= ends_at:
+            self.scheduler._charge(self, used.used_s)
+        if cost == BLOCKED:
+            self._rest_until = max(self._rest_until, monotonic() + BLOCKED_S)
         return cost is not None
 
     @property
     def rest_s(self) -> float:
-        """The seconds until the next `turn` is due."""
-        return max(self._resume_at - monotonic(), 0.0)
+        """The seconds until the next step is due."""
+        common = self.scheduler._rest_until if self.priority is NORMAL else -inf
+        return max(max(self._rest_until, common) - monotonic(), 0.0)
 
 
 class Slice:

@@ -34,6 +34,10 @@ def test_positions_continue_through_the_upgrade(tmp_path):
         run(0, f"INSERT INTO t SELECT generate_series(1, 1000); {OUTBOX}")
         with pytest.raises(psycopg.NotSupportedError, match="level 5"):
             run(0, "SELECT pg_logical_emit_message(true, 'p', 'a')")
+        for query in "TABLE exdb_jobs", "SELECT id FROM pg_catalog.exdb_jobs", "SELECT exdb_cancel_job(0)":
+            run(0, query)
+            with pytest.raises(psycopg.NotSupportedError, match="level 5"):
+                run(0, f"CREATE VIEW jobs AS {query}")
         assert (before := run(1, PEEK)) and [one[0] for one in run(0, PEEK)] == [one[0] for one in before]
         assert "can lose changes" in cluster.log(0, 1000)
         *inserts, end = resume(1, 0)

@@ -13,8 +13,9 @@ PROGRAM = """
 import itertools, os, signal, sys, threading, time
 import exdbsql
 from exdbsql.engine.disk import disk, readable, rebuild, ticker
+from exdbsql.schema.threads import jobs
 
-ticker.TICK_S, rebuild._STEP_S, readable._BATCH_KEYS = 0.01, 0, 50
+ticker.TICK_S, jobs.SLICE_S, readable._BATCH_KEYS = 0.01, 0, 50
 folder, site, later_commits = sys.argv[1], sys.argv[2], int(sys.argv[3])
 owner = {"add": rebuild._Copy, "finish": rebuild._Copy, "switch_to": disk.Disk, "_remove": disk}[site]
 real, reached = getattr(owner, site), threading.Event()

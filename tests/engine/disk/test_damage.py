@@ -5,11 +5,11 @@ from random import Random
 
 import pytest
 
-from exdbsql.engine.disk import rebuild
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.disk.scrub import REST_S
 from exdbsql.engine.disk.sorted_files import SortedFiles
+from exdbsql.schema.threads import jobs
 from waiting import eventually
 
 PER_BLOCK = 40
@@ -101,7 +101,7 @@ def test_a_compaction_reports_damage(disk):
 
 @pytest.mark.parametrize("seed", range(3))
 def test_a_rebuild_keeps_concurrent_writes_and_frozen_states(disk, monkeypatch, seed):
-    monkeypatch.setattr(rebuild, "_STEP_S", 0)
+    monkeypatch.setattr(jobs, "SLICE_S", 0)
     random, kept, lost = Random(seed), disk.new_space(), disk.new_space()
     pairs = fill(kept, range(3000))
     path = damage(disk, fill(lost, range(500))[(250).to_bytes(4)])

@@ -57,7 +57,6 @@ def test_a_member_leaves_the_records_to_later_steps(tmp_path, monkeypatch, is_me
 )
 def test_a_long_step_is_followed_by_a_pause(tmp_path, monkeypatch, passed_s, logged, goes_on):
     file, idle = Mock(), []
-    monkeypatch.setattr(jobs.Scheduler, "is_contended", True)
     monkeypatch.setattr("exdbsql.engine.disk.reserve._NEARLY_FULL_BYTES", 0)
     monkeypatch.setattr(checkpoints, "SMALL_LOG", checkpoints.BRIEF // 2)
     monkeypatch.setattr(checkpoints, "Ticker", Mock(Ticker))
@@ -65,6 +64,7 @@ def test_a_long_step_is_followed_by_a_pause(tmp_path, monkeypatch, passed_s, log
     monkeypatch.setattr(jobs, "monotonic", lambda: file.write.call_count + sum(idle))
     with closing(Storage.open(tmp_path / "db")) as storage:
         writer = storage._checkpoints
+        storage.engine.jobs.last_commit = object
         writer.begin(lambda: (file, b"head", (bytes(checkpoints.BRIEF) for _ in range(RECORDS))))
         writer.advance(is_brief=True)
         idle.append(passed_s)
@@ -105,7 +105,7 @@ def test_a_nearly_full_disk_ends_the_pause(tmp_path, monkeypatch):
     monkeypatch.setattr(checkpoints, "Ticker", Mock(Ticker))
     with closing(Storage.open(tmp_path / "db")) as storage:
         writer = storage._checkpoints
-        writer._job._resume_at = float("inf")
+        writer._job._rest_until = float("inf")
         assert writer._is_pausing()
         monkeypatch.setattr(writer._database.disk.reserve, "is_nearly_full", True)
         assert not writer._is_pausing()
