@@ -442,7 +442,7 @@ class Database(EngineState):
         with self.commit_lock:
             self._require_later(position)
             self.certification.advance(position)
-            self.head = (self.head[0], position)
+            self.advance(self.head[0], position)
             return change()
 
     def export_replicated(self, max_rows: int = 0, max_bytes: int = 0, by_column: bool = False) -> Iterator[bytes]:

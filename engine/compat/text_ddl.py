@@ -77,7 +77,7 @@ def apply_statement(database: Database, position: int, kind: str, text: str) -> 
         except Error as error:
             return error
         finally:
-            database.head = (database.head[0], position)
+            database.advance(database.head[0], position)
         return None
 
     return database.apply_entry(position, partial(under_rules_of, [text], apply))

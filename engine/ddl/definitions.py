@@ -302,7 +302,7 @@ def _replace(database: EngineState, schema_change: SchemaChange, *, advances: bo
         database.ddl_versions.note_timings(version, database.dictionary, made, schema_change.touched)
     database.code = database.code.after(schema_change.stores, schema_change.links, schema_change.touched)
     if advances:
-        database.head = (version, database.head[1])
+        database.advance(version, database.head[1])
     database.sequences.follow(database.dictionary, made, in_cluster=database.in_cluster)
     for sequence_id, (upcoming, is_unused) in schema_change.sequences.items():
         database.sequences.set(sequence_id, upcoming, UNUSED if is_unused else None)

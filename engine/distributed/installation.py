@@ -1,7 +1,7 @@
 """Installs the rows of a large exchange in pieces, and makes them visible in one step.
 
 The pieces are applied under a version far ahead of the database's. Every snapshot is older than that version, so
-readers get the preimages, as they do during any commit (:mod:`.mvcc.memory.rows`). Other commits run between
+readers get the preimages, as they do during any commit (engine/mvcc/memory/rows.py). Other commits run between
 the pieces and take the versions in the gap. They cannot touch the same keys, unique values or referenced rows, which
 are reserved. The last step advances the database to the version of the pieces.
 
@@ -127,7 +127,7 @@ class Installation:
             for dots in one.dot_batches():
                 assign_dots(one.store, list(dots), _numbered(one, list(dots.values()), new_dots))
                 yield self._pending.advance(len(dots)) if one.store.is_on_disk else len(dots)
-        if self._on_disk:  # The dots have filled the write buffers.
+        if self._on_disk:  # The dots have filled the memtables.
             yield from (piece_rows() for _ in self._database.disk.flush_steps())
         # A commit between the steps may fill an empty table, which then needs another kind of batch.
         for _ in range(_MOST_STAGINGS):
@@ -153,11 +153,9 @@ class Installation:
             take_in(one.store.distributed, one.final_knowledge(), one.floor, (), one.conflicts)
             if one.store in self.garbage:
                 self.garbage[one.store].seal(one.writes, one.dots)
-            if one.writes:
-                database.pruner.unpruned[one.store] = None
             if database.is_debug:
                 one.store.check()
-        database.head = (self._version, database.head[1])
+        database.advance(self._version, database.head[1], [one.store for one in self._tables if one.writes])
         database.installing, database.advance_installation = frozenset(), lambda: None
         self.is_done = True
         self._reader.end()

@@ -176,7 +176,7 @@ def _load_head(database: "Database", format_version: int, position: int, definit
     if definitions is not None:
         with database.commit_lock:
             adopt(database, dictionary_from_wire(new_dictionary, definitions))
-            database.head = (database.head[0], position)
+            database.advance(database.head[0], position)
 
 
 def _load_rows(database: "Database", gathering: Gathering, table_id: int, keys: Any, rows: Any) -> int:

@@ -184,7 +184,6 @@ def _finish(database: "EngineState", version: int, position: int, changes: Chang
     for store, _ in changes:
         store.changed_at = version
     for store, writes in changes:
-        database.pruner.unpruned[store] = None
         if not is_ingested(writes, store):
             store.storage.apply_again(version, dict(writes.items()))
     apply_spilled([change for change in changes if change[0].is_on_disk], version)
@@ -194,4 +193,4 @@ def _finish(database: "EngineState", version: int, position: int, changes: Chang
         if store.distributed is not None:
             store.distributed.rebuild(made)
     database.memory.used = sum(store.size for store in database.tables_by_id.values())
-    database.head = (version, position)
+    database.advance(version, position, [store for store, _ in changes])

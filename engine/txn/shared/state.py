@@ -1,12 +1,14 @@
 """The state that the transactions of a database share, and the publication of new versions.
 
-Local commits, write sets from the replicated log, exchanges and snapshot installation all change committed rows through
-`publish`, under the commit lock. `head` holds the version and the log position as one value, so a snapshot knows which
-position it saw. A standalone database never advances the position.
+`head` holds the newest visible version and its log position as one value, so a snapshot knows which position it saw.
+A standalone database never advances the position. Only this module changes `head`, under the commit lock:
+
+- `publish` logs rows, applies them, and makes them visible. Commits, small exchanges and snapshots use it.
+- `advance` is that last step alone. DDL, a large exchange and an interrupted commit have applied their changes already.
 """
 
 from abc import abstractmethod
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from time import monotonic, sleep
 from typing import Final
@@ -310,7 +312,7 @@ class EngineState:
                 for store, made in dots:
                     if store.distributed is not None:
                         self.late_dots.record(store.distributed, made)
-            self.head = (version, position)
+            self.head = (version, position)  # This inlines `advance`, because every commit passes here.
         except BaseException as problem:
             if is_written or self.redo is None:
                 self.history.missed = self.history.announced
@@ -338,6 +340,15 @@ class EngineState:
                 store.check()
         if self.pruner.unpruned:
             self.pruner.prune_if_worthwhile()
+
+    def advance(self, version: int, position: int, changed: Iterable[StoredTable] = ()) -> None:
+        """Show new snapshots all that was applied up to `version`. The caller holds the commit lock.
+
+        `changed` are the tables in which it has left old row versions. A repeated call has no further effect.
+        """
+        assert version >= self.head[0], "a published version is never withdrawn"
+        self.pruner.unpruned.update(dict.fromkeys(changed))
+        self.head = (version, position)
 
     def new_dots(
         self, changes: Changes, time_us: int, predecessors: Mapping[StoredTable, StoredTable] | None = None

@@ -136,7 +136,7 @@ class NodeRecovery:
         state.add(self._head_piece)
         with engine.commit_lock:
             adopt(engine, state.dictionary)
-            engine.head = engine.head[0], state.position
+            engine.advance(engine.head[0], state.position)
 
     def discard_if_blank(self) -> bool:
         """Discard a checkpoint without rows, so that a node without a log can take a corrected start-up schema."""
