@@ -4,6 +4,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from functools import partial
 from itertools import count, repeat
@@ -34,6 +35,7 @@ EMBEDDED = ("BEGIN, two updates by key, COMMIT", "TPC-C-style mix of five transa
 TABLES = 600
 BATCHES = 20
 DISK_ROWS = 50_000
+BULK_ROWS = 300_000
 ROUND_TRIP_S = 0.02
 
 
@@ -145,6 +147,45 @@ def disk_scan(stack: ExitStack, source: Path) -> dict[str, Rounds]:
     return {f"A scan of {DISK_ROWS:,} rows on disk": timed(connection, repeat([scan]))}
 
 
+def bulk_changes(stack: ExitStack, source: Path) -> dict[str, Rounds]:
+    """One statement changes all rows of a table in memory, on three durable nodes."""
+
+    def change(sql: str, beside: str = "") -> tuple[float, float]:
+        """Return the statement's seconds, and the longest of another node's commits meanwhile."""
+        waits = [0.0]
+        with ThreadPoolExecutor() as pool:
+            running = pool.submit(next, timed(bulk, [[sql]]))
+            while beside and not running.done():
+                waits += timed(other, [[beside]])
+                time.sleep(0.02)
+        for connection in connections:  # No node may still be applying the change in the next round.
+            connection.execute(tick)
+        return running.result(), max(waits)
+
+    def loads() -> Rounds:
+        while True:
+            bulk.execute("TRUNCATE t")
+            yield change(f"INSERT INTO t SELECT g, 0, 0 FROM generate_series(1, {BULK_ROWS}) g")[0]
+
+    def optimistic_updates() -> Rounds:
+        for connection in (bulk, other):
+            connection.execute("SET row_locks = optimistic")
+        while True:
+            yield change(update, "UPDATE t SET n = n + 1 WHERE id = 1")[0]
+
+    connections = [stack.enter_context(psycopg.connect(url, autocommit=True)) for url in serve(stack, source, 3, True)]
+    other, _, bulk = connections
+    bulk.execute("CREATE TABLE t (id integer PRIMARY KEY, n integer, m integer); CREATE TABLE tick (n integer)")
+    update, tick = "UPDATE t SET m = m + 1", "INSERT INTO tick VALUES (1)"
+    workloads = {
+        "INSERT … SELECT": loads(),
+        "UPDATE": (change(update)[0] for _ in count()),
+        "longest wait of another commit": (change(update, tick)[1] for _ in count()),
+        "optimistic UPDATE beside a writer": optimistic_updates(),
+    }
+    return {f"{BULK_ROWS:,} rows: {name}": rounds for name, rounds in workloads.items()}
+
+
 SECTIONS: dict[str, Section] = {
     "one-node": partial(pgbench_scripts, 1),
     "three-nodes": partial(pgbench_scripts, 3),
@@ -153,4 +194,5 @@ SECTIONS: dict[str, Section] = {
     "migration": migration,
     "first-runs": first_runs,
     "disk": disk_scan,
+    "bulk": bulk_changes,
 }

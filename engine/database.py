@@ -32,7 +32,7 @@ from exdbsql.engine.txn.certifying.serialized_read_set import serialize_reads
 from exdbsql.engine.txn.certifying.write_set import WriteSet, write_set_of
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
 from exdbsql.engine.txn.integrity import constraints
-from exdbsql.engine.txn.large.publication import spill_for_commit
+from exdbsql.engine.txn.large.publication import long_commit, spill_for_commit
 from exdbsql.engine.txn.reading.read_set import ReadSet
 from exdbsql.engine.txn.serializable import (
     SerializableTransaction,
@@ -117,8 +117,10 @@ class Database(EngineState):
             rows += len(by_table[store].writes)
             if store.costly_indexes:
                 needs_keys = not has_keys
-        if has_files or rows >= BULK:
-            spill_for_commit(transaction)
+        if (has_files or rows >= BULK) and spill_for_commit(transaction) and transaction not in self.long_commits:
+            with long_commit(transaction):
+                self.commit_locally(transaction, has_keys)
+            return
         if transaction.has_spilled:
             transaction.has_spilled = False
             with self._counting_log(transaction), rehearsed_locally(self, transaction):

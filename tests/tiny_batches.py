@@ -2,7 +2,7 @@
 
 from exdbsql.engine.mvcc.disk import index_reads
 from exdbsql.engine.placement import settings
-from exdbsql.engine.txn.large import backlog, pending_rows
+from exdbsql.engine.txn.large import backlog, pending_rows, publication
 
 
 def use(assign=setattr):
@@ -10,6 +10,12 @@ def use(assign=setattr):
     assign(pending_rows, "BATCH_BYTES", 2000)
     assign(index_reads, "_FEW_VALUES", 2)
     assign(backlog, "_RECENT_KEYS", 4)
+
+
+def stage_above(monkeypatch, entries):
+    """Prepare the commits with more rows and index entries on disk, or with twelve times that cost in memory."""
+    monkeypatch.setattr(publication, "MOST_ON_DISK", entries)
+    monkeypatch.setattr(publication, "MOST_IN_MEMORY", 12 * entries)
 
 
 if __name__ == "__main__":

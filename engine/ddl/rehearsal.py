@@ -12,7 +12,7 @@ from exdbsql.engine.ddl.reference_checks import early_reference_checks
 from exdbsql.engine.ddl.resolution import resolve
 from exdbsql.engine.ddl.stores import altered_store, as_unlogged, has_new_index_keys, indexes_for, new_store
 from exdbsql.engine.mvcc.base.versions import Key
-from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites, are_few
+from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.staged_batch import Target, stage, stage_in_memory
 from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
@@ -219,10 +219,6 @@ class _Preparation:
             finish_conversion(database, store)
         self._spilled = {store: writes for store, writes in changes.items() if type(writes) is SpilledWrites}
         self._staged_for = self._state()
-        certified = [writes for store, writes in self._spilled.items() if store.kind is REPLICATED]
-        if database.in_cluster and are_few(certified):
-            for writes in certified:
-                writes.list_keys()
         targets = [
             Target(one, writes, dict.fromkeys((*one.secondary_indexes(), *tables.indexes.get(one, {}).values())))
             for one, writes in self._spilled.items()

@@ -51,7 +51,7 @@ from exdbsql.engine.ddl.index_problems import review_tables
 from exdbsql.engine.ddl.rehearsal import large_commit, rehearse_transaction
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.txn.commits import PreparedCommit
-from exdbsql.engine.txn.large.publication import run_cancellable, spill_for_commit
+from exdbsql.engine.txn.large.publication import long_commit, run_cancellable, spill_for_commit
 from exdbsql.engine.txn.serializable import SerializableTransaction
 from exdbsql.engine.txn.shared.faults import needs_room
 from exdbsql.engine.txn.transaction import Transaction, goes_through_log
@@ -537,9 +537,11 @@ class Replication:
                 self.prefer_level(LOCK_EPOCHS)
             if not self._engine.features.sends_keys:
                 self._activate_features(transaction)
-            spill_for_commit(transaction)
-            if transaction.has_spilled:
+            if is_long := spill_for_commit(transaction):
                 large = ExitStack()
+                large.enter_context(long_commit(transaction))
+            if transaction.has_spilled:
+                large = large or ExitStack()
                 logged = large.enter_context(large_commit(self._engine, transaction))
             is_spilled = transaction.has_spilled and bool((rows := OutgoingRows(transaction)).tables)
             if self.storage is not None:
@@ -549,12 +551,12 @@ class Replication:
             else:
                 if is_spilled:
                     ahead = self._load_spilled(transaction, rows, ahead)
-                elif large is not None:
+                elif transaction.has_spilled:
                     work = partial(rehearse_transaction, self._engine, transaction, transaction.rehearsal())
                     run_cancellable(transaction, work)
                 prepared = self._prepare(token, transaction)
                 command = self._command_of(token, prepared, transaction, ahead)
-            command = self._complete_command(token, prepared, command, sent, logged)
+            command = self._complete_command(token, prepared, command, sent, logged, is_long)
             if transaction.stream_events is not None:
                 command = with_event_key(transaction.stream_events.key, command)
             return command, ahead, large
@@ -575,7 +577,13 @@ class Replication:
         return prepared
 
     def _complete_command(
-        self, token: bytes, prepared: PreparedCommit, command: bytes, sent: Sent | None, logged: ExitStack | None
+        self,
+        token: bytes,
+        prepared: PreparedCommit,
+        command: bytes,
+        sent: Sent | None,
+        logged: ExitStack | None,
+        is_long: bool,
     ) -> bytes:
         """Check the size of a command, add its notifications, and record the node-local part of its commit."""
         if len(command) > large_rows.ROW_LIMIT:
@@ -591,7 +599,8 @@ class Replication:
             if logged is not None and (redo := self._engine.redo) is not None:  # for the record of the outcome
                 logged.enter_context(redo.parts_ahead(prepared.kept_changes, self._engine.commit_lock))
             command = with_local_writes(self._take_place(token), token, command)
-        if len(command) > ENTRY_BYTES and self._may_stage(len(command) > COMMAND_LIMIT):
+        # A stage also tells every node to expect a long entry (R19).
+        if (is_long or len(command) > ENTRY_BYTES) and self._may_stage(len(command) > COMMAND_LIMIT):
             command = self._stages.shorten(token, command)
         return command if sent is None else with_notifications(sent, command)  # the gate cannot look into a stage
 

@@ -409,8 +409,8 @@ class ReplicatedStateMachine:
         return len(self.stages.by_id) + self._closing_stages > besides
 
     def expects_long(self) -> bool:
-        """Whether even a short entry may take long, because it ends a large commit or the move of a table."""
-        return self.has_stages() or self._engine.placement.is_moving
+        """Whether even a short entry may take long, because it ends or awaits a large commit or a table's move."""
+        return self.has_stages() or bool(self._engine.long_commits) or self._engine.placement.is_moving
 
     def is_brief(self, command: bytes) -> bool:
         """Whether a command takes time only in proportion to its size. DDL and staged commits do not."""

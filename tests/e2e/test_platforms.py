@@ -6,6 +6,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from tiny_batches import stage_above
 
 import exdbsql
 from exdbsql.daemon.local_cluster import LocalCluster
@@ -103,7 +104,7 @@ def test_a_folder_opens_if_no_table_uses_its_table_files():
 
 
 def test_a_staged_commit_in_the_log_needs_no_rocksdict(monkeypatch):
-    monkeypatch.setattr("exdbsql.engine.txn.large.publication.MOST_UNSTAGED", 10)
+    stage_above(monkeypatch, 10)
     with exdbsql.connect("data") as con, exdbsql.connect("data"):
         con.execute("CREATE TABLE t WITH (storage = memory) AS SELECT generate_series(1, 500) AS n")
         con.commit()

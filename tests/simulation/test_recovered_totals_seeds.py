@@ -4,6 +4,7 @@ from random import Random
 
 import pytest
 from long_runs import soak_after
+from tiny_batches import stage_above
 
 from tests.exdbsql.real_nodes import nodes
 
@@ -16,7 +17,7 @@ ROWS = 300
 
 @pytest.fixture(autouse=True)
 def small_stages(monkeypatch):
-    monkeypatch.setattr("exdbsql.engine.txn.large.publication.MOST_UNSTAGED", 20)
+    stage_above(monkeypatch, 20)
 
 
 def run(made, node, *statements):

@@ -366,7 +366,7 @@ def test_batches_in_memory_change_no_outcome(monkeypatch, seeds):
     [
         ("memory.staged_rows.StagedRows.holds", lambda *_: True),
         ("memory.staged_rows._IndexChange.compare", lambda *_: None),
-        ("memory.staged_rows._ListedMap.extend", lambda *_: None),
+        ("memory.staged_rows.StagedRows._merge_into", lambda *_: None),
         ("memory.bulk_links.BulkLinks.apply", lambda *_: None),
     ],
 )

@@ -13,7 +13,6 @@ from typing import Any
 
 from exdbsql.engine.disk.key_space import BATCH_KEYS, Spaces
 from exdbsql.engine.disk.spilled_map import SpilledMap
-from exdbsql.engine.mvcc.base.growth import LARGE_KEYS, Staggering
 from exdbsql.engine.mvcc.base.versions import Key
 
 
@@ -30,7 +29,7 @@ class SpilledReservations:
 class Reservations:
     """The reservations in one table, with their holders. `keys`, `values` and `relied` omit what is `spilled`."""
 
-    __slots__ = ("_batches", "_staggering", "keys", "relied", "spilled", "values")
+    __slots__ = ("_batches", "keys", "relied", "spilled", "values")
 
     def __init__(self) -> None:
         self.keys: dict[Key, object] = {}
@@ -38,7 +37,6 @@ class Reservations:
         self.relied: dict[Key, tuple[object, ...]] = {}
         self.spilled: dict[object, SpilledReservations] = {}
         self._batches: dict[object, list[Any]] = {}  # by holder, the (keys, values, relied keys) of each call
-        self._staggering = Staggering()
 
     def __bool__(self) -> bool:
         return bool(self.keys or (self.spilled and any(one.keys for one in self.spilled.values())))
@@ -131,8 +129,6 @@ class Reservations:
         self._batches.setdefault(holder, []).append((keys, values, ()))
         self.keys.update(zip(keys, repeat(holder)))
         self.values.update(zip(values, repeat(holder)))
-        if len(self.keys) >= LARGE_KEYS:  # an exchange collects as many writes in the same steps
-            self._staggering.advance((self.keys,))
 
     def rekey(self, new_key: Callable[[Key], Key]) -> None:
         """Follow the rows to other keys. Spilled keys need `follow`."""

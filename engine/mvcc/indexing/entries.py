@@ -80,11 +80,6 @@ class ColumnEntries:
         self.is_ordered = is_ordered
         self.queues: Final[dict[Any, int]] = {}
 
-    @property
-    def hashed(self) -> dict[Any, Any]:
-        """The dict that grows with the table."""
-        return self.buckets
-
     def containers(self) -> list[Any]:
         """Return the large containers (:mod:`exdbsql.schema.memory.disposal`)."""
         blocks = self.ordered.top[0]

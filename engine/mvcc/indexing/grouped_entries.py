@@ -83,11 +83,6 @@ class GroupedEntries(Mapping[Any, Any]):
         """The sorted entries."""
         return self
 
-    @property
-    def hashed(self) -> dict[Any, Any]:
-        """The dict that grows with the table."""
-        return self.groups
-
     # Reads
 
     def __len__(self) -> int:

@@ -22,7 +22,6 @@ from typing import Any, Final
 
 from exdbsql.engine.mvcc.base.atomic import copy_of
 from exdbsql.engine.mvcc.base.batches import LARGEST_BATCH
-from exdbsql.engine.mvcc.base.growth import Staggering
 from exdbsql.engine.mvcc.base.versions import (
     Chain,
     Key,
@@ -59,7 +58,6 @@ class MemoryRows(Storage):
         self.table, self.disk = table, None
         self._rows: dict[Key, Row] = {}
         self._disposal = Disposal(self._rows)
-        self._staggering: Staggering | None = None
         self._scans: ScanCache | None = None
         self._scan_changes: list[ChangedRow] = []
         self._changes_from = table.changed_at

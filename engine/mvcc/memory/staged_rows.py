@@ -3,19 +3,14 @@
 Staging decodes the spilled writes, finds the rows that they replace, and computes the index values that come and go. The
 commit is then left with a few calls that merge dicts. An index with many changes is built anew instead, and follows the
 other commits until this one adopts its entries.
-
-A dict grows in one call that stops all threads, and dicts with the same keys would all grow in the same step. Each pass
-therefore fills only one large dict, and keeps the rest in lists or in a small dict for each batch.
 """
 
-from collections import deque
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Mapping
 from contextlib import AbstractContextManager, suppress
-from itertools import chain, compress, islice
+from itertools import chain, islice
 from typing import Any, Final
 
-from exdbsql.engine.disk.key_space import BATCH_KEYS
-from exdbsql.engine.mvcc.base.gc_tuning import untrack, untrack_each
+from exdbsql.engine.mvcc.base.gc_tuning import untrack_each
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.builds.build import FixedRows, Source
 from exdbsql.engine.mvcc.builds.journal import Journal
@@ -32,7 +27,6 @@ from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.errors import Error
 from exdbsql.schema.memory.allocator import release_when_quiet
 from exdbsql.schema.memory.disposal import Disposal
-from exdbsql.schema.threads.jobs import step_ranges
 from exdbsql.schema.threads.steps import Steps
 
 MOST_IN_PLACE: Final = 30_000
@@ -41,41 +35,13 @@ _BUILT_PER_CHANGED: Final = 30
 """In a large table it does more. A load in many commits would otherwise spend most of its time on builds."""
 
 
-class _ListedMap(Mapping[Key, Any]):
-    """Distinct keys and their values, in two lists. It grows without a long call, but a lookup reads the whole list."""
-
-    def __init__(self, items: Mapping[Key, Any] = {}) -> None:
-        self.key_list, self.value_list = untracked_list(items), untracked_list(items.values())
-
-    def __len__(self) -> int:
-        return len(self.key_list)
-
-    def __iter__(self) -> Iterator[Key]:
-        return iter(self.key_list)
-
-    def __getitem__(self, key: Key) -> Any:
-        if key not in self.key_list:
-            raise KeyError(key)
-        return self.value_list[self.key_list.index(key)]
-
-    def values(self) -> Any:
-        return self.value_list
-
-    def append(self, key: Key, value: Any) -> None:
-        self.key_list.append(key)
-        self.value_list.append(value)
-
-    def extend(self, keys: Iterable[Key], values: Iterable[Any]) -> None:
-        self.key_list += keys
-        self.value_list += values
-
-
 class _IndexChange:
     """The values that keys lose and gain in one index, and the build of its new entries if it has one."""
 
     def __init__(self, index: Index) -> None:
         self.index = index
-        self.lost, self.gained = _ListedMap(), _ListedMap()
+        self.lost: dict[Key, Any] = {}
+        self.gained: dict[Key, Any] = {}
         self.build: IndexBuild | None = None
 
     def compare(self, old: Writes, new: Writes) -> None:
@@ -87,9 +53,10 @@ class _IndexChange:
             after = OUTSIDE if row is None else key if index.is_primary else index.verify(row)
             if before != after:
                 if before is not OUTSIDE:
-                    self.lost.append(key, before)
+                    self.lost[key] = before
                 if after is not OUTSIDE:
-                    self.gained.append(key, after)
+                    self.gained[key] = after
+        untrack_each((self.lost, self.gained))
 
     def cost(self) -> int:
         return (len(self.lost) + len(self.gained)) * self.index.entry_cost
@@ -118,18 +85,10 @@ class StagedRows:
 
     def prepare(self, writes: SpilledWrites, commit_lock: AbstractContextManager[Any]) -> Steps[None]:
         """Do the long work. No lock is held between the steps. Raises the error of an index expression."""
-        rest, new_rows = iter((writes.originals or {}).items()), deque[Mapping[Key, Row]]()
-        for batch in iter(lambda: dict(islice(rest, BATCH_KEYS)), {}) if writes.originals else writes.batches():
-            new: Mapping[Key, Row] = {key: row for key, row in batch.items() if row is not None}
-            if not writes.originals:
-                new = self._table.sharing.writes(new, False)
+        for batch in writes.batches():
+            new = self._table.sharing.writes({key: row for key, row in batch.items() if row is not None}, False)
             self._add({**batch, **new}, new)
-            new_rows.append(new)
             yield len(batch)
-        while new_rows:
-            self._new.update(new_rows.popleft())
-            untrack(self._new)
-            yield 0
         room, rebuilt = max(MOST_IN_PLACE, len(self._rows) // _BUILT_PER_CHANGED), []
         for change in sorted(self._changes, key=_IndexChange.cost):
             if (room := room - change.cost()) < 0:
@@ -138,8 +97,9 @@ class StagedRows:
             with commit_lock:
                 if not self.holds(writes):
                     return
-                present = _ListedMap(self._rows)
-            rows = yield from self._rows_after(present)
+                rows = dict(self._rows)
+            yield 0
+            self._merge_into(rows)
             for change in rebuilt:
                 yield from self._build(change, rows)
         writes.proofs[StagedRows] = self
@@ -148,25 +108,20 @@ class StagedRows:
         old = {key: row for key, row in zip(batch, map(self._rows.get, batch), strict=True) if row is not None}
         for change in self._changes:
             change.compare(old, batch)
-        untrack_each(chain(batch, new.values(), (old,)))
+        self._new.update(new)
+        untrack_each(chain(batch, new.values(), (old, self._new)))
         self._old.append(old)
         self._links.add(self._store, batch, old)
         self._deleted += [key for key in old if key not in new]
         self.growth += self._table.size_of_rows(new.values()) - self._table.size_of_rows(old.values())
 
-    def _rows_after(self, present: _ListedMap) -> Steps[_ListedMap]:
-        """Return the rows that the table will have."""
-        rows, written = _ListedMap(), self._links.keys()
-        for part in step_ranges(len(present)):
-            keys = present.key_list[part]
-            stays = [key not in written for key in keys]
-            rows.extend(compress(keys, stays), compress(present.value_list[part], stays))
-            yield 0
-        rows.extend(self._new, self._new.values())
-        return rows
+    def _merge_into(self, rows: dict[Key, Row]) -> None:
+        for key in self._deleted:
+            del rows[key]
+        rows.update(self._new)
 
-    def _build(self, change: _IndexChange, rows: _ListedMap) -> Steps[None]:
-        change.gained = _ListedMap()
+    def _build(self, change: _IndexChange, rows: dict[Key, Row]) -> Steps[None]:
+        change.gained = {}
         build = change.build = self._store.build_index(change.index, FixedRows(rows), None, True)
         build.begin_pass(follows=False)
         while build.step():
@@ -222,7 +177,7 @@ class StagedRows:
         forget(store, version)
         store._has_gone = True
         self._links.apply(store, version)
-        store._spent.append((version, Disposal([*self._old, *(one.lost.value_list for one in changes.values())])))
+        store._spent.append((version, Disposal([*self._old, *(one.lost for one in changes.values())])))
         for index, change in changes.items():
             if change.lost and not index.is_primary:
                 index.note_all_gone(change.lost, version)
@@ -232,9 +187,7 @@ class StagedRows:
                 index.disposal.arm()
                 index.adopt(change.build.entries, change.build.disposal)
         if count or store.is_converting or table._journals:
-            for key in self._deleted:
-                del store._rows[key]
-            store._rows.update(self._new)
+            self._merge_into(store._rows)
         else:  # Nothing follows the empty dict, so a first load need not copy its rows.
             store._adopt_rows(self._new, table.size)
         table.counts.note(len(self._new), len(self._deleted), store.count() - count)
@@ -248,4 +201,4 @@ def apply_in_memory(store: MemoryStore, version: int, writes: SpilledWrites, sta
     """Apply spilled writes, with their batch if it `holds` and fits. Return the growth in estimated bytes."""
     if staged is not None and (changes := staged.changes_for(store.table)) is not None:
         return staged.apply(store, version, changes)
-    return store.table.apply(store.table, version, dict((writes.originals or writes).items()))
+    return store.table.apply(store.table, version, dict(writes.items()))

@@ -9,7 +9,6 @@ from typing import Any, Final
 from exdbsql.engine.mvcc.base.advisory_work import advisory
 from exdbsql.engine.mvcc.base.batches import CACHED_ROWS
 from exdbsql.engine.mvcc.base.gc_tuning import MANY, untrack_each
-from exdbsql.engine.mvcc.base.growth import LARGE_KEYS, Staggering
 from exdbsql.engine.mvcc.base.row_sizes import ROW_BYTES
 from exdbsql.engine.mvcc.base.versions import (
     ROWS,
@@ -181,16 +180,8 @@ class MemoryStore(MemoryRows):
 
     @advisory("adapt a table to its size")
     def note_growth(self) -> None:
-        """Adapt the pools to the table's size, and keep its dicts from growing in one commit. Some commits call it."""
+        """Adapt the pools to the table's size. Some commits call it."""
         self.table.sharing.note_size(len(self._rows))
-        if len(self._rows) >= LARGE_KEYS:
-            dicts: list[dict[Key, Any]] = [self._chains, self.table.touched]
-            if self.table.distributed is not None and isinstance(dots := self.table.distributed.storage.by_key, dict):
-                dicts.append(dots)
-            self._staggering = self._staggering or Staggering()
-            self._staggering.advance(
-                dicts + [index._entries.hashed for index in self.table._all_indexes() if not index.is_inverted]
-            )
 
     def _delete_many(self, version: int, all_keys: list[Key]) -> list[Row]:
         """Delete the rows that exist, and return them."""

@@ -39,7 +39,7 @@ from exdbsql.engine.mvcc.tables.overlay import LargeWrites
 from exdbsql.engine.mvcc.tables.storage import LISTED_KEYS, Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.errors import ProtocolError
-from exdbsql.schema.threads.preemption import give_way, preempted, yielding
+from exdbsql.schema.threads.preemption import give_way, preempted
 from exdbsql.schema.threads.steps import Steps
 from exdbsql.schema.types.codec import pack, unpack_tuples
 from exdbsql.schema.types.key_encoding import encode_key
@@ -79,7 +79,6 @@ class SpilledWrites(LargeWrites):
         widest: the bytes of the largest row that was ever stored.
         changes: counts the calls that have changed it.
         origins: see :mod:`exdbsql.engine.txn.certifying.moved_rows`.
-        originals: the same writes as Python objects, in the order for their table, if they were spilled only for the commit.
         staged: the `StagedBatch` that a rehearsal has prepared for the commit, or None.
         proofs: the checks of the commit that it has made, by subject, and the batch for a table in memory.
         edits: `DotRun.edits`, valid while ``is_proven(Counters)``.
@@ -90,10 +89,8 @@ class SpilledWrites(LargeWrites):
 
     codec: RowCodec
     origins: dict[Key, Key | None] | None = None
-    originals: Writes | None = None
     staged: object = None
     open_generation: Callable[[], object] | None = None
-    _listed_keys: list[Key] | None = None
     _types: list[str] | None = None
 
     def __init__(self, spaces: Spaces, store: StoredTable | None = None, is_empty: bool = True) -> None:
@@ -201,13 +198,6 @@ class SpilledWrites(LargeWrites):
             yield dict.fromkeys(map(unpack_tuples, datas))
 
     def __iter__(self) -> Iterator[Key]:
-        return self._read_keys() if (keys := self._listed_keys) is None else iter(keys)
-
-    def list_keys(self) -> None:
-        """Keep the keys in memory, so that certification need not read them under the commit lock."""
-        self._listed_keys = list(yielding(self))
-
-    def _read_keys(self) -> Iterator[Key]:
         columns = frozenset(self._form[1]) if self._form and self._form[1] else None
         for _, datas in self.rows.batches():
             yield from self.by_key(datas, columns)
@@ -329,7 +319,6 @@ class SpilledWrites(LargeWrites):
     ) -> None:
         """Compute all effects, and then write them. After a failure in between, the next change writes them again."""
         self.changes, self.staged, self.proofs, self.rejected = self.changes + 1, None, {}, {}
-        self.originals = self._listed_keys = None
         self.thaw()
         self._finish()
         marks = {self._encode(key): pack(key) for key in deleted}
@@ -417,8 +406,7 @@ class SpilledWrites(LargeWrites):
 
     def drop_derived(self) -> None:
         """Free all but the writes."""
-        self._entries, self._last, self.staged, self.claim_hashes, self.originals = [], {}, None, {}, None
-        self._listed_keys, self.edits = None, bytearray()
+        self._entries, self._last, self.staged, self.claim_hashes, self.edits = [], {}, None, {}, bytearray()
         self.forget_proofs()
 
     def mark_applied(self) -> None:

@@ -1,11 +1,12 @@
-"""Does the long work of a commit with spilled writes before it takes the commit lock.
+"""Decides which writes of a commit are prepared before it takes the commit lock.
 
-For a table in memory, the last step merges the prepared rows, so it grows slowly with their number. The preparation may
-add new rows in the order of their keys. A standalone database with only one session omits the preparation,
-as do recovery and a node that is closing.
+Preparation costs several times as much as a plain commit in memory. Such a commit is therefore prepared only if it
+would keep the lock for more than about 2 s. A standalone database with only one session omits the preparation, as do
+recovery and a node that is closing.
 
-Other commits wait only for the last step. That step takes time for each row in these cases:
+Other commits wait only for the last step of a prepared commit. That step takes time for each row in these cases:
 
+- The table is on disk on this node, but the origin has it in memory and does not prepare the commit.
 - The table cannot move to disk, and the node is full. Without a cluster or without temporary files, this applies once
   the memory limit leaves no room for four copies of the written rows.
 - The transaction alters a table in memory and writes less than a tenth of it, and a copy of the table would not fit.
@@ -14,93 +15,102 @@ Other commits wait only for the last step. That step takes time for each row in 
 - In a cluster, the commit fails on a constraint after it has entered the log.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
 from functools import partial
 from itertools import islice
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.builds.builder import BULK_CHANGE
-from exdbsql.engine.mvcc.base.row_sizes import ROW_BYTES
+from exdbsql.engine.mvcc.base.row_sizes import COLUMN_BYTES, KEY_ENTRY_BYTES, ROW_BYTES
 from exdbsql.engine.mvcc.dots.version_vectors import DotRun
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
-from exdbsql.engine.mvcc.tables.storage import Writes
+from exdbsql.engine.mvcc.tables.overlay import Overlay
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.placement.placement import STAGED_COPIES
 from exdbsql.engine.placement.sizes import added_bytes, bytes_in_memory
 from exdbsql.engine.txn.large.late_dots import STEP_DOTS
 from exdbsql.engine.txn.large.spilling import spill_table
-from exdbsql.schema.threads.preemption import yielding
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.shared.state import EngineState
     from exdbsql.engine.txn.transaction import Transaction
 
 
-MOST_UNSTAGED: Final = 10_000
+MOST_ON_DISK: Final = 10_000
 """A commit writes at most so many rows and index entries on disk under the commit lock."""
-_IN_MEMORY_PER_DISK: Final = 12
-_VALUES_PER_DISK: Final = 48
-_BYTES_PER_DISK: Final = 4096
-"""For a table in memory, so many rows or entries, and so many logged values or bytes, count as one of them."""
-_ENTRIES_PER_DOT: Final = 4
-"""In memory, the dot of a DISTRIBUTED row costs as much as so many index entries."""
-_SAMPLED_ROWS: Final = 101
+MOST_IN_MEMORY: Final = 2_000_000
+"""The same limit in memory, where a row or an index entry takes about a microsecond."""
+LONG_COMMIT: Final = 200_000
+"""Above this cost in memory, a node must keep up its heartbeats during the commit (R19)."""
 
+_DOT_COST: Final = 4
+_LOGGING_COST: Final = 2
+_VALUE_BYTES: Final = 5
+_LOGGED_BYTES_PER_COST: Final = 20
 _COPIED_PER_WRITTEN: Final = 10
 """An altered table in memory with spilled writes is copied. With more rows for each written one, the copy must fit."""
 _ALTERED_COST: Final = 3
 """A write to an altered table costs so many times as much, because the commit first removes the old row."""
 
 
-def spill_for_commit(transaction: "Transaction") -> None:
-    """Spill the writes that fit in memory, but would keep the commit lock for long."""
-    bound = 0  # It limits the `total` below, and is cheaper to compute.
+def spill_for_commit(transaction: "Transaction") -> bool:
+    """Spill the writes that would keep the commit lock for too long. Return whether the rest is a `LONG_COMMIT`."""
+    bound = 0  # It limits the costs below, and is cheaper to compute.
     for store, overlay in transaction.by_table.items():
         bound += len(overlay.writes) * (store.row_cost + len(store.definition.columns)) + overlay.size
-    if 2 * bound * _ALTERED_COST <= MOST_UNSTAGED:
-        return
-    total, database, catalog = 0, transaction._database, transaction.catalog
+    if 2 * bound * _ALTERED_COST <= MOST_ON_DISK:
+        return False
+    on_disk = in_memory = 0
+    database, catalog = transaction._database, transaction.catalog
     for store, overlay in transaction.by_table.items():
-        if not overlay.is_spilled:
-            cost = (rows := len(writes := overlay.writes)) * store.row_cost
-            is_on_disk = (store if catalog is None else catalog.origin_of(store)).is_on_disk or store.is_on_disk
-            if is_on_disk:
-                cost += rows * len(store.unique_indexes)  # Each value is looked up first.
-            else:
-                if (
-                    rows > max(MOST_UNSTAGED, _SAMPLED_ROWS)
-                    and not database.in_cluster
-                    and _keeps_entries(store, writes)
-                ):
-                    cost = rows
-                if store.distributed is not None:
-                    cost += rows * _ENTRIES_PER_DOT
-                cost //= _IN_MEMORY_PER_DISK
-                if database.in_cluster or database.redo is not None:
-                    cost += rows * len(store.definition.columns) // _VALUES_PER_DISK + overlay.size // _BYTES_PER_DISK
-            if not store.is_committed and store.count():
-                cost *= _ALTERED_COST
-            total += cost
-            if total > MOST_UNSTAGED and _may_stage(transaction, store, rows, is_on_disk):
-                run_cancellable(transaction, partial(_spill, transaction, store, is_on_disk))
-                total -= cost
+        if overlay.is_spilled:
+            continue
+        rows, factor = len(overlay.writes), _ALTERED_COST if not store.is_committed and store.count() else 1
+        is_on_disk = (store if catalog is None else catalog.origin_of(store)).is_on_disk or store.is_on_disk
+        if is_on_disk:  # Each unique value is looked up first.
+            cost = rows * factor * (store.row_cost + len(store.unique_indexes))
+            is_too_much = on_disk + cost > MOST_ON_DISK
+        else:
+            cost = rows * factor * (store.row_cost + (0 if store.distributed is None else _DOT_COST))
+            if database.in_cluster or database.redo is not None:
+                cost += rows * _LOGGING_COST + _logged_bytes(overlay) // _LOGGED_BYTES_PER_COST
+            is_too_much = in_memory + cost > MOST_IN_MEMORY or (cost > LONG_COMMIT and _lacks_memory(database, overlay))
+        if is_too_much and _may_stage(transaction, store, rows, is_on_disk):
+            run_cancellable(transaction, partial(spill_table, transaction, store))
+        elif is_on_disk:
+            on_disk += cost
+        else:
+            in_memory += cost
+    return in_memory > LONG_COMMIT
 
 
-def _spill(transaction: "Transaction", store: StoredTable, is_on_disk: bool) -> None:
-    """A table in memory gets the original rows. In a cluster, they need the order in which the other nodes add them."""
-    rows = (overlay := transaction.by_table[store]).writes
-    spill_table(transaction, store)
-    if type(writes := overlay.writes) is SpilledWrites and not is_on_disk:
-        writes.originals = {key: rows[key] for key in yielding(writes)} if transaction._database.in_cluster else rows
+def _logged_bytes(overlay: Overlay) -> int:
+    """Estimate the encoded size of the writes. `overlay.size` also counts the overhead of Python's objects."""
+    rows, table = len(overlay.writes), overlay.store.definition
+    overhead = ROW_BYTES + COLUMN_BYTES * len(table.columns) + KEY_ENTRY_BYTES * len(table.uniques)
+    return rows * len(table.columns) * _VALUE_BYTES + max(overlay.size - rows * overhead, 0)
 
 
-def _keeps_entries(store: StoredTable, writes: Writes) -> bool:
-    """Whether a sample has only updates of columns without an index."""
-    indexed = {at for index in store.secondary_indexes() for at in index.inputs}
-    return store.is_committed and all(
-        row and (old := store.newest(key)) and all(row[at] is old[at] for at in indexed)
-        for key, row in islice(writes.items(), 0, None, len(writes) // _SAMPLED_ROWS)
+def _lacks_memory(database: "EngineState", overlay: Overlay) -> bool:
+    """Whether the table will move to disk, or a cluster node has no room for the copies of a whole entry."""
+    placement, store, logged = database.placement, overlay.store, _logged_bytes(overlay)
+    if placement.wants_disk(store.definition, added_bytes(store, overlay.writes)):
+        return True
+    return database.in_cluster and (
+        logged > placement.spill_bytes or not placement.fits(overlay.size + STAGED_COPIES * logged)
     )
+
+
+@contextmanager
+def long_commit(transaction: "Transaction") -> Iterator[None]:
+    """List a transaction among the long commits of its database during the block."""
+    running = transaction._database.long_commits
+    try:
+        running.add(transaction)
+        yield
+    finally:
+        running.discard(transaction)
 
 
 def _may_stage(transaction: "Transaction", store: StoredTable, rows: int, is_on_disk: bool) -> bool:
@@ -142,7 +152,7 @@ def late_run_to_await(database: "EngineState", transaction: "Transaction") -> Do
                 spill_for_commit(transaction)
                 if not overlay.is_spilled:
                     return run
-            if len(overlay.writes) > MOST_UNSTAGED:  # Few writes may commit in the event loop, which must not sleep.
+            if len(overlay.writes) > MOST_ON_DISK:  # Few writes may commit in the event loop, which must not sleep.
                 job.pause()
     return None
 

@@ -21,6 +21,7 @@ from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.overlay import Overlay
 from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.engine.placement.sizes import bytes_in_memory
 from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.threads.preemption import yielding
 
@@ -85,8 +86,12 @@ def must_spill(database: "EngineState", table: Table, size: int) -> bool:
     store = database.tables.get(table.name)
     if (store is not None and store.is_on_disk) or database.memory.allowed_growth is not None:
         return True
-    has_grace = size <= _GRACE * placement.spill_bytes and not database.in_cluster
-    return size > placement.spill_bytes and (not has_grace or placement.wants_disk(table, size))
+    if size <= placement.spill_bytes:
+        return False
+    if size > _GRACE * placement.spill_bytes or not database.features.has_level_4():  # No commit spills below that.
+        return True
+    replaceable = 0 if store is None else bytes_in_memory(store)
+    return placement.wants_disk(table, size - replaceable)
 
 
 def spill_table(txn: "Transaction", store: StoredTable) -> None:

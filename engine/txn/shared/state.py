@@ -104,6 +104,7 @@ class EngineState:
         advance_installation: takes a step of that installation.
         is_site: whether this is a hub_only node, which keeps no history for the cluster's slots.
         rehearsals: the running and finished rehearsals of pending commits, by key.
+        long_commits: the committing transactions that may keep the commit lock for seconds.
         logged_runs: during a node's recovery, the dots that its large commits had, by the position of their entry.
         recent: the changes committed while a SERIALIZABLE transaction was open.
         pending_reads: prepared SERIALIZABLE commits that read LOCAL or DISTRIBUTED tables.
@@ -168,6 +169,7 @@ class EngineState:
         self.installing: frozenset[StoredTable] = frozenset()
         self.advance_installation: Callable[[], object] = lambda: None
         self.late_dots = LateDots()
+        self.long_commits: set[Transaction] = set()
         self.logged_runs: dict[int, LoggedRuns] = {}
         self.is_debug = debug
         self.redo: Redo | None = None

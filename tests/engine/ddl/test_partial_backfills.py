@@ -4,6 +4,7 @@ import random
 from contextlib import closing
 
 import pytest
+from tiny_batches import stage_above
 
 import exdbsql
 from crash_images import copy_at_one_moment
@@ -62,7 +63,7 @@ def contents(con):
 
 def use_disk(monkeypatch, most_unstaged=5, few_rows=0):
     monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings("disk"))
-    monkeypatch.setattr("exdbsql.engine.txn.large.publication.MOST_UNSTAGED", most_unstaged)
+    stage_above(monkeypatch, most_unstaged)
     monkeypatch.setattr("exdbsql.engine.mvcc.staged_batch.FEW_ROWS", few_rows)
 
 
@@ -118,7 +119,7 @@ def test_an_old_snapshot_causes_no_warning_about_a_newer_index(tmp_path, monkeyp
 
 
 def test_new_rows_are_not_measured_with_the_old_types(tmp_path, monkeypatch, caplog):
-    monkeypatch.setattr("exdbsql.engine.txn.large.publication.MOST_UNSTAGED", 5)
+    stage_above(monkeypatch, 5)
     script = "ALTER TABLE p DROP s, ADD s int; INSERT INTO p SELECT g, g, g, g, g FROM generate_series(201, 400) g"
     assert results(tmp_path / "db", script)[0] is None
     assert "could not estimate" not in caplog.text

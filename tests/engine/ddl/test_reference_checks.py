@@ -1,17 +1,17 @@
 """A commit that alters a referenced table and removes values from it."""
 
 import pytest
+from tiny_batches import stage_above
 
 import exdbsql
 from exdbsql.engine.ddl import reference_checks
-from exdbsql.engine.txn.large import publication
 
 REMOVALS = ["DELETE FROM p WHERE id > 50", "UPDATE p SET code = -code WHERE id > 50"]
 
 
 @pytest.fixture(params=["memory", "disk"])
 def sessions(request, tmp_path, monkeypatch):
-    monkeypatch.setattr(publication, "MOST_UNSTAGED", 10)
+    stage_above(monkeypatch, 10)
     with exdbsql.connect(tmp_path / "db") as first, exdbsql.connect(tmp_path / "db") as second:
         first.execute(f"CREATE TABLE p (id int PRIMARY KEY, code int UNIQUE) WITH (storage = {request.param})")
         first.execute("CREATE TABLE c (code int REFERENCES p (code) DEFERRABLE)")

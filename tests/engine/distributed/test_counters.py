@@ -6,6 +6,7 @@ from decimal import Decimal
 import msgpack
 import pytest
 from confined_network import ConfinedNetwork
+from tiny_batches import stage_above
 
 import exdbsql
 from crash_images import copy_at_one_moment
@@ -277,7 +278,7 @@ LARGE_CHANGES = (
 @pytest.mark.parametrize("storage", ["memory", pytest.param("disk", marks=pytest.mark.rocksdb)])
 def test_a_large_commit_records_the_totals_of_its_replay_in_steps(tmp_path, monkeypatch, storage):
     monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings(storage))
-    monkeypatch.setattr("exdbsql.engine.txn.large.publication.MOST_UNSTAGED", 20)
+    stage_above(monkeypatch, 20)
     with closing(exdbsql.connect(tmp_path / "live")) as con:
         con.autocommit, engine = True, con.session.engine
         monkeypatch.setattr(engine.hooks, "has_other_writers", lambda: True)
@@ -293,7 +294,7 @@ def test_a_large_commit_records_the_totals_of_its_replay_in_steps(tmp_path, monk
 @pytest.mark.parametrize("storage", ["memory", pytest.param("disk", marks=pytest.mark.rocksdb)])
 def test_a_node_finds_the_same_edits_ahead_as_in_its_commit(tmp_path, monkeypatch, storage):
     monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings(storage))
-    monkeypatch.setattr("exdbsql.engine.txn.large.publication.MOST_UNSTAGED", 20)
+    stage_above(monkeypatch, 20)
     matches, dot_run = [], commit_dots.dot_run
 
     def compared(store, origin, first, writes, lineage):
@@ -315,7 +316,7 @@ def test_a_node_finds_the_same_edits_ahead_as_in_its_commit(tmp_path, monkeypatc
 @pytest.mark.parametrize("script", [f"{one}; INSERT INTO r VALUES (1)" for one in LARGE_CHANGES[1:]])
 def test_a_restart_restores_the_totals_of_a_large_commit_in_the_log(tmp_path, monkeypatch, storage, script):
     monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings(storage))
-    monkeypatch.setattr("exdbsql.engine.txn.large.publication.MOST_UNSTAGED", 20)
+    stage_above(monkeypatch, 20)
     with nodes(tmp_path, (1, 0), f"CREATE TABLE r (id int); {TABLE.format('int', '')}", is_disk=True) as made:
         run(made.connect(0), f"ALTER CLUSTER UPGRADE; {LARGE_CHANGES[0]}; BEGIN; {script}; COMMIT; {SELL} WHERE id > 9")
         run(made.connect(0), "SCATTER t TO 1")
@@ -331,7 +332,7 @@ def test_a_restart_restores_the_totals_of_a_large_commit_in_the_log(tmp_path, mo
 
 @pytest.mark.slow
 def test_a_large_commit_in_the_log_counts_once_if_its_record_is_lost(tmp_path, monkeypatch):
-    monkeypatch.setattr("exdbsql.engine.txn.large.publication.MOST_UNSTAGED", 20)
+    stage_above(monkeypatch, 20)
     with nodes(tmp_path, (1, 0), f"CREATE TABLE r (id int); {TABLE.format('int', '')}", is_disk=True) as made:
         run(made.connect(0), f"ALTER CLUSTER UPGRADE; {LARGE_CHANGES[0]}; SCATTER t TO 1")
         with monkeypatch.context() as patched:
@@ -348,7 +349,7 @@ def test_a_large_commit_in_the_log_counts_once_if_its_record_is_lost(tmp_path, m
 
 @pytest.mark.slow
 def test_a_restart_restores_the_lineage_of_a_large_commit_in_the_log(tmp_path, monkeypatch):
-    monkeypatch.setattr("exdbsql.engine.txn.large.publication.MOST_UNSTAGED", 20)
+    stage_above(monkeypatch, 20)
     schema = "CREATE TABLE r (id int); CREATE DISTRIBUTED TABLE t (id int PRIMARY KEY, name text, n int)"
     with nodes(tmp_path, (1, 0), schema, is_disk=True) as made:
         run(made.connect(0), "ALTER CLUSTER UPGRADE; INSERT INTO t VALUES (1); SCATTER t TO 1; EVICT t RECEIVED BY 1")

@@ -6,6 +6,7 @@ from random import Random
 from unittest.mock import Mock
 
 import pytest
+from tiny_batches import stage_above
 
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
@@ -19,7 +20,6 @@ from exdbsql.engine.history.segments import SegmentFiles
 from exdbsql.engine.log.redo import Redo
 from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.query.dictionary import new_dictionary
-from exdbsql.engine.txn.large import publication
 from exdbsql.schema.errors import Error, OperationalError
 
 
@@ -108,7 +108,7 @@ def test_replay_reproduces_each_commit(recorded, seed, monkeypatch):
     monkeypatch.setattr(writer, "SEGMENT_BYTES", 20_000)
     monkeypatch.setattr(encoding, "SMALL_ROWS", 50)
     monkeypatch.setattr(history_replay, "SPILLED_BYTES", 2000)
-    monkeypatch.setattr(publication, "MOST_UNSTAGED", 20 if seed % 2 else 10_000)
+    stage_above(monkeypatch, 20 if seed % 2 else 10_000)
     rng, states = Random(seed), {}
     recorded.run(
         "CREATE TABLE a (id int PRIMARY KEY, v int, s serial UNIQUE)",

@@ -4,6 +4,7 @@ import random
 from contextlib import closing
 
 import pytest
+from tiny_batches import stage_above
 
 import exdbsql
 from exdbsql.engine.ddl import rehearsal
@@ -72,7 +73,7 @@ def results(seed, folder, patch, *, prepares, in_memory):
     patch.setattr(settings, "DEFAULT", settings.StorageSettings(rng.choice(("auto", "disk"))))
     if in_memory:  # also for a table on disk, as if it had moved since
         patch.setattr(spilling, "SpilledWrites", lambda _, store: SpilledWrites(MEMORY, store))
-    patch.setattr("exdbsql.engine.txn.large.publication.MOST_UNSTAGED", 5)
+    stage_above(patch, 5)
     patch.setattr("exdbsql.engine.mvcc.memory.staged_rows.MOST_IN_PLACE", rng.choice((0, 1000)))
     patch.setattr(rehearsal, "FEW_ROWS", rng.choice((20, 1000)))
     if not prepares:

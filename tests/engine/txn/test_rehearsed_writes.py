@@ -4,6 +4,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, nullcontext
 
 import pytest
+from tiny_batches import stage_above
 
 import exdbsql
 from exdbsql.engine.ddl import ddl_commits, rehearsal
@@ -57,9 +58,10 @@ def sessions(request, tmp_path, monkeypatch):
         monkeypatch.setattr(f"exdbsql.engine.{module}.added_bytes", lambda *_: 0)
     if request.param == "rebuilt":
         monkeypatch.setattr(staged_rows, "MOST_IN_PLACE", 0)
+    if request.param != "disk":
+        monkeypatch.setattr(KeySpace.batches, "__defaults__", (b"", None, 7))
     monkeypatch.setattr(staged_batch, "FEW_ROWS", 0)
-    monkeypatch.setattr(staged_rows, "BATCH_KEYS", 7)
-    monkeypatch.setattr("exdbsql.engine.txn.large.publication.MOST_UNSTAGED", 50 if request.param == "disk" else 10)
+    stage_above(monkeypatch, 50 if request.param == "disk" else 10)
     with closing(exdbsql.connect(tmp_path / "db")) as con, closing(exdbsql.connect(tmp_path / "db")) as other:
         con.autocommit = other.autocommit = True
         (engine := con.session.engine).is_debug = False
@@ -309,7 +311,7 @@ def test_a_later_pass_reads_the_rows_of_its_beginning_in_its_steps(sessions):
 
 def test_the_only_session_stages_nothing_for_a_table_in_memory(tmp_path, monkeypatch):
     monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings())
-    monkeypatch.setattr("exdbsql.engine.txn.large.publication.MOST_UNSTAGED", 0)
+    stage_above(monkeypatch, 0)
     with closing(exdbsql.connect(tmp_path / "db")) as con:
         run(con, f"{SCHEMA}; {RENAME}; COMMIT")
         assert not con.session.engine.disk.is_open

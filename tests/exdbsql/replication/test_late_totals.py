@@ -4,6 +4,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from tiny_batches import stage_above
 
 import exdbsql as exdb
 from exdbsql.engine.txn.large import late_dots
@@ -22,7 +23,7 @@ CREATE DISTRIBUTED TABLE t (id int PRIMARY KEY, n int NOT NULL) WITH (counters =
 @pytest.mark.parametrize("beside", ["SELECT", "INSERT INTO r VALUES (1)"])
 def test_a_writer_of_a_row_waits(tmp_path, monkeypatch, beside):
     reached, released = threading.Event(), threading.Event()
-    monkeypatch.setattr("exdbsql.engine.txn.large.publication.MOST_UNSTAGED", 20)
+    stage_above(monkeypatch, 20)
     monkeypatch.setattr(late_dots, "STEP_TALLIES", 10)
     with real_nodes.nodes(tmp_path, (1, 0), SCHEMA, is_disk=True) as nodes, ThreadPoolExecutor() as pool:
         late = nodes.databases[0].engine.late_dots

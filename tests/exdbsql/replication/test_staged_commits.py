@@ -8,6 +8,7 @@ from contextlib import ExitStack, contextmanager, nullcontext
 from functools import partial
 
 import pytest
+from tiny_batches import stage_above
 
 from exdbsql import EARLY_DATA_SEND, open_database
 from exdbsql.cluster.host.node import ClusterNode
@@ -15,7 +16,6 @@ from exdbsql.cluster.host.work_watch import WorkWatch
 from exdbsql.cluster.replica.replica import ReplicaConfig
 from exdbsql.engine.durability import checkpoints
 from exdbsql.engine.mvcc.memory.staged_rows import StagedRows
-from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.staged_batch import StagedBatch
 from exdbsql.engine.placement import settings
 from exdbsql.engine.placement.placement import Placement
@@ -110,25 +110,12 @@ def test_ddl_and_several_tables_commit_as_one(made, monkeypatch, listed):
     assert stage_counts(made) == {0}
 
 
-def test_only_the_keys_that_certification_needs_are_listed(made, monkeypatch):
-    monkeypatch.setattr("exdbsql.engine.mvcc.spill.spilled_writes.LISTED_KEYS", 500)
-    con, listed, list_keys = made.connect(0), [], SpilledWrites.list_keys
-    monkeypatch.setattr(SpilledWrites, "list_keys", lambda writes: listed.append(len(writes)) or list_keys(writes))
-    for number, kind in enumerate(("LOCAL", "DISTRIBUTED", "TEMPORARY")):
-        con.execute(f"CREATE {kind} TABLE own{number} (id int PRIMARY KEY, name text)")
-        for text in ("BEGIN", f"INSERT INTO own{number} {SERIES} LIMIT 400", f"{LOAD} LIMIT 300 OFFSET {300 * number}"):
-            con.execute(text)
-        con.execute("COMMIT")
-        assert listed == [300] * 3, kind
-        listed.clear()
-
-
 @pytest.mark.rocksdb
 @pytest.mark.parametrize("has_folder", [True, False])
 def test_nodes_without_room_for_the_copies_use_temporary_files(tmp_path, monkeypatch, has_folder):
     monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings())
     monkeypatch.setattr("exdbsql.open_database", partial(open_database, db_segment_size=500_000))
-    monkeypatch.setattr("exdbsql.engine.txn.large.publication.MOST_UNSTAGED", 10)
+    stage_above(monkeypatch, 10)
     monkeypatch.setattr("exdbsql.replication.large.stages.FEW_BYTES", 0)
     monkeypatch.setattr("exdbsql.replication.large.stages._EXPANSION", 30)
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path if has_folder else tmp_path / "missing"))
@@ -144,7 +131,7 @@ def test_nodes_without_room_for_the_copies_use_temporary_files(tmp_path, monkeyp
 @pytest.mark.rocksdb
 @pytest.mark.parametrize("storage", ["memory", "disk"])
 def test_the_backfill_of_a_node_local_table_is_prepared(tmp_path, monkeypatch, storage):
-    monkeypatch.setattr("exdbsql.engine.txn.large.publication.MOST_UNSTAGED", 10)
+    stage_above(monkeypatch, 10)
     prepared, apply, ingest = [], StagedRows.apply, StagedBatch.open_generation
     with nodes(tmp_path, ranks=(1, 1)) as made:
         con = made.connect(0)

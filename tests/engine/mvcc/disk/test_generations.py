@@ -5,6 +5,7 @@ from dataclasses import asdict
 from random import Random
 
 import pytest
+from tiny_batches import stage_above
 
 import exdbsql
 from exdbsql.engine.ddl.remote_ddl import _check_unchanged
@@ -149,7 +150,7 @@ def test_the_status_names_the_oldest_snapshot(connect):
 
 
 def test_an_old_snapshot_keeps_few_replaced_generations(connect, monkeypatch):
-    monkeypatch.setattr("exdbsql.engine.txn.large.publication.MOST_UNSTAGED", 0)
+    stage_above(monkeypatch, 0)
     con, reader = connect(), connect("BEGIN ISOLATION LEVEL REPEATABLE READ", "TABLE t")
     for turn in range(1, 12):
         con.execute("DELETE FROM t")

@@ -4,6 +4,7 @@ from contextlib import closing
 from random import Random
 
 import pytest
+from tiny_batches import stage_above
 
 import exdbsql
 from exdbsql.database.database import Database
@@ -33,10 +34,10 @@ def test_a_space_and_its_copies_read_like_those_on_disk():
                 assert kept.get_many(keys[:50]) == stored.get_many(keys[:50])
 
 
-def test_a_staged_commit_opens_no_files_and_keeps_the_order_and_the_memory_limit(monkeypatch):
+def test_a_staged_commit_opens_no_files_and_keeps_the_memory_limit(monkeypatch):
     applied, apply = [], StagedRows.apply
     monkeypatch.setattr(StagedRows, "apply", lambda *arguments: applied.append(1) or apply(*arguments))
-    monkeypatch.setattr("exdbsql.engine.txn.large.publication.MOST_UNSTAGED", 10)
+    stage_above(monkeypatch, 10)
     with Database("staged", Engine(exdbsql.load_dictionary(""), memory_limit=1 << 20)) as database:
         con, other = database.connect(), database.connect()
         con.execute("CREATE TABLE t (id int PRIMARY KEY, body text UNIQUE)")
@@ -46,7 +47,7 @@ def test_a_staged_commit_opens_no_files_and_keeps_the_order_and_the_memory_limit
             session.execute(load, (first, last))
             session.commit()
             assert (applied, database.engine.disk.is_open) == ([1], False)
-        assert [row[0] for row in con.execute("TABLE t")] == list(range(-1, -501, -1))
+        assert [row[0] for row in con.execute("TABLE t ORDER BY 1 DESC")] == list(range(-1, -501, -1))
 
 
 def test_writes_and_their_copy_change_apart():

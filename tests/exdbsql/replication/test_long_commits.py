@@ -1,0 +1,57 @@
+"""A commit that keeps the commit lock for seconds costs no node its health or its leadership (R19)."""
+
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from exdbsql.cluster.core.health import Health
+from exdbsql.cluster.threads.strand import PULSE_S
+from exdbsql.engine.txn.large import publication
+from waiting import DEADLINE_S
+
+from ..real_nodes import nodes
+
+pytestmark = [pytest.mark.slow, pytest.mark.memory_store]
+
+
+def prolong_next_commit(made, node_id, table):
+    """Let it compute until the node has sent heartbeats for longer than its stall timeout. Return an event for its start."""
+    engine, strand = made.databases[node_id].engine, made.node(node_id)._machine.strand
+    publish, pulse, begun, pulses = engine.publish, strand.pulse, threading.Event(), threading.Semaphore(0)
+    stall_ms = pulse.__self__._ready_loop.replica.core.config.stall_ms
+
+    def prolonged(changes, *arguments, **options):
+        if any(store.name == table and type(writes) is dict for store, writes in changes):
+            strand.pulse = lambda: pulse() or pulses.release()
+            begun.set()
+            for _ in range(int(1.1 * stall_ms / 1000 / PULSE_S)):
+                assert pulses.acquire(timeout=DEADLINE_S), "the node is silent"
+                sum(range(500_000))
+        publish(changes, *arguments, **options)
+
+    engine.publish = prolonged
+    return begun
+
+
+@pytest.mark.parametrize(("table", "origin", "slow"), [("t", 1, 0), ("t", 0, 1), ("l", 0, 0)])
+def test_no_node_falls_sick_and_the_leader_stays(tmp_path, monkeypatch, table, origin, slow):
+    """`origin` and `slow` count from the leader."""
+    monkeypatch.setattr(publication, "MOST_ON_DISK", 100)
+    monkeypatch.setattr(publication, "LONG_COMMIT", 100)
+    with nodes(tmp_path, ranks=(1, 1, 1)) as made, ThreadPoolExecutor() as threads:
+        made.databases[0].replication.prefer_level(4)
+        made.connect(0).execute("CREATE TABLE other (n int)")
+        made.databases[0].replication.wait_applied_everywhere()
+        before, sick, adopt = made.node(0).status(), {}, Health.adopt
+        monkeypatch.setattr(Health, "adopt", lambda health, found: sick.update(found) or adopt(health, found))
+        origin, slow, third = ((before.leader + offset) % 3 for offset in (origin, slow, 2))
+        begun = prolong_next_commit(made, slow, table)
+        load = threads.submit(made.connect(origin).execute, f"INSERT INTO {table} SELECT generate_series(1, 200)")
+        assert begun.wait(DEADLINE_S)
+        made.connect(third).execute("INSERT INTO other VALUES (1)")
+        load.result()
+        made.databases[third].replication.wait_applied_everywhere()
+        assert made.connect(slow).execute(f"SELECT count(*) FROM {table}, other").fetchone() == (200,)
+        assert {made.node(one).status().term for one in range(3)} == {before.term}
+        assert not sick
