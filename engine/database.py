@@ -16,7 +16,6 @@ from exdbsql.engine.ddl.rehearsal import rehearsed_locally
 from exdbsql.engine.ddl.remote_ddl import follow_remote_ddl, must_follow
 from exdbsql.engine.ddl.transactional import drop_temporary, execute_in_transaction
 from exdbsql.engine.distributed.exchange import Exchange
-from exdbsql.engine.mvcc.base.gc_tuning import BULK
 from exdbsql.engine.mvcc.dots.version_vectors import origin_of
 from exdbsql.engine.mvcc.tables.overlay import Overlay
 from exdbsql.engine.mvcc.tables.storage import Writes
@@ -46,6 +45,7 @@ from exdbsql.engine.txn.system.stream_events import guarded_values, note_definit
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.waivers import waivers_of
 from exdbsql.schema.errors import ConflictError, Error, InternalError
+from exdbsql.schema.memory.gc_untracking import BULK
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.objects.table import REPLICATED, TableKind
 from exdbsql.schema.model.statements.ddl_statements import DdlStatement

@@ -27,7 +27,7 @@ from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.cluster.replica.lock_epochs import NO_EPOCH, Epoch
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.schema.isolation.lock_modes import AWAIT_WRITERS, CONFLICTS, PROBE, RELATIONS
-from exdbsql.schema.memory.disposal import add_keys, dispose_of
+from exdbsql.schema.memory.lazy_free import add_keys, free_lazily
 
 _IN_DOUBT: Final = 2**62
 """Added to the number of an in-doubt proposal, it gives the session number under which its locks are held."""
@@ -245,7 +245,7 @@ class LockClient:
         """See :meth:`LockTable.release`."""
         self._withdraw(owner)
         for keys in self._held.pop((owner, False), {}).values():
-            dispose_of(keys)
+            free_lazily(keys)
         if session_ends:
             self._held.pop((owner, True), None)
         origin = self._committing.pop(owner, None)

@@ -45,7 +45,7 @@ from exdbsql.schema.isolation.lock_modes import (
     STRONG,
     UNREPORTED,
 )
-from exdbsql.schema.memory.disposal import add_keys, dispose_of
+from exdbsql.schema.memory.lazy_free import add_keys, free_lazily
 
 Owner = tuple[int, int]
 """A node id and a session number."""
@@ -451,7 +451,7 @@ class LockTable:
     def _drop(self, space: Space, hold: Hold) -> None:
         holds, owned = self._held.get(space, {}), self._owned[hold[0]]
         if keys := holds.pop(hold, None):
-            dispose_of(keys)
+            free_lazily(keys)
         if not holds:
             self._held.pop(space, None)
         if self._leases:

@@ -236,7 +236,7 @@ def install_schema_change(
         database.in_force = Definitions(database.dictionary, database.tables)
     database.hooks.after_schema_change(before)
     kept = footprint_of(filter(None, map(schema_change.stores.get, schema_change.touched)))
-    database.hooks.on_discarded({disposal: size for disposal, size in held.items() if disposal not in kept})
+    database.hooks.on_discarded({lazy_free: size for lazy_free, size in held.items() if lazy_free not in kept})
     database.certification.forget_tables(schema_change.dropped, schema_change.added)
     database.placement.place(filter(None, map(schema_change.stores.get, schema_change.touched)))
 
@@ -373,13 +373,13 @@ def _adopt_indexes(database: EngineState, store: StoredTable, indexes: dict[str,
         # A transaction that wrote before did not check the new index: have its commit look at the newest rows.
         store.changed_at = version
         database.pruner.unpruned[store] = None
-    store.arm_disposals()
+    store.arm_lazy_frees()
     store.adopt_indexes(indexes)
 
 
 def _drop(database: EngineState, store: StoredTable) -> None:
     store.dropped = True
-    store.arm_disposals()
+    store.arm_lazy_frees()
     database.pruner.unpruned.pop(store, None)
     database.pruner.converting.pop(store, None)
     database.memory.used -= store.size

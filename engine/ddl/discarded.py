@@ -14,8 +14,8 @@ def report_discarded(engine: EngineState, ended: Catalogs, remaining: Catalogs) 
     stores = _own_stores(ended)
     if held := footprint_of(store for store in stores if store.count()):
         committed = filter(None, (engine.tables.get(store.name) for store in stores))
-        kept = {disposal for store in (*committed, *_own_stores(remaining)) for disposal in store.disposals()}
-        engine.hooks.on_discarded({disposal: size for disposal, size in held.items() if disposal not in kept})
+        kept = {lazy_free for store in (*committed, *_own_stores(remaining)) for lazy_free in store.lazy_frees()}
+        engine.hooks.on_discarded({lazy_free: size for lazy_free, size in held.items() if lazy_free not in kept})
 
 
 def _own_stores(catalogs: Catalogs) -> list[StoredTable]:

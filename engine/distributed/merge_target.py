@@ -12,13 +12,13 @@ from exdbsql.engine.distributed.exchange_conflicts import Conflicts
 from exdbsql.engine.distributed.prepared_exchange import SETTLED_HERE, Incoming, PreparedExchange
 from exdbsql.engine.distributed.resolution import Version
 from exdbsql.engine.distributed.spilled_changes import Piece
-from exdbsql.engine.mvcc.base.gc_tuning import untrack
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots.version_vectors import Dots
 from exdbsql.engine.txn.integrity import constraints
 from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.distribution.shipment import ChangeColumns
+from exdbsql.schema.memory.gc_untracking import untrack
 from exdbsql.schema.threads.steps import Steps
 from exdbsql.schema.types.codec import is_identical
 

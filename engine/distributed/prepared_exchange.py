@@ -16,7 +16,6 @@ from exdbsql.engine.disk.spilled_map import SpilledMap
 from exdbsql.engine.distributed.pieces import exceeds_one_step, piece_rows, pieces, slices
 from exdbsql.engine.distributed.rejections import Rejections
 from exdbsql.engine.distributed.spilled_changes import Piece, SpilledChanges
-from exdbsql.engine.mvcc.base.gc_tuning import untrack
 from exdbsql.engine.mvcc.base.reservations import Reservations
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
@@ -31,6 +30,7 @@ from exdbsql.schema.distribution.dot_set import NO_DOTS, Dot, DotSet
 from exdbsql.schema.distribution.hybrid_clock import FIRST_TIMESTAMP, next_counter
 from exdbsql.schema.distribution.knowledge import Knowledge, merged
 from exdbsql.schema.distribution.shipment import Phase, Progress, ScratchMap
+from exdbsql.schema.memory.gc_untracking import untrack
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.threads.steps import BYTES_PER_ROW, Steps
 

@@ -9,13 +9,13 @@ from itertools import islice
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.base.advisory_work import advisory, size_estimate
-from exdbsql.engine.mvcc.base.gc_tuning import untrack_rows
 from exdbsql.engine.mvcc.base.row_sizes import KEY_ENTRY_BYTES, rows_size_function
 from exdbsql.engine.mvcc.base.sharing import BATCH_ROWS
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.certifying.write_set import rows_by_key
 from exdbsql.engine.txn.shared.state import EngineState
+from exdbsql.schema.memory.gc_untracking import untrack_rows
 from exdbsql.schema.types.column_batches import BY_COLUMN
 from exdbsql.schema.types.value_size import room_behind
 

@@ -35,9 +35,9 @@ class ReplayCost:
     def __init__(self, database: EngineState, saves_disk: Callable[[], bool] = lambda: True) -> None:
         self.total_s = 0.0
         self._database, self._saves_disk = database, saves_disk
-        # A disposal identifies the entries of an index, which another definition may inherit.
+        # A `LazyFree` identifies the entries of an index, which another definition may inherit.
         self._row_s = WeakKeyDictionary(
-            {index.disposal: ROW_S for store in database.tables.values() for index in store.indexes.values()}
+            {index.lazy_free: ROW_S for store in database.tables.values() for index in store.indexes.values()}
         )
 
     @advisory("estimate the time of a recovery")
@@ -53,11 +53,11 @@ class ReplayCost:
             if store.is_on_disk or not (is_kept or store.storage.is_converting):  # a check of rows on disk is slow too
                 cost_s += store.count() * ROW_S
             for index in store.indexes.values():
-                if index.disposal not in self._row_s:
-                    self._row_s[index.disposal] = ROW_S + (
+                if index.lazy_free not in self._row_s:
+                    self._row_s[index.lazy_free] = ROW_S + (
                         _expression_s(index, store) if index.is_computed or index.is_inverted else 0.0
                     )
-                    cost_s += store.count() * self._row_s[index.disposal]
+                    cost_s += store.count() * self._row_s[index.lazy_free]
         self.total_s += cost_s
 
     @advisory("estimate the time of a recovery", float)
@@ -68,7 +68,7 @@ class ReplayCost:
     def _table_load_s(self, store: StoredTable) -> float:
         if store.is_on_disk and self._saves_disk():
             return CHANGE_S
-        indexes_s = sum(self._row_s.get(index.disposal, ROW_S) for index in list(store.indexes.values()))
+        indexes_s = sum(self._row_s.get(index.lazy_free, ROW_S) for index in list(store.indexes.values()))
         return CHANGE_S + store.count() * (ROW_S + indexes_s)
 
 

@@ -10,10 +10,10 @@ from contextlib import contextmanager
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.base.atomic import last_of
-from exdbsql.engine.mvcc.base.gc_tuning import untrack
 from exdbsql.engine.mvcc.memory.scan_cache import forget
 from exdbsql.engine.mvcc.memory.store import MemoryStore
 from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.schema.memory.gc_untracking import untrack
 
 FREE_AT_ONCE: Final = 100_000
 """The number of references that one call drops."""

@@ -15,7 +15,6 @@ from itertools import chain, islice
 from typing import Final
 
 from exdbsql.engine.disk.disk import Disk
-from exdbsql.engine.mvcc.base.gc_tuning import untrack_each
 from exdbsql.engine.mvcc.base.versions import Key, Row, links, row_at
 from exdbsql.engine.mvcc.builds.slices import untracked_list
 from exdbsql.engine.mvcc.disk.contents import Contents
@@ -25,7 +24,8 @@ from exdbsql.engine.mvcc.memory import history
 from exdbsql.engine.mvcc.memory.store import MemoryStore
 from exdbsql.engine.mvcc.tables.storage import Storage
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.schema.memory.disposal import Disposal
+from exdbsql.schema.memory.gc_untracking import untrack_each
+from exdbsql.schema.memory.lazy_free import LazyFree
 
 STEP_ROWS: Final = 300
 
@@ -128,7 +128,7 @@ class MoveToDisk(Move):
         versions.count -= growth.total()
         for changed_at in sorted(former):
             versions.record(changed_at, former[changed_at], versions.count + growth[changed_at])
-        store.arm_disposals()
+        store.arm_lazy_frees()
         for index in self._indexes:  # The switch must not fail.
             self._contents.space_of(index)
         new = DiskStore(store, self._contents.disk, self._contents)
@@ -163,7 +163,11 @@ class MoveToMemory(Move):
     def _new_store(self, version: int) -> Storage:
         store, new = self.store, MemoryStore(self.store)
         move_dots(store.distributed, None)
-        new._rows, new._disposal, self._size = self._rows, Disposal(self._rows), store.size_of_rows(self._rows.values())
+        new._rows, new._lazy_free, self._size = (
+            self._rows,
+            LazyFree(self._rows),
+            store.size_of_rows(self._rows.values()),
+        )
         new._chains, new._changes_from = dict(self._old._contents.versions.chains), version
         for index, entries in self._entries.items():
             index.adopt(entries)

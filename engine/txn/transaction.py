@@ -14,7 +14,6 @@ from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, Protocol, TypeAlias
 
 from exdbsql.engine.builds.builder import Builds, Rehearsal
-from exdbsql.engine.mvcc.base.gc_tuning import BULK, untrack_rows
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.definition_compiler import RowFunctions, compiler
 from exdbsql.engine.mvcc.tables.overlay import Overlay, changed_among
@@ -42,6 +41,7 @@ from exdbsql.schema.changes.temporary_objects import with_current_roles
 from exdbsql.schema.credentials.keyring import Keyring
 from exdbsql.schema.errors import InterfaceError, OperationalError
 from exdbsql.schema.lexer.stored_names import is_temporary_name
+from exdbsql.schema.memory.gc_untracking import BULK, untrack_rows
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.objects.access import Access
 from exdbsql.schema.model.objects.table import REPLICATED, TableKind

@@ -1,7 +1,7 @@
 """Frees the rows and indexes that DDL, a rollback or the end of a session has discarded.
 
 Statement caches release their plans only at their next use, and tables and plans are parts of reference cycles. Rows do
-not count towards a run of the collector (:mod:`.mvcc.base.gc_tuning`). A thread therefore releases the stale
+not count towards a run of the collector (:mod:`exdbsql.schema.memory.gc_untracking`). A thread therefore releases the stale
 plans and runs the collector once enough has been discarded. It never changes a table, so a reader keeps what it holds.
 """
 
@@ -15,7 +15,7 @@ from weakref import WeakKeyDictionary, ref
 
 from exdbsql.engine.database import Database as Engine
 from exdbsql.schema.memory.collector import collect_all
-from exdbsql.schema.memory.disposal import Disposal, Footprint
+from exdbsql.schema.memory.lazy_free import Footprint, LazyFree
 
 WORTH_BYTES: Final = 4 * 2**20
 """Less is left to the next statement and the collector's own runs, unless the disk is full."""
@@ -38,14 +38,14 @@ class Reclaimer:
 
     def __init__(self, engine: Engine, release_plans: Callable[[], None]) -> None:
         self._engine, self._release_plans = engine, release_plans
-        self._reported: deque[tuple[ref[Disposal], int]] = deque()
+        self._reported: deque[tuple[ref[LazyFree], int]] = deque()
         self._reported_bytes = 0
         self._running = _thread.allocate_lock()
         self._collect_at = 0.0
 
     def note(self, discarded: Footprint) -> None:
         """Have storage freed. This method never blocks, so a commit or a destructor may call it."""
-        self._reported.extend((ref(disposal), size) for disposal, size in discarded.items() if size)
+        self._reported.extend((ref(lazy_free), size) for lazy_free, size in discarded.items() if size)
         self._reported_bytes += sum(discarded.values())
         self._start_if_due()
 
@@ -68,7 +68,7 @@ class Reclaimer:
 
     def _free(self) -> None:
         """Make a series of attempts after each report, and when a snapshot ends that may have read the storage."""
-        waiting: WeakKeyDictionary[Disposal, int] = WeakKeyDictionary()
+        waiting: WeakKeyDictionary[LazyFree, int] = WeakKeyDictionary()
         pauses: list[float] = []
         version, floor, since, began = 0, None, monotonic(), monotonic()
         if self._engine.in_cluster and not self._engine.disk.shortage:  # Commits have queued behind the entry.
@@ -96,12 +96,12 @@ class Reclaimer:
             else:
                 sleep(_POLL_S if pauses else _SNAPSHOT_POLL_S)
 
-    def _take_reported(self, waiting: WeakKeyDictionary[Disposal, int]) -> None:
+    def _take_reported(self, waiting: WeakKeyDictionary[LazyFree, int]) -> None:
         self._reported_bytes = 0
         while self._reported:
             reference, size = self._reported.popleft()
-            if (disposal := reference()) is not None:
-                waiting[disposal] = size
+            if (lazy_free := reference()) is not None:
+                waiting[lazy_free] = size
 
     def collect(self) -> None:
         """Make one attempt, unless the last one is too recent."""

@@ -3,15 +3,27 @@
 The collector untracks tuples of plain values, but not named tuples or tuples that contain a dict. A full collection
 visits every tracked object, which pauses the process for 100 ms with half a million objects.
 
+A dict stays untracked until it receives a tracked object (Objects/dictobject.c, "GC tracking"). One new row would thus
+make the next collection of each generation visit the whole table, which takes 20 ms per million rows. Rows are
+therefore untracked before they are stored. :mod:`exdbsql.engine.mvcc.base.sharing` untracks their UUIDs and documents.
+
 Untracking is safe for any value. The collector treats an untracked object as reachable, so at worst a cycle leaks.
 """
 
 import ctypes
 import gc
 from collections import deque
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
+from itertools import chain, islice
 from typing import Any, Final
 
+BULK: Final = 64
+"""One collection of the youngest generation untracks so many rows in 2 to 12 µs. Untracking one row takes 0.13 µs."""
+
+MANY: Final = 500
+"""A table untracks a smaller batch of rows itself. The collector has already seen most rows of a larger one."""
+
+_SAMPLED_ROWS: Final = 8
 _SAMPLE_EVERY: Final = 61
 
 _is_tracked: Final = getattr(gc, "is_tracked", None)
@@ -30,7 +42,7 @@ def _find(*, converts: bool) -> Callable[[Any], None]:
 
 
 untrack: Final = _find(converts=True)
-"""Take one container away from the collector's sight; nothing happens where it is not in it."""
+"""Untrack one container. It may be untracked already."""
 
 
 def untrack_source(variable: str, scope: dict[str, Any]) -> str:
@@ -44,7 +56,7 @@ def untrack_source(variable: str, scope: dict[str, Any]) -> str:
 
 def untrack_each(containers: Iterable[Any]) -> None:
     """Untrack several values, which need not all be containers."""
-    deque(map(untrack, filter(_is_tracked, containers)), 0)  # to ask takes a third of the time that to untrack takes
+    deque(map(untrack, filter(_is_tracked, containers)), 0)  # The test costs a third as much as the call.
 
 
 def untrack_nested(values: Sequence[Any]) -> None:
@@ -57,3 +69,15 @@ def untrack_nested(values: Sequence[Any]) -> None:
     while found:
         untrack_each(found)
         found = [part for part in gc.get_referents(*found) if type(part) in (tuple, list, dict) and _is_tracked(part)]
+
+
+def untrack_rows(rows: Collection[Any]) -> None:
+    """Untrack rows by the cheapest method for their number. The caller must hold no lock."""
+    if len(rows) < BULK or gc.get_count()[1] > gc.get_threshold()[1]:
+        untrack_each(rows)
+    elif gc.isenabled():
+        gc.collect(0)
+        # The collector keeps a row with an untracked object. A new object is left to `Sharing`, with its row.
+        kept = list(filter(gc.is_tracked, islice(rows, 0, None, len(rows) // _SAMPLED_ROWS)))
+        if kept and not any(map(gc.is_tracked, chain(*kept))):
+            untrack_each(rows)

@@ -12,7 +12,7 @@ import pytest
 import exdbsql
 from exdbsql.engine.placement import settings
 from exdbsql.engine.txn import row_locks
-from exdbsql.schema.memory import disposal
+from exdbsql.schema.memory import lazy_free
 from exdbsql.session.locking import statement_locks
 from exdbsql.session.locking.statement_locks import StatementLocks
 from waiting import eventually
@@ -130,10 +130,10 @@ def test_a_broken_rule_is_found(sessions, monkeypatch, owner, rule, broken, symp
 
 
 def test_released_keys_are_freed_by_another_thread(sessions, monkeypatch):
-    sizes, free = [], disposal._free
-    monkeypatch.setattr(disposal, "LARGE", 4)
+    sizes, free = [], lazy_free._free
+    monkeypatch.setattr(lazy_free, "LARGE", 4)
     monkeypatch.setattr(
-        disposal, "_free", lambda given: sizes.extend(len(one) for one in given if type(one) is set) or free(given)
+        lazy_free, "_free", lambda given: sizes.extend(len(one) for one in given if type(one) is set) or free(given)
     )
     sessions[0].execute("BEGIN")
     sessions[0].execute("INSERT INTO t SELECT generate_series(1, 9), 0")

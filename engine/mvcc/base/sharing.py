@@ -2,7 +2,7 @@
 
 Each column has a *pool* that maps an exact key to a value. Values with one key cannot be told apart, so 1.0 and 1.00
 are never merged. One generated function replaces the values of a row by those of the pools. It also makes documents
-compact, and hides the row's objects from the garbage collector (:mod:`exdbsql.engine.mvcc.base.gc_tuning`).
+compact, and hides the row's objects from the garbage collector (:mod:`exdbsql.schema.memory.gc_untracking`).
 
 A pool must pay for itself. One row in `SAMPLE_EVERY` is examined: a duplicate earns credit, and each new entry spends
 some. A pool without credit sees only the samples, until they repeat again. A full pool starts anew.
@@ -20,10 +20,9 @@ from typing import Any, Final
 from uuid import UUID
 
 from exdbsql.engine.mvcc.base.advisory_work import advisory
-from exdbsql.engine.mvcc.base.gc_tuning import untrack, untrack_each
 from exdbsql.engine.mvcc.base.generated_code import define_cached, indented
 from exdbsql.engine.mvcc.base.versions import Key, Row
-from exdbsql.schema.memory.gc_untracking import untrack_source
+from exdbsql.schema.memory.gc_untracking import untrack, untrack_each, untrack_source
 from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.types.column_batches import Column, plain_objects, unpack_batch
 from exdbsql.schema.types.sql_types import SqlType

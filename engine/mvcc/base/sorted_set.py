@@ -20,7 +20,7 @@ from typing import Any, Final, TypeAlias
 from uuid import UUID
 
 from exdbsql.engine.mvcc.base.atomic import last_of, slice_of
-from exdbsql.engine.mvcc.base.gc_tuning import untrack
+from exdbsql.schema.memory.gc_untracking import untrack
 from exdbsql.schema.values.enum_value import EnumValue
 
 BLOCK_ENTRIES: Final = 512

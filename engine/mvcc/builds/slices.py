@@ -11,8 +11,8 @@ from typing import Any, Final, TypeVar
 
 from exdbsql.engine.mvcc.base.batches import batches_of
 from exdbsql.engine.mvcc.base.derived_rows import Rows
-from exdbsql.engine.mvcc.base.gc_tuning import untrack
 from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.schema.memory.gc_untracking import untrack
 from exdbsql.schema.threads.jobs import step_ranges
 from exdbsql.schema.threads.steps import Steps
 

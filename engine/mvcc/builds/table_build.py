@@ -8,8 +8,8 @@ from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.builds.build import Build, Delta, Source
 from exdbsql.engine.mvcc.builds.journal import Journal, Journals
 from exdbsql.schema.errors import Error
-from exdbsql.schema.memory.disposal import Disposal
 from exdbsql.schema.memory.gc_untracking import untrack, untrack_each, untrack_nested
+from exdbsql.schema.memory.lazy_free import LazyFree
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.threads.jobs import step_ranges
 from exdbsql.schema.threads.steps import Steps
@@ -93,7 +93,7 @@ class TableBuild(RowsBuild):
 
     Attributes:
         size: their estimated bytes, or 0 without `size_of`.
-        disposal: frees them. Every table that adopts them shares it.
+        lazy_free: frees them. Every table that adopts them shares it.
     """
 
     def __init__(self, source: Source, conversion: Conversion, size_of: Callable[[Row], int] | None) -> None:
@@ -101,14 +101,14 @@ class TableBuild(RowsBuild):
         self._rows: dict[Key, Row] = {}
         self.size = 0
         self._size_of = size_of
-        self.disposal = Disposal(self._rows, len(source.followed()))
+        self.lazy_free = LazyFree(self._rows, len(source.followed()))
 
     def followed(self) -> Any:
         return self._rows
 
     def hand_over(self, store: Any) -> None:
         """Give the rows to a table."""
-        store.storage._adopt_rows(self._rows, self.size, self.disposal)
+        store.storage._adopt_rows(self._rows, self.size, self.lazy_free)
 
     def _first_pass(self) -> Steps[None]:
         return self._add(self._listed_rows())

@@ -10,10 +10,10 @@ from typing import Final
 from weakref import WeakKeyDictionary, WeakSet
 
 from exdbsql.engine.disk.disk import Disk
-from exdbsql.engine.mvcc.base.gc_tuning import BULK, untrack_each
 from exdbsql.engine.mvcc.disk.column_cache import ENTRIES, ColumnCache, Segment, first_part
 from exdbsql.engine.mvcc.encoding.layouts import Item
-from exdbsql.schema.memory.disposal import LARGE, dispose_of
+from exdbsql.schema.memory.gc_untracking import BULK, untrack_each
+from exdbsql.schema.memory.lazy_free import LARGE, free_lazily
 from exdbsql.schema.threads.locks import new_lock
 
 _UNREAD_WRITES: Final = 200
@@ -97,8 +97,8 @@ class CachedRows:
     def clear(self) -> None:
         """Evict all rows. The chunks become unreachable, and age."""
         with self.shared.lock:
-            dispose_of(self.young)
-            dispose_of(self.old)
+            free_lazily(self.young)
+            free_lazily(self.old)
             self.young, self.old, self.segments = {}, {}, {}
             self.writes += 1
 
@@ -116,5 +116,5 @@ class CachedRows:
             shared.columns.age()
             shared.young_bytes = 0
             for table in shared.tables:
-                dispose_of(table.old)
+                free_lazily(table.old)
                 table.old, table.young = table.young, {}

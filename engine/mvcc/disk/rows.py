@@ -13,7 +13,7 @@ from exdbsql.engine.mvcc.disk.pinned_rows import PinnedRows
 from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.storage import NEWEST, Storage, Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.schema.memory.disposal import Disposal
+from exdbsql.schema.memory.lazy_free import LazyFree
 
 
 class DiskRows(Storage):
@@ -28,7 +28,7 @@ class DiskRows(Storage):
 
     def __init__(self, table: StoredTable, disk: Disk, contents: Contents | None = None) -> None:
         self.table, self.disk, self._contents = table, disk, contents or Contents(table, disk)
-        self._disposal = Disposal({})
+        self._lazy_free = LazyFree({})
         self._moved_at: int | None = None
         self._predecessor: DiskRows | None = None
 

@@ -27,7 +27,7 @@ from exdbsql.engine.mvcc.tables.storage import NEWEST, Inheritance, Select
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.errors import Error, InternalError
 from exdbsql.schema.memory.allocator import release_when_quiet
-from exdbsql.schema.memory.disposal import Footprint
+from exdbsql.schema.memory.lazy_free import Footprint
 
 
 class DiskStore(DiskRows):
@@ -99,7 +99,7 @@ class DiskStore(DiskRows):
         self._contents.cache.clear()
 
     def footprint(self) -> Footprint:
-        return {self._disposal: self._contents.row_bytes}
+        return {self._lazy_free: self._contents.row_bytes}
 
     # Commits
 
@@ -128,7 +128,7 @@ class DiskStore(DiskRows):
 
     def _release_memory(self) -> None:
         """Drop the index entries that reads from before the move may have used."""
-        self.table.arm_disposals()
+        self.table.arm_lazy_frees()
         for index in self.table._all_indexes():
             index.adopt(index.new_entries(is_ordered=True))
             index._gone, index._gone_in_bulk = {}, ()

@@ -10,11 +10,11 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from operator import itemgetter
 from typing import Final
 
-from exdbsql.engine.mvcc.base.gc_tuning import untrack
 from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.dots.counter_ranges import CounterRanges, split_at
 from exdbsql.engine.mvcc.dots.dot_blocks import Block, LineageBlock, part_of, with_lineages
 from exdbsql.schema.distribution.dot_set import Dot
+from exdbsql.schema.memory.gc_untracking import untrack
 
 BLOCK_BITS: Final = 10
 """A block is full with 2 ** BLOCK_BITS dots."""

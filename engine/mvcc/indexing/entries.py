@@ -11,7 +11,7 @@ from typing import Any, Final
 from exdbsql.engine.mvcc.base.keys import sorted_values
 from exdbsql.engine.mvcc.base.sorted_set import BLOCK_ENTRIES, Bound, SortedBlocks
 from exdbsql.engine.mvcc.base.versions import Key
-from exdbsql.schema.memory.disposal import LARGE
+from exdbsql.schema.memory.lazy_free import LARGE
 
 Buckets = dict[Any, Any]
 
@@ -81,7 +81,7 @@ class ColumnEntries:
         self.queues: Final[dict[Any, int]] = {}
 
     def containers(self) -> list[Any]:
-        """Return the large containers (:mod:`exdbsql.schema.memory.disposal`)."""
+        """Return the large containers (:mod:`exdbsql.schema.memory.lazy_free`)."""
         blocks = self.ordered.top[0]
         return [self.buckets, blocks] if len(blocks) * BLOCK_ENTRIES >= LARGE else []
 

@@ -25,7 +25,7 @@ from exdbsql.engine.mvcc.base.keys import TOP, KeyOrder, sorted_values
 from exdbsql.engine.mvcc.base.sorted_set import Bound, SortedBlocks, within
 from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.indexing.entries import Buckets, add_to_bucket, count_keys, remove_duplicate
-from exdbsql.schema.memory.disposal import LARGE
+from exdbsql.schema.memory.lazy_free import LARGE
 
 SMALL_GROUP: Final = 32
 _SMALL_GROUP_OF_OBJECTS: Final = 4
@@ -243,7 +243,7 @@ class GroupedEntries(Mapping[Any, Any]):
             near = (prefixes[-1], not reverse)
 
     def containers(self) -> list[Any]:
-        """Return the large containers (:mod:`exdbsql.schema.memory.disposal`)."""
+        """Return the large containers (:mod:`exdbsql.schema.memory.lazy_free`)."""
         return [self.groups, self.suffixes, self.prefixes.top[0]] if self._size >= LARGE else []
 
     # Changes

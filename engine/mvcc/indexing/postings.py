@@ -21,7 +21,7 @@ from typing import Any, Final
 from exdbsql.engine.mvcc.base.sorted_set import SortedBlocks
 from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.indexing.operator_classes import Span
-from exdbsql.schema.memory.disposal import LARGE
+from exdbsql.schema.memory.lazy_free import LARGE
 
 Terms = Callable[[Any], Iterable[Hashable]]
 
@@ -166,7 +166,7 @@ class Postings:
         self._free: Final[list[int]] = []
 
     def containers(self) -> list[Any]:
-        """Return the large containers (:mod:`exdbsql.schema.memory.disposal`)."""
+        """Return the large containers (:mod:`exdbsql.schema.memory.lazy_free`)."""
         return [one for one in (self._numbers, *(part.lists for part in self.parts)) if len(one) >= LARGE]
 
     def size(self) -> int:

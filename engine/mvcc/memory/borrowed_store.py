@@ -20,7 +20,7 @@ from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.storage import AFTER_ALL
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.errors import Error
-from exdbsql.schema.memory.disposal import Footprint
+from exdbsql.schema.memory.lazy_free import Footprint
 from exdbsql.schema.model.objects.table import Table
 
 
@@ -62,13 +62,13 @@ class BorrowedStore(MemoryStore):
         super().__init__(table)
         self._lender, self._convert, self._changes_from = lender.table, projection.convert, 0
         rows = cast(dict[Key, Row], _BorrowedRows(lender.table, snapshot, projection.convert))
-        self._adopt_rows(rows, converted_size(lender.table, table, projection), self._disposal)
+        self._adopt_rows(rows, converted_size(lender.table, table, projection), self._lazy_free)
         if table.primary is not None and lender.table.primary is not None:
             lent = {**lent, table.primary: lender.table.primary}
         for index, former in lent.items():
             index.share_entries(former)
             index._gone_in_bulk = ((AFTER_ALL, partial(lender._former_values, former, snapshot)),)
-        self._lent = {index.disposal for index in lent}
+        self._lent = {index.lazy_free for index in lent}
 
     def sample(self, size: int) -> list[Row]:
         return list(map(self._convert, self._lender.sample(size)))
@@ -81,7 +81,7 @@ class BorrowedStore(MemoryStore):
 
     def footprint(self) -> Footprint:
         return {
-            index.disposal: index.size() for index in self.table.indexes.values() if index.disposal not in self._lent
+            index.lazy_free: index.size() for index in self.table.indexes.values() if index.lazy_free not in self._lent
         }
 
 

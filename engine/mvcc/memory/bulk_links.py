@@ -9,9 +9,9 @@ from collections.abc import Collection, KeysView
 from itertools import compress, islice
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.base.gc_tuning import untrack
 from exdbsql.engine.mvcc.base.versions import Key, Preimage, longer, wants_thinning
 from exdbsql.engine.mvcc.memory.rows import MemoryRows
+from exdbsql.schema.memory.gc_untracking import untrack
 
 _MERGED_PER_LOOPED: Final = 4
 """`dict.update` takes so many keys in the time that a loop needs for one."""

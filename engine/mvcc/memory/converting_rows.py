@@ -14,11 +14,11 @@ from operator import itemgetter
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.base.atomic import copy_of
-from exdbsql.engine.mvcc.base.gc_tuning import untrack_each
 from exdbsql.engine.mvcc.base.projection import Projection
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.schema.errors import InternalError
-from exdbsql.schema.memory.disposal import Disposal
+from exdbsql.schema.memory.gc_untracking import untrack_each
+from exdbsql.schema.memory.lazy_free import LazyFree
 
 STEP_ROWS: Final = 256
 """A step converts this many rows, and two more for each row that was written since the last one."""
@@ -33,7 +33,7 @@ class Copy:
         self.rows: dict[Key, Row] = {}
         self.size = 0
         self.rest = rest
-        self.disposal = Disposal(self.rows, expected)
+        self.lazy_free = LazyFree(self.rows, expected)
 
 
 class ConvertingRows(MutableMapping[Key, Row]):

@@ -14,7 +14,7 @@ from exdbsql.engine.mvcc.tables.entries_build import EntriesBuild
 from exdbsql.engine.mvcc.tables.exclusion_index import SearchedEntries
 from exdbsql.engine.mvcc.tables.index import OUTSIDE, Gone, Index
 from exdbsql.schema.errors import Error
-from exdbsql.schema.memory.disposal import Disposal
+from exdbsql.schema.memory.lazy_free import LazyFree
 from exdbsql.schema.threads.jobs import step_ranges
 from exdbsql.schema.threads.steps import Steps
 
@@ -36,11 +36,11 @@ class IndexBuild(EntriesBuild):
         self.gone: Gone = {}
         self._is_only_ordered = index.is_primary and index.width == 1  # the rows are its hash part
         self._noted_version = -1
-        self.disposal = Disposal(self.entries, len(source.followed()))
+        self.lazy_free = LazyFree(self.entries, len(source.followed()))
 
     def hand_over(self, index: Index) -> None:
         """Give the result to an index with the same definition."""
-        index.adopt(self.entries, self.disposal)
+        index.adopt(self.entries, self.lazy_free)
         index._gone = self.gone
         super().hand_over(index)
 

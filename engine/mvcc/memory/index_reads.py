@@ -17,7 +17,6 @@ from weakref import ref
 
 from exdbsql.engine.mvcc.base.atomic import first_of, last_of
 from exdbsql.engine.mvcc.base.batches import FIRST_BATCH, GROWTH, LARGEST_BATCH, rows_of_keys
-from exdbsql.engine.mvcc.base.gc_tuning import untrack
 from exdbsql.engine.mvcc.base.keys import same
 from exdbsql.engine.mvcc.base.sorted_set import Bound, Resumption, SortedBlocks
 from exdbsql.engine.mvcc.base.versions import Key
@@ -27,6 +26,7 @@ from exdbsql.engine.mvcc.memory.rows import MemoryRows
 from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.scan_state import scan_state
 from exdbsql.engine.mvcc.tables.storage import NEWEST, View, Writes
+from exdbsql.schema.memory.gc_untracking import untrack
 from exdbsql.schema.threads.preemption import yielding
 
 _BULK_BATCH: Final = 32

@@ -34,7 +34,7 @@ from exdbsql.engine.mvcc.memory.scan_replay import ChangedRow, ScanCache
 from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.storage import NEWEST, Storage, Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.schema.memory.disposal import Disposal
+from exdbsql.schema.memory.lazy_free import LazyFree
 
 _FEW_KEYS: Final = 16
 
@@ -57,7 +57,7 @@ class MemoryRows(Storage):
     def __init__(self, table: StoredTable) -> None:
         self.table, self.disk = table, None
         self._rows: dict[Key, Row] = {}
-        self._disposal = Disposal(self._rows)
+        self._lazy_free = LazyFree(self._rows)
         self._scans: ScanCache | None = None
         self._scan_changes: list[ChangedRow] = []
         self._changes_from = table.changed_at
@@ -68,11 +68,11 @@ class MemoryRows(Storage):
         self._swept_floor = -1
         self._predecessor: MemoryRows | None = None
         self._deep: list[Key] = []
-        self._spent: list[tuple[int, Disposal]] = []
+        self._spent: list[tuple[int, LazyFree]] = []
 
-    def _adopt_rows(self, rows: dict[Key, Row], size: int, disposal: Disposal | None = None) -> None:
-        """Replace the rows. `disposal` is that of the rows' other owner."""
-        self._rows, self.table.size, self._disposal = rows, size, disposal or Disposal(rows)
+    def _adopt_rows(self, rows: dict[Key, Row], size: int, lazy_free: LazyFree | None = None) -> None:
+        """Replace the rows. `lazy_free` is that of the rows' other owner."""
+        self._rows, self.table.size, self._lazy_free = rows, size, lazy_free or LazyFree(rows)
         self.table.newest = rows.get
 
     def get(self, key: Key, snapshot: int) -> Row | None:

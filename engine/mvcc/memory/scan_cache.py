@@ -27,11 +27,11 @@ from typing import Any, Final
 
 from exdbsql.engine.mvcc.base import fixed_point
 from exdbsql.engine.mvcc.base.atomic import copy_of
-from exdbsql.engine.mvcc.base.gc_tuning import MANY, untrack, untrack_each
 from exdbsql.engine.mvcc.base.versions import ROWS, Key, Row
 from exdbsql.engine.mvcc.memory.rows import MemoryRows
 from exdbsql.engine.mvcc.memory.scan_replay import NUMBER_BYTES, ScanCache, applied, replayed
 from exdbsql.engine.mvcc.tables.storage import Writes
+from exdbsql.schema.memory.gc_untracking import MANY, untrack, untrack_each
 from exdbsql.schema.memory.size_limits import POINTER_BYTES
 
 MOST_CHANGES: Final = 256

@@ -8,7 +8,6 @@ from itertools import islice
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.base.atomic import first_of
-from exdbsql.engine.mvcc.base.gc_tuning import untrack
 from exdbsql.engine.mvcc.base.keys import canonical
 from exdbsql.engine.mvcc.base.sorted_set import Bound
 from exdbsql.engine.mvcc.base.versions import Key, Row
@@ -17,6 +16,7 @@ from exdbsql.engine.mvcc.memory.rows import MemoryRows
 from exdbsql.engine.mvcc.tables.index import ALL_GROUPS, Index
 from exdbsql.engine.mvcc.tables.overlay import Overlay
 from exdbsql.engine.mvcc.tables.shortcuts import SHORT_RANGE
+from exdbsql.schema.memory.gc_untracking import untrack
 
 _ORDERED: Final = 256
 """A shorter range is always listed in index order, so that ties and sums agree with those of `read_short`."""

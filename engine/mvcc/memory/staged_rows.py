@@ -10,7 +10,6 @@ from contextlib import AbstractContextManager, suppress
 from itertools import chain, islice
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.base.gc_tuning import untrack_each
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.builds.build import FixedRows, Source
 from exdbsql.engine.mvcc.builds.journal import Journal
@@ -26,7 +25,8 @@ from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.errors import Error
 from exdbsql.schema.memory.allocator import release_when_quiet
-from exdbsql.schema.memory.disposal import Disposal
+from exdbsql.schema.memory.gc_untracking import untrack_each
+from exdbsql.schema.memory.lazy_free import LazyFree
 from exdbsql.schema.threads.steps import Steps
 
 MOST_IN_PLACE: Final = 30_000
@@ -177,15 +177,15 @@ class StagedRows:
         forget(store, version)
         store._has_gone = True
         self._links.apply(store, version)
-        store._spent.append((version, Disposal([*self._old, *(one.lost for one in changes.values())])))
+        store._spent.append((version, LazyFree([*self._old, *(one.lost for one in changes.values())])))
         for index, change in changes.items():
             if change.lost and not index.is_primary:
                 index.note_all_gone(change.lost, version)
             if change.build is None:
                 index.change_entries(index._entries, change.lost, change.gained)
             else:
-                index.disposal.arm()
-                index.adopt(change.build.entries, change.build.disposal)
+                index.lazy_free.arm()
+                index.adopt(change.build.entries, change.build.lazy_free)
         if count or store.is_converting or table._journals:
             self._merge_into(store._rows)
         else:  # Nothing follows the empty dict, so a first load need not copy its rows.

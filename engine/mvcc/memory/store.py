@@ -8,7 +8,6 @@ from typing import Any, Final
 
 from exdbsql.engine.mvcc.base.advisory_work import advisory
 from exdbsql.engine.mvcc.base.batches import CACHED_ROWS
-from exdbsql.engine.mvcc.base.gc_tuning import MANY, untrack_each
 from exdbsql.engine.mvcc.base.row_sizes import ROW_BYTES
 from exdbsql.engine.mvcc.base.versions import (
     ROWS,
@@ -39,7 +38,8 @@ from exdbsql.engine.mvcc.tables.storage import NEWEST, Inheritance
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.errors import Error, InternalError
 from exdbsql.schema.memory.allocator import release_when_quiet
-from exdbsql.schema.memory.disposal import LARGE, Footprint
+from exdbsql.schema.memory.gc_untracking import MANY, untrack_each
+from exdbsql.schema.memory.lazy_free import LARGE, Footprint
 
 _SAMPLED_ROWS: Final = 8
 
@@ -108,7 +108,7 @@ class MemoryStore(MemoryRows):
             sample = list(islice(self._rows.values(), _SAMPLED_ROWS))
             size = sum(ROW_BYTES + sum(map(getsizeof, row)) for row in sample) * count // len(sample)
         indexes = filter(None, (self.table.primary, *self.table.indexes.values()))
-        return {index.disposal: index.size() for index in indexes} | {self._disposal: size}
+        return {index.lazy_free: index.size() for index in indexes} | {self._lazy_free: size}
 
     # Commits, under the commit lock
 
@@ -264,7 +264,7 @@ class MemoryStore(MemoryRows):
         """A build follows the present rows through its journal, so the conversion waits for it."""
         before, rows = self.table.size, self._rows
         if isinstance(rows, ConvertingRows) and not self.table._journals and (copy := rows.step(least)) is not None:
-            self._adopt_rows(copy.rows, copy.size, copy.disposal)
+            self._adopt_rows(copy.rows, copy.size, copy.lazy_free)
             forget(self, self.table.changed_at)  # The cached rows are copies.
         return self.table.size - before
 

@@ -10,13 +10,13 @@ from typing import Any, Final
 
 from exdbsql.engine.mvcc.base.batches import CACHED_ROWS
 from exdbsql.engine.mvcc.base.expression_errors import ROW_ERRORS
-from exdbsql.engine.mvcc.base.gc_tuning import untrack
 from exdbsql.engine.mvcc.base.sorted_set import Bound
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.memory.index_reads import RemovedEntries
 from exdbsql.engine.mvcc.memory.rows import MemoryRows
 from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.storage import AFTER_ALL, Select
+from exdbsql.schema.memory.gc_untracking import untrack
 
 LISTED_ROWS: Final = 100_000
 """The keys of any table up to this size are listed, which takes a millisecond and keeps the order of its rows."""

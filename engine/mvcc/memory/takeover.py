@@ -41,7 +41,7 @@ class Takeover:
         for key in self._omitted:
             del rows[key]
         size = converted_size(old.table, store.table, projection, self._omitted.values())
-        store._adopt_rows(cast(dict[Key, Row], rows), size, old._disposal)
+        store._adopt_rows(cast(dict[Key, Row], rows), size, old._lazy_free)
         if store.table.primary is not None and old.table.primary is not None:
             self.entries(store.table.primary, old.table.primary)
 

@@ -10,7 +10,7 @@ from exdbsql.engine.disk.key_space import BATCH_KEYS, KeySpace
 from exdbsql.engine.disk.range_cache import Batch
 from exdbsql.engine.disk.rocks import BATCH_BYTES
 from exdbsql.engine.mvcc.base.sorted_set import SortedBlocks
-from exdbsql.schema.memory.disposal import Disposal
+from exdbsql.schema.memory.lazy_free import LazyFree
 
 
 class MemorySpace(KeySpace):
@@ -21,7 +21,7 @@ class MemorySpace(KeySpace):
         self._own({}, [])
 
     def _own(self, values: dict[bytes, bytes], keys: list[bytes]) -> None:
-        self._values, self._keys, self._disposal, self._is_shared = values, SortedBlocks(keys), Disposal(values), False
+        self._values, self._keys, self._lazy_free, self._is_shared = values, SortedBlocks(keys), LazyFree(values), False
 
     def get(self, key: bytes) -> bytes | None:
         return self._values.get(key)
@@ -50,7 +50,7 @@ class MemorySpace(KeySpace):
             elif values.pop(key, None) is not None:
                 self._keys.remove(key)
         self._keys.add_sorted(sorted(added))
-        self._disposal.arm()
+        self._lazy_free.arm()
 
     def pinned(self) -> KeySpace:
         self._is_shared = True

@@ -12,7 +12,7 @@ from exdbsql.engine.mvcc.indexing.grouped_entries import GroupedEntries
 from exdbsql.engine.mvcc.indexing.operator_classes import OperatorClass, Term
 from exdbsql.engine.mvcc.tables.computed_index import ComputedIndex, IndexFunction
 from exdbsql.engine.mvcc.tables.index import OUTSIDE
-from exdbsql.schema.memory.disposal import LARGE
+from exdbsql.schema.memory.lazy_free import LARGE
 from exdbsql.schema.model.objects.table import IndexDef
 from exdbsql.schema.threads.locks import new_lock
 from exdbsql.schema.values.inet import Inet

@@ -26,7 +26,7 @@ from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.indexing.entries import ColumnEntries, keys_of_bucket, keys_of_buckets
 from exdbsql.engine.mvcc.indexing.grouped_entries import GroupedEntries
 from exdbsql.schema.errors import InternalError
-from exdbsql.schema.memory.disposal import Disposal
+from exdbsql.schema.memory.lazy_free import LazyFree
 from exdbsql.schema.model.objects.table import IndexColumn, Table, UniqueKey
 
 if TYPE_CHECKING:
@@ -94,12 +94,12 @@ class Index:
         "bucket_of",
         "columns",
         "definition",
-        "disposal",
         "finds_all",
         "inputs",
         "is_costly",
         "is_functional",
         "is_usable",
+        "lazy_free",
         "method",
         "name",
         "nulls_equal",
@@ -175,9 +175,9 @@ class Index:
         )
         return self.width - (2 if breaks_ties else 1)
 
-    def adopt(self, entries: ColumnEntries | GroupedEntries, disposal: Disposal | None = None) -> None:
-        """Replace the entries. `disposal` is that of their other owner, if they have one."""
-        self.disposal = disposal or Disposal(entries)
+    def adopt(self, entries: ColumnEntries | GroupedEntries, lazy_free: LazyFree | None = None) -> None:
+        """Replace the entries. `lazy_free` is that of their other owner, if they have one."""
+        self.lazy_free = lazy_free or LazyFree(entries)
         self._entries = entries
         self._buckets: Mapping[Any, Any] = entries.buckets
         self._sorted_part: SortedBlocks | GroupedEntries = entries.ordered
@@ -186,7 +186,7 @@ class Index:
 
     def share_entries(self, former: "Index") -> None:
         """Use the entries of an index of another definition, which has the same value for each key."""
-        self.adopt(former._entries, former.disposal)
+        self.adopt(former._entries, former.lazy_free)
 
     def pairs(self, keys: Iterable[Key], rows: Iterable[Row]) -> Iterator[tuple[Any, Key]]:
         """Iterate over (value, key) for those rows that the index holds."""

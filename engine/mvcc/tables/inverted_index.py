@@ -21,7 +21,7 @@ from exdbsql.engine.mvcc.tables.computed_index import ComputedIndex, IndexFuncti
 from exdbsql.engine.mvcc.tables.definition_compiler import compiler
 from exdbsql.engine.mvcc.tables.index import OUTSIDE, Gone, Index, Moves
 from exdbsql.schema.errors import InternalError
-from exdbsql.schema.memory.disposal import Disposal
+from exdbsql.schema.memory.lazy_free import LazyFree
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.objects.table import BUILT_IN_METHODS, ORDERED_METHODS, IndexDef, Table
 from exdbsql.schema.types.sql_types import SqlType
@@ -75,9 +75,9 @@ class InvertedIndex(ComputedIndex):
         """Return empty postings."""
         return Postings([(one.terms or _no_terms, one is not _EQUALITY and one not in CLASSES) for one in self.classes])
 
-    def adopt(self, entries: Any, disposal: Disposal | None = None) -> None:
+    def adopt(self, entries: Any, lazy_free: LazyFree | None = None) -> None:
         """Replace the postings. The parts of an ordered index stay empty."""
-        super().adopt(Index.new_entries(self, is_ordered=True), disposal or Disposal(entries))
+        super().adopt(Index.new_entries(self, is_ordered=True), lazy_free or LazyFree(entries))
         self._postings: Postings = entries
         self._entries = entries
 

@@ -39,7 +39,7 @@ from exdbsql.engine.mvcc.tables.inverted_scan import Branch
 from exdbsql.engine.mvcc.tables.overlay import Overlay
 from exdbsql.engine.mvcc.tables.shortcuts import Shortcuts
 from exdbsql.schema.errors import Error
-from exdbsql.schema.memory.disposal import Disposal, Footprint
+from exdbsql.schema.memory.lazy_free import Footprint, LazyFree
 
 if TYPE_CHECKING:
     from exdbsql.engine.mvcc.tables.table import StoredTable
@@ -104,7 +104,7 @@ class Storage(Shortcuts, Protocol):
     Attributes:
         table: its owner. After a move, the owner has another store, and this one no longer changes.
         disk: where the rows are, or None for memory.
-        _disposal: stands for the rows in a `Footprint`.
+        _lazy_free: stands for the rows in a `Footprint`.
         _predecessor: the store that had the rows before they were all removed (see `follow`).
     """
 
@@ -112,7 +112,7 @@ class Storage(Shortcuts, Protocol):
 
     table: "StoredTable"
     disk: Disk | None
-    _disposal: Disposal
+    _lazy_free: LazyFree
     _predecessor: Any
 
     def attach(self) -> None:

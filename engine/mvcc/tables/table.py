@@ -28,7 +28,7 @@ from exdbsql.engine.mvcc.tables.index import Index, PrimaryIndex
 from exdbsql.engine.mvcc.tables.row_counts import RowCounts
 from exdbsql.engine.mvcc.tables.storage import PLACES, Inheritance, Storage, Writes
 from exdbsql.schema.errors import ProtocolError
-from exdbsql.schema.memory.disposal import Disposal, Footprint
+from exdbsql.schema.memory.lazy_free import Footprint, LazyFree
 from exdbsql.schema.model.objects.domains import expanded
 from exdbsql.schema.model.objects.table import Table, TableKind, UniqueKey
 from exdbsql.schema.types.nested_types import structure_to_wire
@@ -265,16 +265,16 @@ class StoredTable:
             raise ProtocolError(f"a batch of rows lacks the row ids of table {self.name}")
         return keys, rows
 
-    def arm_disposals(self) -> None:
+    def arm_lazy_frees(self) -> None:
         """Let the rows and indexes be freed gradually if they have grown large. DDL calls this before it drops them."""
-        for disposal in self.disposals():
-            disposal.arm()
+        for lazy_free in self.lazy_frees():
+            lazy_free.arm()
 
-    def disposals(self) -> list[Disposal]:
+    def lazy_frees(self) -> list[LazyFree]:
         """Those of its rows and indexes."""
         return [
-            self.storage._disposal,
-            *(index.disposal for index in filter(None, (self.primary, *self.indexes.values()))),
+            self.storage._lazy_free,
+            *(index.lazy_free for index in filter(None, (self.primary, *self.indexes.values()))),
         ]
 
     # New definitions
@@ -333,7 +333,7 @@ class StoredTable:
 @advisory("measure the storage of a table", dict)
 def footprint_of(stores: Iterable[StoredTable]) -> Footprint:
     """The storage of several tables."""
-    return {disposal: size for store in stores for disposal, size in store.storage.footprint().items()}
+    return {lazy_free: size for store in stores for lazy_free, size in store.storage.footprint().items()}
 
 
 def shape_of(definition: Table) -> str:

@@ -7,7 +7,6 @@ from collections.abc import Callable, Iterable, Iterator
 from itertools import chain, islice
 from typing import Any
 
-from exdbsql.engine.mvcc.base.gc_tuning import untrack
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.query.runtime.spilling.row_file import RowFile, buffered
@@ -16,6 +15,7 @@ from exdbsql.engine.txn.large import pending_rows
 from exdbsql.engine.txn.large.backlog import Backlog, room_for
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.writes.rows import Changed
+from exdbsql.schema.memory.gc_untracking import untrack
 
 
 def all_found(txn: Transaction, store: StoredTable | None, items: Iterator[Any]) -> list[Any] | RowFile:

@@ -27,7 +27,6 @@ from operator import itemgetter
 from sys import getsizeof
 from typing import Any, Final, Protocol
 
-from exdbsql.engine.mvcc.base.gc_tuning import BULK, untrack
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.table import StoredTable
@@ -41,6 +40,7 @@ from exdbsql.engine.txn.integrity.foreign_key_checks import reference_violation
 from exdbsql.engine.txn.integrity.foreign_keys import ForeignKeyGraph
 from exdbsql.engine.txn.integrity.table_code import SchemaCode
 from exdbsql.schema.errors import ConflictError, Error, ProtocolError
+from exdbsql.schema.memory.gc_untracking import BULK, untrack
 from exdbsql.schema.model.objects.table import REPLICATED
 from exdbsql.schema.sqlstate import SNAPSHOT_TOO_OLD
 from exdbsql.schema.structures.persistent_map import PersistentMap
@@ -80,7 +80,7 @@ class IndexRules(Protocol):
 class CertificationHistory:
     """The keys changed in the last `WINDOW` log positions. Each table's `touched` indexes them by key.
 
-    The entries are long-lived and acyclic, so they are untracked (:mod:`exdbsql.engine.mvcc.base.gc_tuning`).
+    The entries are long-lived and acyclic, so they are untracked (:mod:`exdbsql.schema.memory.gc_untracking`).
 
     Only the newest change of a key matters, because a snapshot that precedes an older change also precedes the newest.
     Large entries are compacted incrementally, so the history grows with the number of rows instead of the number of

@@ -15,7 +15,6 @@ from typing import Any, Final
 
 from exdbsql.engine.disk.key_space import Spaces
 from exdbsql.engine.disk.spilled_map import SpilledMap
-from exdbsql.engine.mvcc.base.gc_tuning import untrack
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.encoding.conflicts import candidates
 from exdbsql.engine.mvcc.encoding.search_keys import conflict_entries
@@ -27,6 +26,7 @@ from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.certifying.index_keys import IndexKeys, value_from_wire
 from exdbsql.engine.txn.integrity import constraints
 from exdbsql.schema.errors import ConflictError, Error
+from exdbsql.schema.memory.gc_untracking import untrack
 from exdbsql.schema.types.codec import pack
 from exdbsql.schema.values.spans import ConflictSet
 

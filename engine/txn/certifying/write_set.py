@@ -12,7 +12,6 @@ from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.mvcc.base.advisory_work import advisory
 from exdbsql.engine.mvcc.base.empty_stack import with_room
-from exdbsql.engine.mvcc.base.gc_tuning import BULK, untrack_rows
 from exdbsql.engine.mvcc.base.sharing import BATCH_ROWS
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.storage import Writes
@@ -23,6 +22,7 @@ from exdbsql.engine.txn.certifying.moved_rows import MovingWrites
 from exdbsql.engine.txn.certifying.serialized_read_set import SerializedReads, reads_from_wire
 from exdbsql.engine.txn.integrity.foreign_keys import NO_WAIVERS, Waivers
 from exdbsql.schema.errors import ProtocolError
+from exdbsql.schema.memory.gc_untracking import BULK, untrack_rows
 from exdbsql.schema.types.codec import pack
 from exdbsql.schema.types.long_arrays import unpack_changes
 

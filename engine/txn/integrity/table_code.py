@@ -7,7 +7,6 @@ A failed proof is not a violation. It selects the complete checks in :mod:`.cons
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Any
 
-from exdbsql.engine.mvcc.base.gc_tuning import BULK
 from exdbsql.engine.mvcc.base.generated_code import define_cached, indented
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
@@ -17,6 +16,7 @@ from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.integrity.exclusions import newest_clash
 from exdbsql.engine.txn.integrity.foreign_keys import ForeignKeyGraph, Reference
 from exdbsql.schema.errors import Error
+from exdbsql.schema.memory.gc_untracking import BULK
 
 Proof = Callable[[Writes, Mapping[StoredTable, Writes]], bool]
 """``holds(writes, written)`` checks the writes to one table against the newest rows. `written` has those to all tables.

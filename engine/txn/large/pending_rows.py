@@ -5,7 +5,6 @@ from itertools import chain, islice
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.disk.record_file import RecordFile
-from exdbsql.engine.mvcc.base.gc_tuning import untrack
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.large.spilling import (
@@ -18,7 +17,8 @@ from exdbsql.engine.txn.large.spilling import (
     spill_table,
 )
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.memory.disposal import dispose_of
+from exdbsql.schema.memory.gc_untracking import untrack
+from exdbsql.schema.memory.lazy_free import free_lazily
 from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.threads.preemption import give_way, preempted
 from exdbsql.schema.types.column_batches import BATCH_ROWS, pack_batches, unpack_batch
@@ -108,7 +108,7 @@ def target_batches(txn: Transaction, store: StoredTable | None, items: Iterable[
     """Divide the items of a change into batches that write about `BATCH_BYTES`. No item is read before its turn."""
     yield from _bounded_batches(txn, store, items) if may_spill(txn, store) else (items,)
     if type(items) is list:
-        dispose_of(items)
+        free_lazily(items)
 
 
 def _bounded_batches(txn: Transaction, store: StoredTable | None, items: Iterable[Any]) -> Iterator[Iterable[Any]]:

@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 from exdbsql.engine.mvcc.tables.catalog import Definitions
 from exdbsql.engine.txn.altering.doubtful_rows import DoubtfulRows
-from exdbsql.schema.memory.disposal import Footprint
+from exdbsql.schema.memory.lazy_free import Footprint
 from exdbsql.schema.model.dictionary import Dictionary
 
 

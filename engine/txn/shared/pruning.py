@@ -103,13 +103,13 @@ class Pruner:
 
     def convert_some(self, store: StoredTable, least: int = 0) -> None:
         """Rewrite some rows of a table in `converting`, and move it to the end. The caller holds the commit lock."""
-        earlier = store.disposals()[0]
+        earlier = store.lazy_frees()[0]
         self._database.memory.used += store.storage.convert_some(least)
         del self.converting[store]
         if store.storage.is_converting:
             self.converting[store] = None
         else:
-            self._database.hooks.on_discarded({earlier: footprint_of([store]).get(store.disposals()[0], 0)})
+            self._database.hooks.on_discarded({earlier: footprint_of([store]).get(store.lazy_frees()[0], 0)})
         if self.converting:
             self.unpruned[next(iter(self.converting))] = None
 

@@ -12,7 +12,6 @@ from functools import partial
 from itertools import filterfalse
 from typing import Any
 
-from exdbsql.engine.mvcc.base.gc_tuning import BULK
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.tables.index import Index
@@ -31,6 +30,7 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.errors import Error, IntegrityError
 from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
 from exdbsql.schema.isolation.lock_modes import PROBE, REPLACED
+from exdbsql.schema.memory.gc_untracking import BULK
 from exdbsql.schema.sqlstate import UNIQUE_VIOLATION
 from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 

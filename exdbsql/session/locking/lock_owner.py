@@ -28,7 +28,7 @@ from exdbsql.monitoring.statistics import DatabaseCounters
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ClusterError, Error, OperationalError
 from exdbsql.schema.isolation.lock_modes import ACCESS_SHARE_LOCK, EXPLICIT, IMPLICIT, PROBE, TableLocks
-from exdbsql.schema.memory.disposal import add_keys
+from exdbsql.schema.memory.lazy_free import add_keys
 from exdbsql.schema.model.objects.table import REPLICATED
 from exdbsql.schema.model.partitioning.partition_tree import ancestors_of
 from exdbsql.session.locking.lock_manager import LockManager, Locks

@@ -20,7 +20,7 @@ from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.engine.txn.altering.rebuilds import build_index, duplicate_key, rekeyed
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error
-from exdbsql.schema.memory import disposal
+from exdbsql.schema.memory import lazy_free
 from exdbsql.schema.threads import jobs
 from exdbsql.schema.threads.steps import run_steps
 
@@ -272,10 +272,10 @@ def test_sorting_in_steps(size):
 
 
 def test_another_thread_frees_the_rows_of_a_large_table(monkeypatch):
-    monkeypatch.setattr(disposal, "LARGE", 2)
+    monkeypatch.setattr(lazy_free, "LARGE", 2)
     started, freed = [], []
     monkeypatch.setattr(
-        disposal, "PROCESS", SimpleNamespace(start_bare=lambda _, work, *given: started.append((work, given)))
+        lazy_free, "PROCESS", SimpleNamespace(start_bare=lambda _, work, *given: started.append((work, given)))
     )
 
     class Value:
@@ -294,9 +294,9 @@ def test_another_thread_frees_the_rows_of_a_large_table(monkeypatch):
 
 
 def test_rows_that_a_table_has_adopted_are_freed_only_with_that_table(monkeypatch):
-    monkeypatch.setattr(disposal, "LARGE", 2)
+    monkeypatch.setattr(lazy_free, "LARGE", 2)
     started = []
-    monkeypatch.setattr(disposal, "PROCESS", SimpleNamespace(start_bare=lambda *call: started.extend(call[-1])))
+    monkeypatch.setattr(lazy_free, "PROCESS", SimpleNamespace(start_bare=lambda *call: started.extend(call[-1])))
     table = Dictionary().with_all(parse_ddl("CREATE TABLE t (v int)")).tables["t"]
     source, store = new_table(table, 0), new_table(table, 0)
     source.storage.load({key: (key,) for key in range(3)})
@@ -311,9 +311,9 @@ def test_rows_that_a_table_has_adopted_are_freed_only_with_that_table(monkeypatc
 
 @pytest.mark.memory_store
 def test_only_a_large_table_gets_a_finalizer_when_it_is_dropped(monkeypatch):
-    monkeypatch.setattr(disposal, "LARGE", 3)
+    monkeypatch.setattr(lazy_free, "LARGE", 3)
     finalized = []
-    monkeypatch.setattr(disposal, "_Finalizer", finalized.append)
+    monkeypatch.setattr(lazy_free, "_Finalizer", finalized.append)
     with exdbsql.connect() as con:
         for rows, expected in ((2, []), (3, [3])):
             con.execute("CREATE TABLE t (v int)")

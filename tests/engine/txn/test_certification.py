@@ -10,7 +10,6 @@ from typing import Any
 import pytest
 
 from exdbsql.engine.database import Database
-from exdbsql.engine.mvcc.base.gc_tuning import BULK
 from exdbsql.engine.mvcc.tables import definition_compiler
 from exdbsql.engine.txn.certifying import certification
 from exdbsql.engine.txn.certifying.certification import WINDOW
@@ -29,6 +28,7 @@ from exdbsql.schema.errors import (
     ProtocolError,
 )
 from exdbsql.schema.isolation.isolation_levels import SERIALIZABLE
+from exdbsql.schema.memory.gc_untracking import BULK
 from logged_ddl import apply_ddl
 from tests.row_writes import writing
 

@@ -8,11 +8,11 @@ from typing import Any
 import pytest
 
 from exdbsql.engine.database import Database
-from exdbsql.engine.mvcc.base.gc_tuning import BULK, untrack_rows
 from exdbsql.engine.txn.altering.rebuilds import build_index
 from exdbsql.engine.txn.certifying.write_set import WriteSet
 from exdbsql.engine.txn.integrity import constraints
 from exdbsql.schema.errors import IntegrityError
+from exdbsql.schema.memory.gc_untracking import BULK, untrack_rows
 from tests.row_writes import writing
 
 DDL = """

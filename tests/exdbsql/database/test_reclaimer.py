@@ -9,7 +9,7 @@ import pytest
 from exdbsql.database import reclaimer
 from exdbsql.engine.ddl.definitions import adopt
 from exdbsql.engine.mvcc.tables.overlay import Overlay
-from exdbsql.schema.memory.disposal import Disposal
+from exdbsql.schema.memory.lazy_free import LazyFree
 from waiting import eventually
 
 ROWS = 300
@@ -26,14 +26,14 @@ USES = [
 
 @pytest.fixture(autouse=True)
 def made(monkeypatch):
-    """The disposals that exist. Every table and index has one."""
-    found, initialize = WeakSet(), Disposal.__init__
+    """The `LazyFree` objects that exist. Every table and index has one."""
+    found, initialize = WeakSet(), LazyFree.__init__
 
     def record(self, *arguments):
         initialize(self, *arguments)
         found.add(self)
 
-    monkeypatch.setattr(Disposal, "__init__", record)
+    monkeypatch.setattr(LazyFree, "__init__", record)
     monkeypatch.setattr(reclaimer, "WORTH_BYTES", 1000)
     thresholds = gc.get_threshold()
     gc.set_threshold(0)
@@ -42,8 +42,8 @@ def made(monkeypatch):
 
 
 def strays(made, *databases):
-    """The disposals with contents that no table of the databases has."""
-    live = {one for database in databases for store in database.engine.tables.values() for one in store.disposals()}
+    """The `LazyFree` objects with contents that no table of the databases has."""
+    live = {one for database in databases for store in database.engine.tables.values() for one in store.lazy_frees()}
     found = (reference() for reference in made.data.copy())
     return sum(
         bool(getattr(one._contents, "buckets", one._contents)) for one in found if one is not None and one not in live

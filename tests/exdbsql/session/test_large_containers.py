@@ -12,14 +12,14 @@ from exdbsql.engine.mvcc.disk import row_cache
 from exdbsql.engine.placement import settings
 from exdbsql.engine.query.runtime.spilling import work_area
 from exdbsql.engine.txn.large import pending_rows
-from exdbsql.schema.memory import disposal
+from exdbsql.schema.memory import lazy_free
 
 ROWS = 5000
 
 
 @pytest.fixture
 def con(tmp_path, monkeypatch):
-    for module in disposal, work_area:
+    for module in lazy_free, work_area:
         monkeypatch.setattr(module, "LARGE", 100)
     with closing(exdbsql.connect(tmp_path / "db")) as made:
         made.autocommit = True
@@ -30,18 +30,18 @@ def con(tmp_path, monkeypatch):
 
 
 def test_a_large_set_of_keys_is_untracked(monkeypatch):
-    monkeypatch.setattr(disposal, "LARGE", 3)
+    monkeypatch.setattr(lazy_free, "LARGE", 3)
     keys = {1}
-    disposal.add_keys(keys, {2})
+    lazy_free.add_keys(keys, {2})
     assert gc.is_tracked(keys)
-    disposal.add_keys(keys, {3})
+    lazy_free.add_keys(keys, {3})
     assert keys == {1, 2, 3} and not gc.is_tracked(keys)
 
 
 def test_added_keys_reach_the_index_of_overlapping_keys():
     keys = OverlappingKeys(["="], [(1,), (2,)])
     assert keys.isdisjoint([(3,)])
-    disposal.add_keys(keys, {(3,)})
+    lazy_free.add_keys(keys, {(3,)})
     assert not keys.isdisjoint([(3,)])
 
 
@@ -53,7 +53,7 @@ def test_the_number_of_row_locks_is_bounded_without_a_memory_limit(monkeypatch, 
 
 @pytest.mark.rocksdb
 def test_the_target_rows_are_untracked_and_freed_gradually(con, monkeypatch):
-    monkeypatch.setattr(pending_rows, "dispose_of", disposed := Mock())
+    monkeypatch.setattr(pending_rows, "free_lazily", disposed := Mock())
     con.execute("UPDATE t SET n = 1")
     (rows,) = disposed.call_args.args
     assert len(rows) == ROWS and not any(map(gc.is_tracked, (rows, *rows[ROWS // 2 :])))
@@ -64,7 +64,7 @@ def test_a_large_commit_frees_the_cached_rows_gradually(con, monkeypatch):
     con.execute("SELECT * FROM t WHERE id = 1").fetchall()
     cache = con.session.coordination.database.engine.table("t").storage._contents.cache
     cached = cache.young
-    monkeypatch.setattr(row_cache, "dispose_of", disposed := Mock())
+    monkeypatch.setattr(row_cache, "free_lazily", disposed := Mock())
     con.execute(f"INSERT INTO t SELECT i, 0, 'a' FROM generate_series({ROWS + 1}, {5 * ROWS}) AS i")
     assert cached and not cache.young and any(call.args[0] is cached for call in disposed.call_args_list)
 

@@ -11,8 +11,8 @@ from exdbsql.engine.disk.temporary_files import FileUsage
 from exdbsql.engine.txn.session_sequences import SessionValues
 from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.memory.disposal import LARGE
 from exdbsql.schema.memory.gc_untracking import untrack, untrack_each
+from exdbsql.schema.memory.lazy_free import LARGE
 from exdbsql.schema.threads.preemption import give_way, preempted
 from exdbsql.schema.types.value_size import (
     FIXED_BYTES,

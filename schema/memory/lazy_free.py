@@ -38,7 +38,7 @@ Contents = dict[Any, Any] | list[Any] | Composite
 """A list holds containers that are freed together."""
 
 
-class Disposal:
+class LazyFree:
     """An attribute that the owners of `contents` share. Once armed, it frees them gradually with the last owner.
 
     Python drops a KeyboardInterrupt that arrives in a finalizer, so only large contents get one.
@@ -57,8 +57,8 @@ class Disposal:
             self._finalizer = _Finalizer(self._contents)
 
 
-Footprint = dict[Disposal, int]
-"""Rows and indexes, by their disposals, with their estimated bytes."""
+Footprint = dict[LazyFree, int]
+"""Rows and indexes, each by its `LazyFree`, with their estimated bytes."""
 
 
 class _Finalizer:
@@ -70,7 +70,7 @@ class _Finalizer:
     def __del__(self) -> None:
         try:
             if containers := _large_containers(self._contents):
-                PROCESS.start_bare("disposal", _free, containers)
+                PROCESS.start_bare("lazy_free", _free, containers)
         except (RuntimeError, TypeError, AttributeError):  # the interpreter is exiting, or `__init__` was interrupted
             pass
 
@@ -82,11 +82,11 @@ def add_keys(keys: set[Any], more: set[Any]) -> None:
         untrack(keys)
 
 
-def dispose_of(items: Collection[Any]) -> None:
+def free_lazily(items: Collection[Any]) -> None:
     """Free a container gradually if it is large. The caller is about to drop it."""
     if len(items) >= LARGE:
         with suppress(RuntimeError):  # the interpreter is exiting, or has no thread to spare
-            PROCESS.start_bare("disposal", _free, [items])
+            PROCESS.start_bare("lazy_free", _free, [items])
 
 
 def _large_containers(contents: Contents) -> list[Any]:
