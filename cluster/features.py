@@ -58,7 +58,7 @@ LEVEL_4_DDL: Final = 4
 """Definitions that a node of level 3 cannot read or applies differently (:mod:`exdbsql.engine.compat.level_3`)."""
 
 LEVEL_4_ROWS: Final = 4
-"""Dots after an eviction have a lineage, foreign keys convert their values, and a staged commit can list its keys."""
+"""Dots after an eviction have a provenance, foreign keys convert their values, and a staged commit can list its keys."""
 
 HEALTH_REPORTS: Final = 4
 """The messages about the health of nodes. Only the peer needs this level."""

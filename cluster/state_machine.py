@@ -1,8 +1,9 @@
 """The interfaces through which the cluster uses the database.
 
 The cluster treats commands and rows as opaque. :class:`StateMachine` applies the commands of the replicated log.
-:class:`ExchangeStore` holds the rows of DISTRIBUTED tables. Tests implement both with small models.
-:class:`SequenceStore` lets the leader give out the values of sequences. :class:`TablesWritten` describes a command.
+:class:`DistributedTables` holds the rows of DISTRIBUTED tables. Tests implement both with small models.
+:class:`SequenceState` lets the leader give out the values of sequences. :class:`TablesWritten` describes a
+command.
 """
 
 from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping, Sequence
@@ -102,7 +103,7 @@ class Reservation:
     generation: object = field(repr=False)
 
 
-class SequenceStore(Protocol):
+class SequenceState(Protocol):
     """The sequences of the replicated state machine."""
 
     def reserving(self, sequence_id: int, number: int) -> bytes:
@@ -121,7 +122,7 @@ class SequenceStore(Protocol):
         """Whether a command may affect a sequence."""
 
 
-class ExchangeStore(Protocol):
+class DistributedTables(Protocol):
     """The DISTRIBUTED tables of one node. Calls come from the listener's thread."""
 
     def vectors(self, tables: Sequence[str]) -> Mapping[str, Vector]:

@@ -33,10 +33,10 @@ from exdbsql.engine.durability.storage import Storage
 from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.replication.cluster_seed import ClusterSeed
+from exdbsql.replication.distributed_tables import EngineTables
 from exdbsql.replication.durability.damaged_start import has_other_voters
 from exdbsql.replication.durability.node_storage import NodeStorage
 from exdbsql.replication.durability.storage_health import repairs_itself, storage_state
-from exdbsql.replication.exchange_store import ClusterExchangeStore
 from exdbsql.replication.joining import packed_definitions
 from exdbsql.replication.logged_sequences import ReplicatedSequences
 from exdbsql.replication.replicator import Replication
@@ -409,7 +409,7 @@ def join_cluster(
     node: ClusterNode = ClusterNode(
         params,
         replication.log,
-        ClusterExchangeStore(engine.exchange, None if storage is None else storage.sync),
+        EngineTables(engine.exchange, None if storage is None else storage.sync),
         state_dir=folder,
         debug=engine.is_debug,
         disk=storage,

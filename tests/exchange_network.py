@@ -6,7 +6,7 @@ from itertools import count
 import msgpack
 
 from exdbsql.cluster.exchange.coordinator import ExchangeCoordinator
-from exdbsql.replication.exchange_store import ClusterExchangeStore
+from exdbsql.replication.distributed_tables import EngineTables
 
 
 class Host:
@@ -16,7 +16,7 @@ class Host:
         self.network, self.id, self.engine = network, node_id, engine
         incarnation = next(network.incarnations)
         engine.origin, engine.features.sends_keys = incarnation << 16 | node_id, True
-        self.coordinator = ExchangeCoordinator(node_id, incarnation, ClusterExchangeStore(engine.exchange, sync), self)
+        self.coordinator = ExchangeCoordinator(node_id, incarnation, EngineTables(engine.exchange, sync), self)
         engine.exchange.pause = lambda: None
         self.coordinator.take_up()
 

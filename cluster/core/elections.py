@@ -55,7 +55,7 @@ class Elections:
         config, health = self.core.config, self.core.health
         return max(config.election_ms, config.leader_timeout_ms) + health.saves.allowance_ms + health.pause_ms
 
-    def patience_ms(self) -> int:
+    def extra_timeout_ms(self) -> int:
         """How long this node waits beyond its random deadline.
 
         A round must last until the voters have saved their votes, and their answers have arrived. A sick node lets the

@@ -1,7 +1,7 @@
 """A node's one state of health, and its view of the other members (R19).
 
-Each follower reports its own condition to the leader. The leader replies with its judgements (judge.py). Health decides
-who leads, holds locks and is waited for. It never changes a quorum.
+Each follower reports its own condition to the leader. The leader replies with its judgements (gray_failures.py). Health
+decides who leads, holds locks and is waited for. It never changes a quorum.
 """
 
 from __future__ import annotations
@@ -9,8 +9,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.cluster.core.delivery_watch import DeliveryWatch
+from exdbsql.cluster.core.gray_failures import PROBATION_MS, GrayFailureDetector
 from exdbsql.cluster.core.health_states import HEALTHY, STALLED, STATES
-from exdbsql.cluster.core.judge import PROBATION_MS, Judge
 from exdbsql.cluster.core.messages import HealthReport, Judgement
 from exdbsql.cluster.core.phases import IN_CLUSTER, LEADER
 from exdbsql.cluster.core.ready import HealthChanged
@@ -28,7 +28,7 @@ TRUST_MS: Final = 1500
 SITE_TRUST_BEATS: Final = 3
 """The same for a site, in its heartbeat intervals. It loses its locks only after a long silence (sites.py)."""
 
-PATIENCE_MS: Final = 5000
+LEFT_BEHIND_TIMEOUT_MS: Final = 5000
 """How long the clients of a sick node wait for it while the other nodes continue."""
 
 
@@ -44,7 +44,7 @@ class Health:
         stalled_at_ms: the host's time at which this node was last stalled. Its judgements may be older than that.
         uses_advisory_locks: the host sets it. Otherwise a site reports only changes, because its link may be metered.
         is_in_doubt: this node may have lost its locks without knowing it.
-        is_left_behind: the others have continued without this node for `PATIENCE_MS`.
+        is_left_behind: the others have continued without this node for `LEFT_BEHIND_TIMEOUT_MS`.
     """
 
     def __init__(self, core: Core) -> None:
@@ -58,7 +58,7 @@ class Health:
         self.uses_advisory_locks = self.is_in_doubt = self.is_left_behind = False
         self._absent_since_ms: int | None = None
         self.saves = SaveTimes()
-        self.judge = Judge(core)
+        self.detector = GrayFailureDetector(core)
         self._deliveries = DeliveryWatch(core, REPORT_MS)
         self._reported_state = ""
         self._report_at_ms = self._answered_ms = self._pauses_until_ms = 0
@@ -101,7 +101,7 @@ class Health:
         """Forget a peer's report, because it may have restarted."""
         (self.peers.add if reports_health and self.core.config.stall_ms else self.peers.discard)(node_id)
         self.reports.pop(node_id, None)
-        self.judge.on_connection_change(node_id)
+        self.detector.on_connection_change(node_id)
         self._reported_state = ""
 
     def expect_pauses(self) -> None:
@@ -124,7 +124,7 @@ class Health:
             return
         self.saves.expire(c.clock_ms)
         if c.role == LEADER:
-            self.judge.tick()
+            self.detector.tick()
             self._deliveries.tick()
         elif c.leader in self.peers:
             next_ms = c.clock_ms + (c.config.site_heartbeat_ms if c.config.hub_only else REPORT_MS)
@@ -140,7 +140,7 @@ class Health:
         """Record whether the other nodes are continuing without this one."""
         since_ms = now_ms if self._absent_since_ms is None else self._absent_since_ms
         self._absent_since_ms = since_ms if is_absent else None
-        self.is_left_behind = is_absent and now_ms >= since_ms + PATIENCE_MS
+        self.is_left_behind = is_absent and now_ms >= since_ms + LEFT_BEHIND_TIMEOUT_MS
 
     def _is_in_touch(self) -> bool:
         """Heartbeats alone prove too little, because a slow link can deliver them long after an exclusion."""

@@ -119,7 +119,7 @@ class Leader:
         else:
             self.append(NOOP, b"")
         self._beat()
-        c.health.judge.start()
+        c.health.detector.start()
 
     def stop(self) -> None:
         self.backlog.clear()
@@ -686,7 +686,7 @@ class Leader:
         """The connected voters that are not recovering. Fit ones come first, and among them those that hold most."""
         c = self.core
         ranked = [
-            (c.health.judge.is_fit(i), p.match, c.configuration.rank(i), i)
+            (c.health.detector.is_fit(i), p.match, c.configuration.rank(i), i)
             for i, p in self.progress.items()
             if i in c.present and not p.recovering and c.configuration.rank(i) > 0
         ]
@@ -695,7 +695,7 @@ class Leader:
     def hand_over(self, to: int | None) -> None:
         """Let another node lead: `to` if it is fit, or without `to` the best successor."""
         c = self.core
-        chosen = [i for i in self.successors() if to is None or (i == to and c.health.judge.is_fit(i))]
+        chosen = [i for i in self.successors() if to is None or (i == to and c.health.detector.is_fit(i))]
         if not chosen:
             return
         self.handing_to = chosen[0]

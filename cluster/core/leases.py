@@ -147,7 +147,7 @@ class Grants:
             return False
         if node_id == c.id:
             return True
-        if not (self._keeps_up(node_id) and c.health.judge.is_fit(node_id) and c.promise.renew(lease_ms)):
+        if not (self._keeps_up(node_id) and c.health.detector.is_fit(node_id) and c.promise.renew(lease_ms)):
             return False
         self.holders.setdefault(node_id, 0)
         self._renewed_ms[node_id] = max(lease_ms, self._renewed_ms.get(node_id, 0))

@@ -7,7 +7,7 @@ These modules implement the rules of docs/internals/consensus.md:
 - R7, joint membership change: membership.py and quorum.py
 - R8, single bootstrap: bootstrap.py
 - R12, current reads: read_index.py and leases.py
-- R19, health: health.py, judge.py and long_work.py
+- R19, health: health.py, gray_failures.py and long_work.py
 - R20, repair: repair.py
 
 persistence.py handles a durable node's saved state. sites.py has the rules for learners on slow links.
@@ -270,7 +270,7 @@ class Core:
             self.refresh_presence()
         if self.role == LEADER:
             self.leading.tick()
-        elif self.phase in IN_CLUSTER and self.now >= self.deadline + self.elections.patience_ms():
+        elif self.phase in IN_CLUSTER and self.now >= self.deadline + self.elections.extra_timeout_ms():
             self.elections.time_out()
         self.health.tick()
 

@@ -18,7 +18,7 @@ from exdbsql.cluster.exchange import frames
 from exdbsql.cluster.exchange.host import ExchangeHost
 from exdbsql.cluster.exchange.peer_vectors import SURVEY
 from exdbsql.cluster.exchange.site_buffers import SiteBuffer
-from exdbsql.cluster.state_machine import ExchangeStore, Vector
+from exdbsql.cluster.state_machine import DistributedTables, Vector
 from exdbsql.cluster.transport.wire import Frame
 from exdbsql.schema.distribution.shipment import EXCLUDED, MAX_PIECE_BYTES, TableShipment
 from exdbsql.schema.errors import ClusterError, ConflictError, Error, OperationalError, ProtocolError
@@ -54,7 +54,7 @@ FREE_TICKS: Final = 2
 class Confinement:
     """An `ExchangeHost` that applies these rules. It passes the frames of trusted nodes unchanged."""
 
-    def __init__(self, node_id: int, store: ExchangeStore, host: ExchangeHost) -> None:
+    def __init__(self, node_id: int, store: DistributedTables, host: ExchangeHost) -> None:
         self._node_id, self._store, self._host = node_id, store, host
         self._ticks = 0
         self._deadlines: dict[tuple[int, str], int] = {}
@@ -131,7 +131,7 @@ class Confinement:
     def read_changes(
         self, node_id: int, name: str, wanted: Mapping[str, Vector], filters: Mapping[str, str]
     ) -> Generator[TableShipment | None, None, None]:
-        """As ``ExchangeStore.read_changes``, for the receiver `node_id` of an operation."""
+        """As ``DistributedTables.read_changes``, for the receiver `node_id` of an operation."""
         if not self._store.is_confined(node_id):
             yield from self._store.read_changes(wanted, filters)
             return

@@ -48,7 +48,7 @@ from exdbsql.cluster.exchange.peer_vectors import PeerVectors
 from exdbsql.cluster.exchange.scatter import Scatter
 from exdbsql.cluster.exchange.sweep import Sweep
 from exdbsql.cluster.information import ExchangeReport
-from exdbsql.cluster.state_machine import ExchangeStore
+from exdbsql.cluster.state_machine import DistributedTables
 from exdbsql.cluster.transport.wire import Frame
 from exdbsql.schema.distribution.shipment import Condition, Progress
 from exdbsql.schema.errors import (
@@ -68,7 +68,7 @@ SWEPT_NODES = 25
 class ExchangeCoordinator:
     """Runs one node's side of all exchanges, as origin and as participant."""
 
-    def __init__(self, node_id: int, incarnation: int, store: ExchangeStore, host: ExchangeHost) -> None:
+    def __init__(self, node_id: int, incarnation: int, store: DistributedTables, host: ExchangeHost) -> None:
         self.node_id = node_id
         self._secret = incarnation
         self._store = store
@@ -123,7 +123,7 @@ class ExchangeCoordinator:
     def resolve_quarantined(
         self, conditions: Mapping[str, Condition | None], senders: Sequence[int] | None, done: Done, keep: str | None
     ) -> None:
-        """Begin to retry or discard changes, as ``ExchangeStore.prepare_quarantined`` describes."""
+        """Begin to retry or discard changes, as ``DistributedTables.prepare_quarantined`` describes."""
         self._begin(partial(GatherQuarantined, conditions, senders), list(conditions), (), done, keep, runs_alone=True)
 
     def _begin(

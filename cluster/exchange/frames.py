@@ -25,8 +25,8 @@ KEYS         target  as SHIPMENT, without rows
 ============ ======= ===========================================================================================
 
 A SHIPMENT with changes ends with true, and has them by column: keys, rows, origins (only the first if all are equal)
-and counters (only the first if they are consecutive). Lineages follow if there are any, and are shortened like origins.
-A filtered SHIPMENT has the pair [form, row filter] in place of the form.
+and counters (only the first if they are consecutive). Provenances follow if there are any, and are shortened like
+origins. A filtered SHIPMENT has the pair [form, row filter] in place of the form.
 """
 
 import io
@@ -99,10 +99,13 @@ def shipment_frame(operation: str, piece: TableShipment, step: int = SHIPMENT) -
     count = len(piece.changes)
     if count:
         changes = columns_of(piece.changes)
-        origins, lineages = _shortened(changes.origins), [_shortened(changes.lineages)] if changes.lineages else []
+        origins, provenances = (
+            _shortened(changes.origins),
+            [_shortened(changes.provenances)] if changes.provenances else [],
+        )
         first = changes.counters[0]
         counters = [first] if changes.counters == list(range(first, first + count)) else changes.counters
-        packed, end = pack_rows([changes.keys, changes.rows, origins, counters, *lineages]), [True]
+        packed, end = pack_rows([changes.keys, changes.rows, origins, counters, *provenances]), [True]
     else:
         packed, end = pack_rows(piece.changes), []
     form = piece.form if piece.row_filter is None else [piece.form, piece.row_filter]
@@ -283,8 +286,8 @@ def _on_node(error: errors.Error, node_id: int) -> errors.Error:
 class ShipmentReader:
     """Holds the SHIPMENT frames of one source until they are merged.
 
-    It decodes them as they arrive. Once `map_on_disk` (see ``ExchangeStore``) gives a map for a table, its further frames
-    are spooled there undecoded.
+    It decodes them as they arrive. Once `map_on_disk` (see ``DistributedTables``) gives a map for a table, its further
+    frames are spooled there undecoded.
 
     Attributes:
         count: how many changes have come.
@@ -373,15 +376,15 @@ def changes_from_wire(packed: bytes, by_column: bool, may_exclude: bool) -> Chan
         parts = [] if parts else [()] * 4
     if len(parts) not in (4, 5):
         raise ProtocolError("a shipment is malformed")
-    keys, rows, origins, counters, lineages = (*parts, ())[:5]
+    keys, rows, origins, counters, provenances = (*parts, ())[:5]
     included = [row for row in rows if row is not EXCLUDED] if may_exclude else rows
     if len(rows) != len(keys) or set(map(type, included)) - {tuple, type(None)}:
         raise ProtocolError("a change is malformed")
     if {len(origins), len(counters)} - {1, len(keys)} or set(map(type, origins + counters)) - {int}:
         raise ProtocolError("a change has no dot")
-    numbers = [one for one in lineages if type(one) is not bytes]  # The merge checks the totals of counters.
-    if len(lineages) not in (0, 1, len(keys)) or not all(type(one) is int and 0 <= one < 1 << 63 for one in numbers):
-        raise ProtocolError("a lineage is malformed")
+    numbers = [one for one in provenances if type(one) is not bytes]  # The merge checks the totals of counters.
+    if len(provenances) not in (0, 1, len(keys)) or not all(type(one) is int and 0 <= one < 1 << 63 for one in numbers):
+        raise ProtocolError("a provenance is malformed")
     untrack_nested(keys)  # a million UUID or jsonb values would cause long collections
     untrack_nested(rows)
     return ChangeColumns(
@@ -389,7 +392,7 @@ def changes_from_wire(packed: bytes, by_column: bool, may_exclude: bool) -> Chan
         rows,
         origins * len(keys) if len(origins) == 1 else origins,
         range(counters[0], counters[0] + len(keys)) if len(counters) == 1 else counters,
-        lineages * len(keys) if len(lineages) == 1 else lineages,
+        provenances * len(keys) if len(provenances) == 1 else provenances,
     )
 
 

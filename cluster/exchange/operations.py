@@ -7,7 +7,7 @@ from typing import Any, Protocol
 
 from exdbsql.cluster.exchange import frames, tasks
 from exdbsql.cluster.information import ExchangeReport
-from exdbsql.cluster.state_machine import ExchangeStore, Vector
+from exdbsql.cluster.state_machine import DistributedTables, Vector
 from exdbsql.cluster.transport.wire import Frame
 from exdbsql.schema.distribution.knowledge import Knowledge, site_filter
 from exdbsql.schema.distribution.shipment import Phase, Progress, TableShipment
@@ -57,7 +57,7 @@ class Operation(ABC):
         node_id: int,
         nodes: Sequence[int],
         vectors: Mapping[str, Vector],
-        store: ExchangeStore,
+        store: DistributedTables,
         host: OperationHost,
         runner: tasks.Tasks,
         asker: Done,
@@ -169,7 +169,9 @@ class Operation(ABC):
             raise ClusterError(f"node {node_id} cannot be reached, so nothing was shipped to or from any node")
 
 
-def count_unknown(store: ExchangeStore, node_id: int, known: Mapping[str, Vector], filters: Mapping[str, str]) -> int:
+def count_unknown(
+    store: DistributedTables, node_id: int, known: Mapping[str, Vector], filters: Mapping[str, str]
+) -> int:
     """The number of rows and tombstones that a shipment to a node with these vectors has to read."""
     if store.is_confined(node_id):
         filters = {table: site_filter(filters.get(table)) for table in known}
@@ -177,7 +179,7 @@ def count_unknown(store: ExchangeStore, node_id: int, known: Mapping[str, Vector
 
 
 def prepare_complete(
-    store: ExchangeStore,
+    store: DistributedTables,
     operation: str,
     told: Mapping[str, Vector],
     shipped: Sequence[tuple[int, Iterable[TableShipment]]],
@@ -195,7 +197,7 @@ def prepare_complete(
     return taken
 
 
-def _check_complete(store: ExchangeStore, told: Mapping[str, Vector]) -> None:
+def _check_complete(store: DistributedTables, told: Mapping[str, Vector]) -> None:
     for table, vector in store.vectors(list(told)).items():
         if _is_behind(vector, told[table]):
             raise ClusterError(

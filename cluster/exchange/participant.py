@@ -11,7 +11,7 @@ from exdbsql.cluster.exchange.evict import Evict
 from exdbsql.cluster.exchange.operations import Operation, count_unknown, prepare_complete
 from exdbsql.cluster.exchange.peer_vectors import SURVEY, PeerVectors
 from exdbsql.cluster.exchange.replies import Replies
-from exdbsql.cluster.state_machine import ExchangeStore, Vector
+from exdbsql.cluster.state_machine import DistributedTables, Vector
 from exdbsql.schema.distribution.shipment import Phase, Progress, TableShipment
 from exdbsql.schema.errors import (
     ClusterError,
@@ -58,7 +58,7 @@ class Participant:
 
     def __init__(
         self,
-        store: ExchangeStore,
+        store: DistributedTables,
         host: Confinement,
         running: tasks.Tasks,
         peers: PeerVectors,

@@ -10,7 +10,7 @@ from typing import Final
 
 from exdbsql.cluster.exchange import frames
 from exdbsql.cluster.exchange.replies import ReplyHost
-from exdbsql.cluster.state_machine import ExchangeStore, Vector
+from exdbsql.cluster.state_machine import DistributedTables, Vector
 from exdbsql.schema.distribution.knowledge import Knowledge
 
 SURVEY: Final = "survey-"
@@ -30,7 +30,7 @@ class PeerVectors:
         partners: the nodes with which this one has exchanged rows since its last announcement.
     """
 
-    def __init__(self, store: ExchangeStore, host: ReplyHost) -> None:
+    def __init__(self, store: DistributedTables, host: ReplyHost) -> None:
         self.known: dict[tuple[int, int], Vector] = {}
         self.announced: dict[tuple[int, int], Vector] = {}
         self.is_wanted = False

@@ -6,7 +6,7 @@ from typing import Final
 from weakref import WeakSet
 
 from exdbsql.cluster.exchange import frames
-from exdbsql.cluster.state_machine import ExchangeStore
+from exdbsql.cluster.state_machine import DistributedTables
 from exdbsql.schema.distribution.shipment import ScratchMap, TableShipment
 from exdbsql.schema.errors import OperationalError, ProtocolError
 from exdbsql.schema.sqlstate import PROGRAM_LIMIT_EXCEEDED
@@ -22,13 +22,13 @@ _SHARE: Final = 16
 _FRAME_BYTES: Final = 256
 """The memory that a frame takes even if it is on disk."""
 
-_EMPTY_TALLY_BYTES: Final = 16
+_EMPTY_PN_COUNTER_BYTES: Final = 16
 
 
 class SiteBuffer(frames.ShipmentReader):
     """The frames of one operation. They can be read repeatedly. `buffers` has all those of the site."""
 
-    def __init__(self, store: ExchangeStore, buffers: "WeakSet[SiteBuffer]") -> None:
+    def __init__(self, store: DistributedTables, buffers: "WeakSet[SiteBuffer]") -> None:
         super().__init__(store.map_on_disk)
         self._store = store
         self.counts = Counter[str]()
@@ -63,7 +63,9 @@ class SiteBuffer(frames.ShipmentReader):
             form, row_filter = self._forms[table]
             for number, (kept, key, by_column) in enumerate(stored, 1):
                 changes = frames.changes_from_wire(packed := kept.get(key, b""), by_column, may_exclude=True)
-                if sum(len(one) - _EMPTY_TALLY_BYTES for one in changes.lineages if type(one) is bytes) > len(packed):
+                if sum(len(one) - _EMPTY_PN_COUNTER_BYTES for one in changes.provenances if type(one) is bytes) > len(
+                    packed
+                ):
                     raise ProtocolError("many rows share their counter totals")
                 yield TableShipment(table, self.vectors[table], changes, form, number < len(stored), row_filter)
 

@@ -10,7 +10,7 @@ from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.cluster.parameters import ClusterParams
 from exdbsql.cluster.replica.disk import LogDisk
 from exdbsql.cluster.replica.membership_file import MembershipFile
-from exdbsql.cluster.state_machine import ExchangeStore
+from exdbsql.cluster.state_machine import DistributedTables
 from exdbsql.cluster.transport.handshake import check_size
 from exdbsql.cluster.transport.mpi_job import settled
 from exdbsql.cluster.transport.sockets import Sockets
@@ -27,7 +27,7 @@ class RuntimeFactory:
         self,
         params: ClusterParams,
         machine: HostedMachine,
-        store: ExchangeStore,
+        store: DistributedTables,
         marker_file: MembershipFile,
         disk: LogDisk | None,
         *,

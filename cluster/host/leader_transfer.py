@@ -158,7 +158,7 @@ class ContentionTransfer:
             self.delayed_until = now + FRESH_S
         if is_served or status.role != "leader" or not status.ready or has_long_work(runtime):
             return
-        others = set(filter(runtime.replica.core.health.judge.is_fit, status.present - {runtime.node_id}))
+        others = set(filter(runtime.replica.core.health.detector.is_fit, status.present - {runtime.node_id}))
         voters = [(m.node_id, m.rank) for m in status.members if m.node_id in others and m.rank]
         successor = self.contention.successor(voters, now)
         if successor is not None:

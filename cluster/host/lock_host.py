@@ -17,7 +17,7 @@ from exdbsql.cluster.locks.sequences import SequenceServer
 from exdbsql.cluster.locks.service import LockService
 from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.cluster.replica.lock_epochs import Epoch, locks_lost, with_epoch
-from exdbsql.cluster.state_machine import Origin, SequenceStore
+from exdbsql.cluster.state_machine import Origin, SequenceState
 from exdbsql.cluster.transport.frames import LOCKS
 from exdbsql.schema.errors import ClusterStoppedError, Error
 
@@ -27,7 +27,7 @@ class NodeLockHost:
 
     now: Callable[[], float] = staticmethod(time.monotonic)
 
-    def __init__(self, ready_loop: ReadyLoop, weak: WeakLocks, sequences: SequenceStore | None = None) -> None:
+    def __init__(self, ready_loop: ReadyLoop, weak: WeakLocks, sequences: SequenceState | None = None) -> None:
         self._sequences = sequences
         self._ready_loop = ready_loop
         self._replica, self._core = ready_loop.replica, ready_loop.replica.core
@@ -39,7 +39,7 @@ class NodeLockHost:
         self.advisory = AdvisoryWatch(self._core.id, self.service, self.now, self._awaits_leader)
         ready_loop.proposals.submit_locked = self.submit
         ready_loop.send_lock_requests = self.service.send_requests
-        self._core.health.judge.may_hold_locks = self._may_hold_locks
+        self._core.health.detector.may_hold_locks = self._may_hold_locks
 
     def _awaits_leader(self) -> bool:
         return self._core.sites.awaits_heartbeat() or self._core.health.is_in_doubt

@@ -53,7 +53,7 @@ from exdbsql.cluster.replica.reports import (
     state_of,
 )
 from exdbsql.cluster.replica.status import ReplicaStatus
-from exdbsql.cluster.state_machine import ExchangeStore, SequenceStore, StateMachine
+from exdbsql.cluster.state_machine import DistributedTables, SequenceState, StateMachine
 from exdbsql.cluster.threads.fibers import Fibers
 from exdbsql.cluster.threads.request_queue import Call, Request, Submission
 from exdbsql.cluster.threads.waits import Wait, wait_checking
@@ -128,7 +128,7 @@ class ClusterNode:
         self,
         params: ClusterParams,
         state_machine: StateMachine,
-        exchange_store: ExchangeStore,
+        exchange_store: DistributedTables,
         *,
         state_dir: Path | str,
         debug: bool = False,
@@ -141,7 +141,7 @@ class ClusterNode:
         first_command: Callable[[], bytes | None] | None = None,
         restored: Saved | None = None,
         peer_service: PeerService | None = None,
-        sequences: SequenceStore | None = None,
+        sequences: SequenceState | None = None,
     ) -> None:
         params = usable(params)
         self.node_id = params.nodeId

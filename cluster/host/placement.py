@@ -5,8 +5,8 @@
 3. The first eligible node of the stored preference leads.
 4. The leadership follows the time that clients wait (placement_costs.py).
 
-Health (cluster/core/judge.py), GIL contention and reachability (leader_transfer.py) override these rules. A node that
-one of them would depose is not *eligible*, so the rules do not undo their transfers.
+Health (cluster/core/gray_failures.py), GIL contention and reachability (leader_transfer.py) override these rules. A
+node that one of them would depose is not *eligible*, so the rules do not undo their transfers.
 
 Each member but a site reports to the leader in a REACH frame: the nodes that it reaches, the round trips to them in
 microseconds, and how many of its reads have waited for the leader. An embedded node under GIL contention is silent.
@@ -129,7 +129,7 @@ class Placement:
 
     def _fit(self) -> list[int]:
         core, draining = self._runtime.replica.core, self._runtime.departure.draining
-        return [one for one in core.leading.successors() if core.health.judge.is_fit(one) and one not in draining]
+        return [one for one in core.leading.successors() if core.health.detector.is_fit(one) and one not in draining]
 
     def _resign(self, candidates: list[int], why: str, now: float) -> None:
         if candidates and now >= self._retry_at:

@@ -50,7 +50,7 @@ from exdbsql.cluster.replica.membership_file import MembershipFile
 from exdbsql.cluster.replica.replica import Replica, ReplicaConfig
 from exdbsql.cluster.replica.reports import why_no_leader
 from exdbsql.cluster.replica.status import ReplicaStatus
-from exdbsql.cluster.state_machine import ExchangeStore, Origin
+from exdbsql.cluster.state_machine import DistributedTables, Origin
 from exdbsql.cluster.threads import callbacks
 from exdbsql.cluster.threads.event_loop import EventLoop
 from exdbsql.cluster.threads.request_queue import Call, RequestQueue, WakeupQueue
@@ -139,7 +139,7 @@ class Runtime:
         self,
         params: ClusterParams,
         machine: HostedMachine,
-        store: ExchangeStore,
+        store: DistributedTables,
         marker_file: MembershipFile,
         schema_text: str,
         on_change: Callable[[], None],
@@ -512,7 +512,7 @@ class Runtime:
     def _follow_health(self, status: ReplicaStatus) -> None:
         for node_id, state in status.health.items():
             logged = self._logged_health.get(node_id, HEALTHY)
-            is_expected = node_id == self.node_id or self.replica.core.health.judge.is_returning(node_id)
+            is_expected = node_id == self.node_id or self.replica.core.health.detector.is_returning(node_id)
             is_routine = (logged, state) == (HEALTHY, CATCHING_UP) and is_expected  # as after each restart
             if state != logged and self.node_id in (node_id, status.leader) and not is_routine:
                 self._logged_health[node_id] = state

@@ -6,14 +6,14 @@ from functools import partial
 from exdbsql.cluster.core.entries import COMMAND
 from exdbsql.cluster.host.ready_loop import ReadyLoop
 from exdbsql.cluster.replica.lock_epochs import split_epoch
-from exdbsql.cluster.state_machine import SequenceStore
+from exdbsql.cluster.state_machine import SequenceState
 
 
 class NodeSequenceHost:
     """The :class:`~exdbsql.cluster.locks.sequences.SequenceHost` of one term. `flush` follows each callback."""
 
     def __init__(
-        self, ready_loop: ReadyLoop, store: SequenceStore, clock: Callable[[], float], flush: Callable[[], None]
+        self, ready_loop: ReadyLoop, store: SequenceState, clock: Callable[[], float], flush: Callable[[], None]
     ) -> None:
         self._ready_loop, self._store, self._clock, self._flush = ready_loop, store, clock, flush
         self._core = ready_loop.replica.core

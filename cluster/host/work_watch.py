@@ -15,20 +15,20 @@ from typing import Final
 
 from exdbsql.cluster.host.current_reads import clock_s
 from exdbsql.cluster.host.ready_loop import ReadyLoop
-from exdbsql.cluster.threads.strand import PULSE_S
+from exdbsql.cluster.threads.strand import WATCHDOG_TICK_S
 from exdbsql.schema.files.disk_sync import sync_data
 from exdbsql.schema.threads.supervisor import Task
 
 log = logging.getLogger("exdbsql.cluster")
 
-PULSES_PER_PING: Final = 4
+TICKS_PER_PING: Final = 4
 
-PULSES_PER_TEST: Final = 10
+TICKS_PER_TEST: Final = 10
 COMPUTING_S: Final = 0.015
 """The CPU time between two tests that counts as computing. Threads that only poll use less."""
 
 PAUSE_MS: Final = 300
-"""During a large commit, a pulse that is so late counts as progress. A copy of a large row stops the tests too."""
+"""During a large commit, a watchdog tick that is so late counts as progress. A copy of a large row stops the tests too."""
 
 
 class WorkWatch:
@@ -36,26 +36,26 @@ class WorkWatch:
 
     def __init__(self, ready_loop: ReadyLoop, folder: Path | None) -> None:
         self._ready_loop, self._folder = ready_loop, folder
-        self._seen_ms = self._pulsed_ms = self._pulses = 0
+        self._seen_ms = self._ticked_ms = self._ticks = 0
         self._computed_s = 0.0
         self._probe = Task("disk-probe", self._write_probe, ready_loop.strand.supervisor)
         self._disk_has_answered = self._is_stalled = False
-        self._timer = asyncio.get_running_loop().call_later(PULSE_S, self._ring)
-        ready_loop.strand.pulse = self.pulse
+        self._timer = asyncio.get_running_loop().call_later(WATCHDOG_TICK_S, self._ring)
+        ready_loop.strand.watchdog_tick = self.watchdog_tick
 
     def _ring(self) -> None:
-        self._timer = asyncio.get_running_loop().call_later(PULSE_S, self._ring)
-        self.pulse()
+        self._timer = asyncio.get_running_loop().call_later(WATCHDOG_TICK_S, self._ring)
+        self.watchdog_tick()
 
-    def pulse(self) -> None:
+    def watchdog_tick(self) -> None:
         """Pass the time to the replica, if it has had no tick since the last call."""
         ready_loop, replica = self._ready_loop, self._ready_loop.replica
         core, transport, now_ms = replica.core, ready_loop.transport, int(clock_s() * 1000)
-        if core.health.pause_ms and now_ms > self._pulsed_ms + PAUSE_MS:
+        if core.health.pause_ms and now_ms > self._ticked_ms + PAUSE_MS:
             ready_loop.strand.has_stepped = True
-        self._pulsed_ms = now_ms
+        self._ticked_ms = now_ms
         if core.clock_ms != self._seen_ms or transport is None or ready_loop.ended:
-            self._seen_ms, self._pulses, self._is_stalled = core.clock_ms, 0, False
+            self._seen_ms, self._ticks, self._is_stalled = core.clock_ms, 0, False
             return
         ready_loop.send(replica.while_working(now_ms, self._has_progressed()))
         was_stalled, self._is_stalled = self._is_stalled, core.health.is_stalled(now_ms)
@@ -64,18 +64,18 @@ class WorkWatch:
             log.error(
                 "node %d is stalled: saving or applying the log has made no progress for %.1f s", core.id, waited_s
             )
-        if not self._is_stalled and self._pulses % PULSES_PER_PING == 0:
+        if not self._is_stalled and self._ticks % TICKS_PER_PING == 0:
             transport.ping_all()
         transport.turn.flush()
-        self._pulses += 1
+        self._ticks += 1
 
     def _has_progressed(self) -> bool:
         strand = self._ready_loop.strand
         has_stepped, strand.has_stepped = strand.has_stepped, False
         has_answered, self._disk_has_answered = self._disk_has_answered, False
-        if self._pulses % PULSES_PER_TEST == 0:
+        if self._ticks % TICKS_PER_TEST == 0:
             before, self._computed_s = self._computed_s, time.process_time() - time.thread_time()
-            if self._pulses and self._computed_s >= before + COMPUTING_S:
+            if self._ticks and self._computed_s >= before + COMPUTING_S:
                 self._ask_disk()
         return has_stepped or (has_answered and not self._ready_loop.shortage_wait.is_waiting)
 
@@ -95,4 +95,4 @@ class WorkWatch:
     def close(self) -> None:
         """Stop watching."""
         self._timer.cancel()
-        self._ready_loop.strand.pulse = lambda: None
+        self._ready_loop.strand.watchdog_tick = lambda: None

@@ -19,7 +19,7 @@ from math import inf
 from typing import Final, NamedTuple, Protocol
 
 from exdbsql.cluster.locks.table import Owner
-from exdbsql.cluster.state_machine import Position, Reservation, SequenceStore
+from exdbsql.cluster.state_machine import Position, Reservation, SequenceState
 from exdbsql.schema.errors import DataError, ProgrammingError
 
 SMALLEST: Final = 32
@@ -99,7 +99,7 @@ class _Pool:
 class SequenceServer:
     """Serves one term. Each session has at most one request."""
 
-    def __init__(self, term: int, store: SequenceStore, host: SequenceHost) -> None:
+    def __init__(self, term: int, store: SequenceState, host: SequenceHost) -> None:
         self._term, self._store, self._host = term, store, host
         self._pools: defaultdict[int, _Pool] = defaultdict(_Pool)
         self._waiting: dict[Owner, _Request] = {}

@@ -7,7 +7,7 @@ first start. An attach that finds no cluster, or the wrong one, therefore loses 
 from collections.abc import Callable, Iterator, Sequence
 
 from exdbsql.cluster.core.spool import Spool
-from exdbsql.cluster.state_machine import Origin, Part, SequenceStore, StateMachine
+from exdbsql.cluster.state_machine import Origin, Part, SequenceState, StateMachine
 
 
 class CountedMachine:
@@ -26,7 +26,7 @@ class CountedMachine:
         machine: StateMachine,
         synchronised: Callable[[], object] = lambda: None,
         first_command: Callable[[], bytes | None] | None = None,
-        sequences: SequenceStore | None = None,
+        sequences: SequenceState | None = None,
     ) -> None:
         """`synchronised` and `first_command` are called by `settle`; see ``ClusterNode``."""
         self.sequences = sequences

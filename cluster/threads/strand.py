@@ -26,7 +26,7 @@ _Jobs = SimpleQueue[tuple[Callable[[], object], Call] | None]
 SLICE_S: Final = 0.002
 """A series of brief steps lets the clients go first after so long."""
 
-PULSE_S: Final = 0.05
+WATCHDOG_TICK_S: Final = 0.05
 """The interval between the signs of life of a node that is busy."""
 
 
@@ -40,7 +40,7 @@ class Strand:
         wake: has `run` called in this turn of the loop.
         is_busy: in a shared loop, whether work has begun and not ended. Nothing else may use the replica then.
         expects_long: tells whether work may take longer than an election timeout.
-        pulse: in a loop without clients, called at intervals during such work.
+        watchdog_tick: in a loop without clients, called at intervals during such work.
         has_stepped: set whenever a piece of long work ends. The watcher of the strand clears it.
     """
 
@@ -50,7 +50,7 @@ class Strand:
         self.wake: Callable[[], object] = lambda: None
         self.is_busy = self.has_stepped = False
         self.expects_long: Callable[[], bool] = bool
-        self.pulse: Callable[[], None] = lambda: None
+        self.watchdog_tick: Callable[[], None] = lambda: None
         self._queue: deque[tuple[Callable[..., object], tuple[Any, ...]]] = deque()
         self._fiber: object = None
         self._jobs: _Jobs | None = None
@@ -113,19 +113,19 @@ class Strand:
         if is_fiber:
             call.wait()
         else:
-            self._pulse_until_done(call)
+            self._tick_until_done(call)
         self._slice_ends, self.has_stepped = monotonic() + SLICE_S, True
         result, error = cast("tuple[T, BaseException | None]", call.result)
         if error is not None:
             raise error
         return result
 
-    def _pulse_until_done(self, call: Call) -> None:
+    def _tick_until_done(self, call: Call) -> None:
         done = Event()
         call.watcher = done.set
         try:
-            while not (call.done or done.wait(PULSE_S)):
-                self.pulse()
+            while not (call.done or done.wait(WATCHDOG_TICK_S)):
+                self.watchdog_tick()
         finally:
             if not call.done:  # After an interrupt, nothing may use the replica beside the thread.
                 done.wait()

@@ -31,7 +31,7 @@ from exdbsql.engine.ddl.schema_change import prepare_schema_change
 from exdbsql.engine.ddl.stores import as_unlogged, has_new_index_keys
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.mvcc.base.versions import Key, Row
-from exdbsql.engine.mvcc.tables.commit_dots import StoreDots
+from exdbsql.engine.mvcc.tables.commit_dots import TableDots
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import commits
 from exdbsql.engine.txn.altering.catalogs import PrivateCatalog
@@ -156,7 +156,7 @@ def commit_with_ddl(database: EngineState, transaction: Transaction, catalog: Pr
 
 
 def _finish(
-    database: EngineState, schema_change: SchemaChange, placed: Changes, dots: list[StoreDots], version: int
+    database: EngineState, schema_change: SchemaChange, placed: Changes, dots: list[TableDots], version: int
 ) -> None:
     """Complete an interrupted commit. `version` is that of the definitions, or -1 if they are not in force."""
     finish_definitions(database, schema_change)

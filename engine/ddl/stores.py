@@ -67,7 +67,7 @@ def has_new_index_keys(old: StoredTable, made: Dictionary, change: TableChange) 
     )
 
 
-class StoreOwner(Protocol):
+class TableOwner(Protocol):
     """The database state that a new table depends on."""
 
     head: tuple[int, int]
@@ -75,13 +75,13 @@ class StoreOwner(Protocol):
     in_cluster: bool
 
 
-def new_store(database: StoreOwner, table: Table) -> StoredTable:
+def new_store(database: TableOwner, table: Table) -> StoredTable:
     """An empty table for the next version, with the indexes of its constraints."""
     return new_table(table, database.head[0] + 1, sized=database.memory.limit is not None)
 
 
 def altered_store(
-    database: StoreOwner,
+    database: TableOwner,
     old: StoredTable,
     before: Dictionary,
     table: Table,

@@ -164,7 +164,7 @@ class Disk:
         except OSError as problem:
             raise disk_error(problem) from None
         self._rocks = Rocks(self._files, self.memory_bytes // 2, has_symlinks, self.damaged_files)
-        self._rocks.patience_s = partial(_patience_s, weakref.proxy(self))
+        self._rocks.stall_timeout_s = partial(_stall_timeout_s, weakref.proxy(self))
         self._remove.detach()
         self._remove_when_unused(self._rocks)
         self.ranges.capacity = self.memory_bytes // 8
@@ -407,14 +407,14 @@ class Disk:
         except DiskError:
             shutil.rmtree(folder, ignore_errors=True)
             raise
-        rocks.patience_s = lambda: 0.0
+        rocks.stall_timeout_s = lambda: 0.0
         return rocks
 
     def switch_to(self, successor: Rocks) -> None:
         """Use a complete copy from now on. Frozen key spaces keep reading the former files."""
         with self._lock:
             former = self.rocks
-            successor.damaged, successor.patience_s = former.damaged, former.patience_s
+            successor.damaged, successor.stall_timeout_s = former.damaged, former.stall_timeout_s
             self._rocks = self.rocks = successor
             self._files, replaced, former.damaged = successor.folder, former.damaged_paths(), None
         self.damaged_files.replace_by_checkpoint(replaced)
@@ -532,7 +532,7 @@ class Disk:
             self._remove()
 
 
-def _patience_s(disk: Disk) -> float:
+def _stall_timeout_s(disk: Disk) -> float:
     return 0.0 if disk.is_closing else inf if disk.is_applying and disk.shortage else LONGEST_DELAY_S
 
 

@@ -190,7 +190,7 @@ class Rocks:
     """RocksDB refuses all writes, as after a failed sync of its manifest. Only a rebuild or a recovery helps."""
     after_write: "Callable[[Callable[[Rocks], object]], None] | None" = None
     """Receives a function that repeats the write on another database."""
-    patience_s: Callable[[], float] = staticmethod(lambda: LONGEST_DELAY_S)
+    stall_timeout_s: Callable[[], float] = staticmethod(lambda: LONGEST_DELAY_S)
     """Tells how long a write may wait after a failed flush or compaction."""
 
     def __init__(
@@ -330,7 +330,7 @@ class Rocks:
         memtables, self._untested_bytes, began = self.memtables, 0, monotonic()
         memtables.wait_below(_MEMTABLES)
         while (failure := memtables.failure) and self.has_unflushed(_MEMTABLES_AFTER_FAILURE):
-            if monotonic() > began + self.patience_s() or not self.is_running:
+            if monotonic() > began + self.stall_timeout_s() or not self.is_running:
                 raise disk_error(failure)
             sleep(_DELAY_S)
 
@@ -355,11 +355,11 @@ class Rocks:
                 self._database.write(batch, self._writing)
         except Exception as problem:  # noqa: BLE001  # as in `Cursor.read`
             # If its manifest did not fit, RocksDB refuses writes until it finds free space again.
-            awaits_space = classify(problem) is Fault.NO_SPACE and self.patience_s() == inf
+            awaits_space = classify(problem) is Fault.NO_SPACE and self.stall_timeout_s() == inf
             if _STALL not in str(problem) and not awaits_space:
                 raise self._refusal(problem) from None
             self._delayed_since = self._delayed_since or monotonic()
-            if monotonic() > self._delayed_since + self.patience_s() and self.figure("background-errors"):
+            if monotonic() > self._delayed_since + self.stall_timeout_s() and self.figure("background-errors"):
                 raise disk_error(OSError("their compaction has failed; the disk may be full")) from None
             sleep(_DELAY_S)
             return False

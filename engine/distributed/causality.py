@@ -4,7 +4,7 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from exdbsql.engine.mvcc.base.versions import Row
-from exdbsql.engine.mvcc.dots.version_vectors import covers, is_other_lineage, is_resolution, node_of
+from exdbsql.engine.mvcc.dots.version_vectors import covers, is_other_provenance, is_resolution, node_of
 from exdbsql.schema.distribution.dot_set import NO_DOTS, Dot
 from exdbsql.schema.distribution.knowledge import Knowledge, is_site_filter
 from exdbsql.schema.distribution.shipment import RowFilter
@@ -48,7 +48,7 @@ class Causality:
 
         If this node has received the row and not evicted it, the two have met before, here or on an earlier sender.
         """
-        return other_row is not None and is_other_lineage(dot, other_dot) and not self.holds(other_dot, other_row)
+        return other_row is not None and is_other_provenance(dot, other_dot) and not self.holds(other_dot, other_row)
 
     def replaces(self, dot: Dot, row: Row | None, other_dot: Dot, other_row: Row | None) -> bool:
         """Whether the version that the node holds supersedes another one, and is no blind write."""

@@ -1,4 +1,6 @@
-"""Merges two versions of a row with counter columns (mvcc/dots/tallies.py). It replaces rules 2 to 4 of row_merge.py.
+"""Merges two versions of a row with counter columns (mvcc/dots/pn_counters.py).
+
+These rules replace rules 2 to 4 of row_merge.py:
 
 1. The totals of both versions are joined, whatever the nodes have received. An eviction thus loses none.
 2. The other columns come from the version that alone has seen the other's edit, or has resolved more conflicts.
@@ -18,7 +20,7 @@ from exdbsql.engine.distributed.prepared_exchange import SETTLED_HERE
 from exdbsql.engine.distributed.resolution import Resolver, Version
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.dots.conflict_log import DELETE
-from exdbsql.engine.mvcc.dots.tallies import NO_RUN, Counters, Run, Tally, Total
+from exdbsql.engine.mvcc.dots.pn_counters import NO_RUN, Counters, PnCounter, Run, Total
 from exdbsql.engine.mvcc.dots.version_vectors import node_of
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.distribution.dot_set import Dot
@@ -34,15 +36,15 @@ _MAX_CLEARED_DIGITS: Final = 100
 
 class _Side(NamedTuple):
     version: Version
-    tally: Tally
+    pn_counter: PnCounter
 
 
 class Merged(NamedTuple):
-    """The result for one key. The counters of `row` are not computed yet, and `dot` has no tally."""
+    """The result for one key. The counters of `row` are not computed yet, and `dot` has no PN-counter."""
 
     row: Row | None
     dot: Dot
-    tally: Tally
+    pn_counter: PnCounter
 
 
 class CounterMerge:
@@ -58,58 +60,61 @@ class CounterMerge:
 
     def are_unrelated(self, mine: Dot, dot: Dot) -> bool:
         """Whether a stored and an incoming version descend from different inserts."""
-        return Tally.of(mine).totals.keys().isdisjoint(self.counters.received(dot).totals)
+        return PnCounter.of(mine).totals.keys().isdisjoint(self.counters.received(dot).totals)
 
     def merged(self, target: Version, source: Version, here: Causality, there: Causality) -> Merged | None:
         """Return None if the user has to choose a side."""
-        ours, theirs = _Side(target, Tally.of(target.dot)), _Side(source, self.counters.received(source.dot))
-        tally = _joined(ours.tally, theirs.tally)
+        ours, theirs = _Side(target, PnCounter.of(target.dot)), _Side(source, self.counters.received(source.dot))
+        pn_counter = _joined(ours.pn_counter, theirs.pn_counter)
         if (winner := self._successor(ours, theirs)) is None:
             if (winner := self._resolve(ours, theirs)) is None:
                 return None
-            tally = tally._replace(rulings=tally.rulings + 1)
+            pn_counter = pn_counter._replace(rulings=pn_counter.rulings + 1)
             if winner.version.row and not (target.row and source.row):
-                tally = _counting_as(tally, winner.tally)
+                pn_counter = _counting_as(pn_counter, winner.pn_counter)
         elif winner.version.row is None:
             loser = ours if winner is theirs else theirs
-            if loser.version.row and tally.deleted() != tally:
+            if loser.version.row and pn_counter.deleted() != pn_counter:
                 self._log(loser.version, winner.version, DELETE)
         row = winner.version.row
-        tally = (tally if row else tally.deleted())._replace(edit=winner.tally.edit)
+        pn_counter = (pn_counter if row else pn_counter.deleted())._replace(edit=winner.pn_counter.edit)
         is_ours, is_theirs = (
-            one.tally[:3] == tally[:3] and not self.counters.is_edit(one.version.row, row) for one in (ours, theirs)
+            one.pn_counter[:3] == pn_counter[:3] and not self.counters.is_edit(one.version.row, row)
+            for one in (ours, theirs)
         )
         mine, dot = target.dot[:2], source.dot[:2]
         is_known_there = mine in there.knowledge.received or there.may_skip(mine)
         if is_theirs and not here.has_seen(dot, source.row) and (not is_ours or is_known_there or dot > mine):
-            return Merged(source.row, dot, tally)  # Its numerics have the scale that the sender shows.
-        return Merged(row, mine if is_ours and (is_theirs or not is_known_there) else SETTLED_HERE, tally)
+            return Merged(source.row, dot, pn_counter)  # Its numerics have the scale that the sender shows.
+        return Merged(row, mine if is_ours and (is_theirs or not is_known_there) else SETTLED_HERE, pn_counter)
 
     def overruling(self, mine: Dot | None, discarded: Dot) -> Dot:
         """Return the pending dot with which this node's row, or its absence, undoes a change."""
-        ours = Tally.of(mine)
-        tally = _counting_as(_joined(ours, self.counters.received(discarded)), ours)
-        return *SETTLED_HERE[:2], tally._replace(rulings=tally.rulings + 1).to_bytes()
+        ours = PnCounter.of(mine)
+        pn_counter = _counting_as(_joined(ours, self.counters.received(discarded)), ours)
+        return *SETTLED_HERE[:2], pn_counter._replace(rulings=pn_counter.rulings + 1).to_bytes()
 
     def _successor(self, ours: _Side, theirs: _Side) -> _Side | None:
         """Apply rules 2 and 3."""
-        has_seen = ours.tally.has_seen_edit(theirs.tally)
-        if has_seen != theirs.tally.has_seen_edit(ours.tally):
+        has_seen = ours.pn_counter.has_seen_edit(theirs.pn_counter)
+        if has_seen != theirs.pn_counter.has_seen_edit(ours.pn_counter):
             return ours if has_seen else theirs
-        if has_seen and ours.tally.rulings != theirs.tally.rulings:
-            return max(ours, theirs, key=lambda one: one.tally.rulings)
+        if has_seen and ours.pn_counter.rulings != theirs.pn_counter.rulings:
+            return max(ours, theirs, key=lambda one: one.pn_counter.rulings)
         if not self.counters.is_edit(ours.version.row, theirs.version.row):
-            return max(ours, theirs, key=lambda one: one.tally.edit)
-        if not ((ours.version.row and theirs.version.row) or ours.tally.totals.keys() & theirs.tally.totals.keys()):
+            return max(ours, theirs, key=lambda one: one.pn_counter.edit)
+        if not (
+            (ours.version.row and theirs.version.row) or ours.pn_counter.totals.keys() & theirs.pn_counter.totals.keys()
+        ):
             return ours if ours.version.row else theirs
         return None
 
     def _resolve(self, ours: _Side, theirs: _Side) -> _Side | None:
         """The policy compares the edits, so a later change of a counter does not make a row newer."""
-        has_order = ours.tally.edit != theirs.tally.edit
+        has_order = ours.pn_counter.edit != theirs.pn_counter.edit
         target, source = (
-            Version(self.counters.without_values(version.row), (tally.edit[1][0], tally.edit[0] * has_order))
-            for version, tally in (ours, theirs)
+            Version(self.counters.without_values(version.row), (pn_counter.edit[1][0], pn_counter.edit[0] * has_order))
+            for version, pn_counter in (ours, theirs)
         )
         if (resolution := self._resolver.resolve(target, source)) is None:
             return None
@@ -120,27 +125,27 @@ class CounterMerge:
 
 def submitted(made: Merged, mine: Dot | None, site: int) -> Merged:
     """Apply rule 6."""
-    if mine and Tally.of(mine) == made.tally:
+    if mine and PnCounter.of(mine) == made.pn_counter:
         return made._replace(dot=mine[:2])
-    return made if all(node_of(run[0]) == site for run in made.tally.totals) else made._replace(dot=SETTLED_HERE)
+    return made if all(node_of(run[0]) == site for run in made.pn_counter.totals) else made._replace(dot=SETTLED_HERE)
 
 
 def delivered(made: Merged, mine: Dot, dot: Dot, site: int) -> Merged:
     """Apply rule 7."""
     if made.dot != SETTLED_HERE or node_of(mine[0]) == site:
         return made
-    sent = Tally.of(dot).totals
-    has_news = any(node_of(run[0]) == site and total != sent.get(run) for run, total in made.tally.totals.items())
+    sent = PnCounter.of(dot).totals
+    has_news = any(node_of(run[0]) == site and total != sent.get(run) for run, total in made.pn_counter.totals.items())
     return made if has_news else made._replace(dot=dot[:2])
 
 
 def by_author(version: Version) -> Version:
     """Return a row under the dot of its edit. A later dot may be that of a voter which only merged it."""
-    counter, (origin, _) = (tally := Tally.of(version.dot)).edit
-    return Version(version.row, (origin, counter, tally.to_bytes())) if version.row and counter else version
+    counter, (origin, _) = (pn_counter := PnCounter.of(version.dot)).edit
+    return Version(version.row, (origin, counter, pn_counter.to_bytes())) if version.row and counter else version
 
 
-def _joined(ours: Tally, theirs: Tally) -> Tally:
+def _joined(ours: PnCounter, theirs: PnCounter) -> PnCounter:
     totals = dict(ours.totals)
     for run, total in theirs.totals.items():
         if (own := totals.setdefault(run, total)) != total:
@@ -148,8 +153,10 @@ def _joined(ours: Tally, theirs: Tally) -> Tally:
     return ours._replace(totals=totals, rulings=max(ours.rulings, theirs.rulings))
 
 
-def _counting_as(tally: Tally, kept: Tally) -> Tally:
-    return tally._replace(totals={run: total.counting_as(kept.totals.get(run)) for run, total in tally.totals.items()})
+def _counting_as(pn_counter: PnCounter, kept: PnCounter) -> PnCounter:
+    return pn_counter._replace(
+        totals={run: total.counting_as(kept.totals.get(run)) for run, total in pn_counter.totals.items()}
+    )
 
 
 def _cleared(sent: Total, known: Total) -> Total:
@@ -176,7 +183,7 @@ def with_own_totals(
     if not store.definition.counters or store.distributed is None:
         return change
     counters, (key, row, origin, counter) = Counters(store.definition), change[:4]
-    sent, stored = counters.received(change[2:]), Tally.of(store.distributed.get(key))
+    sent, stored = counters.received(change[2:]), PnCounter.of(store.distributed.get(key))
     totals: dict[Run, Total] = {}
     for run, total in sent.totals.items():
         known = stored.totals.get(run)
@@ -186,16 +193,16 @@ def with_own_totals(
             cleared = total if total[2:] <= known[2:] else _cleared(total, known) if may_delete else known
             totals[run] = Total._make(min(total[:2], known[:2]) + cleared[2:])
     kept = {run: total for run, total in {**stored.totals, **totals}.items() if node_of(run[0]) == node_of(origin)}
-    if len(Tally(kept).to_bytes()) > MAX_OWN_BYTES:
+    if len(PnCounter(kept).to_bytes()) > MAX_OWN_BYTES:
         message = f"the counter totals of one node exceed {MAX_OWN_BYTES >> 10} kB in a row of table {store.name}"
         raise OperationalError(message, sqlstate=PROGRAM_LIMIT_EXCEEDED)
-    tally = Tally(totals, sent.edit, min(sent.rulings, stored.rulings + 1))
-    if not tally.has_seen_edit(tally):  # The edit is another node's too.
+    pn_counter = PnCounter(totals, sent.edit, min(sent.rulings, stored.rulings + 1))
+    if not pn_counter.has_seen_edit(pn_counter):  # The edit is another node's too.
         present = store.newest(key) if stored.totals else row
         if row and not present:  # It does not continue this node's tombstone.
-            return key, row, origin, counter, Tally(totals).to_bytes()
-        row, tally = present, Tally(totals, stored.edit if tally.has_seen_edit(stored) else (0, NO_RUN))
+            return key, row, origin, counter, PnCounter(totals).to_bytes()
+        row, pn_counter = present, PnCounter(totals, stored.edit if pn_counter.has_seen_edit(stored) else (0, NO_RUN))
     if row and len(row) == len(store.definition.columns):  # Row policies must see the values that count.
         with suppress(DataError):  # The merge reports it.
-            row = counters.with_values(row, _joined(stored, tally))
-    return key, row, origin, counter, tally.to_bytes()
+            row = counters.with_values(row, _joined(stored, pn_counter))
+    return key, row, origin, counter, pn_counter.to_bytes()

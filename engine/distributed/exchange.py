@@ -4,7 +4,7 @@
 sequence. In a durable database, `keep` logs the prepared state so that it survives a restart. `finish` applies the
 outcome (R11, atomic exchange). All three run in steps, and release the commit lock after each.
 
-`Exchange` implements the cluster's ``ExchangeStore`` structurally, without importing it.
+`Exchange` implements the cluster's ``DistributedTables`` structurally, without importing it.
 """
 
 from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping, Sequence
@@ -142,7 +142,7 @@ class Exchange:
     def deliver(
         self, site_id: int, wanted: Mapping[str, Mapping[int, int]], filters: Mapping[str, str], keys_of: KeysOf
     ) -> Pieces:
-        """Like `read_changes`, for a confined site. See ``ExchangeStore.deliver``."""
+        """Like `read_changes`, for a confined site. See ``DistributedTables.deliver``."""
         listed: dict[str, Iterable[TableShipment] | None] = {}
         with ExitStack() as stack:
             while True:
@@ -248,7 +248,7 @@ class Exchange:
         senders: Collection[int] | None,
         keep: str | None,
     ) -> Steps[Counts]:
-        """Like `prepare`, for quarantined changes. See ``ExchangeStore.prepare_quarantined``."""
+        """Like `prepare`, for quarantined changes. See ``DistributedTables.prepare_quarantined``."""
         with self._database.commit_lock:
             chosen = {
                 name: quarantine.Selection(self._database, *self._dots(name), condition, senders, keep == DISCARD)
@@ -594,7 +594,7 @@ class Exchange:
         members: Mapping[int, Inventory | None],
         neighbours: Collection[int],
     ) -> Steps[None]:
-        """Forget the tombstones that no member needs. See ``ExchangeStore.sweep``."""
+        """Forget the tombstones that no member needs. See ``DistributedTables.sweep``."""
         database, (store, dots) = self._database, self._dots(table)
         self._clearances = {one: kept for one, kept in self._clearances.items() if one in database.tables_by_id}
         clearances = self._clearances.setdefault(store.definition.id, Clearances())

@@ -38,7 +38,7 @@ if TYPE_CHECKING:
     from exdbsql.engine.placement.placement import Placement
 
 SETTLED_HERE: Final[Dot] = (-2, 1)
-"""Stands for the dot that a settled conflict gets when the outcome comes; no vector covers it. A tally may follow."""
+"""Stands for the dot that a settled conflict gets when the outcome comes; no vector covers it. A PN-counter may follow."""
 
 _OVERHEAD_BYTES: Final = 400
 """The memory for the dot, the reservation and the dict entries of an incoming row."""

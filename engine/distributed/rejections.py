@@ -6,7 +6,7 @@ from dataclasses import field, replace
 from typing import Final
 
 from exdbsql.engine.mvcc.base.versions import Key
-from exdbsql.engine.mvcc.dots.tallies import Tally
+from exdbsql.engine.mvcc.dots.pn_counters import PnCounter
 from exdbsql.engine.mvcc.dots.version_vectors import node_of
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.distribution.dot_set import Dot
@@ -58,7 +58,9 @@ class Rejections:
 
     def is_by_site(self, store: StoredTable, *dots: Dot | None) -> bool:
         """Whether one of `sites` has written one of these versions, apart from its counters."""
-        return self.has_site(Tally.of(dot).edit[1][0] if store.definition.counters else dot[0] for dot in dots if dot)
+        return self.has_site(
+            PnCounter.of(dot).edit[1][0] if store.definition.counters else dot[0] for dot in dots if dot
+        )
 
     def omitted(self, store: StoredTable) -> list[Collection[Key]]:
         """The groups of a table's keys whose changes are set aside."""

@@ -46,13 +46,13 @@ from exdbsql.engine.distributed.sites.submissions import Submission
 from exdbsql.engine.distributed.spilled_changes import Piece
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots.conflict_log import AMOUNT, DISCARD, EVICTED, MERGE, POLICY, REINSERT
-from exdbsql.engine.mvcc.dots.tallies import Tally
+from exdbsql.engine.mvcc.dots.pn_counters import PnCounter
 from exdbsql.engine.mvcc.dots.version_vectors import (
     Dots,
     branch_from,
     covers,
     is_branch,
-    is_other_lineage,
+    is_other_provenance,
     is_written_on,
     node_of,
 )
@@ -150,7 +150,7 @@ class RowMerge:
                     theirs = self._theirs.knowledge  # Without these dots, each shipment would be complete again.
                     self._gain(theirs.passed_on(None, theirs.held & DotSet.up_to(floor)))
                 changes, self._present = changes[1:], self._pending.new_map()
-            if self._counting is None and bytes in map(type, columns_of(changes).lineages):
+            if self._counting is None and bytes in map(type, columns_of(changes).provenances):
                 raise ProtocolError(f"received counter totals for table {self._store.name}, which has no counters")
             if self._present is not None:
                 self._present.update((change[0], None) for change in changes)
@@ -323,7 +323,7 @@ class RowMerge:
         if self._counting is not None:
             for at, (change, mine) in enumerate(zip(changes, self._target.dots_of(keys), strict=True)):
                 dots[at] = self._counting.overruling(mine, change[2:])
-                self._log_amounts(change[0], mine, change[2:], Tally.of(dots[at]))
+                self._log_amounts(change[0], mine, change[2:], PnCounter.of(dots[at]))
         incoming.add(Piece(keys, rows, dots))
         self._target.reserve(keys)
         self._pending.note_size(incoming, len(rows), cost := cost_of(rows))
@@ -353,7 +353,7 @@ class RowMerge:
         for key, row, dot, mine in zip(changes.keys, changes.rows, changes.dots(), own_dots, strict=True):
             if mine and mine[:2] == dot[:2]:
                 continue
-            own_row = self._target.row_of(key) if mine and (needs_rows or is_other_lineage(dot, mine)) else None
+            own_row = self._target.row_of(key) if mine and (needs_rows or is_other_provenance(dot, mine)) else None
             if mine is None and self._has_dropped(ours, dot, row):
                 absent.append(dot)
             elif mine is None or (theirs.supersedes(dot, row, mine, own_row) and not self._is_later(mine, dot)):
@@ -407,15 +407,15 @@ class RowMerge:
             elif mine and is_site_filter(self._filter):
                 made = delivered(made, mine, dot, ours.node_id)
             was_settled = mine is not None and mine[:2] == SETTLED_HERE
-            if (new := (*(SETTLED_HERE if was_settled else made.dot)[:2], made.tally.to_bytes())) != mine:
+            if (new := (*(SETTLED_HERE if was_settled else made.dot)[:2], made.pn_counter.to_bytes())) != mine:
                 incoming.settled += made.dot == SETTLED_HERE and not was_settled
                 incoming.size += len(new[2])
-                self._log_amounts(key, mine, dot, made.tally)
+                self._log_amounts(key, mine, dot, made.pn_counter)
                 try:
-                    taken.append((key, made.row and counting.counters.with_values(made.row, made.tally), new))
+                    taken.append((key, made.row and counting.counters.with_values(made.row, made.pn_counter), new))
                 except DataError as error:
                     error.detail = f"The changes of {constraints.key_text(self._store, key)} add up to that value."
-                    is_of_site = self._pending.rejections.has_site(origin for origin, _ in made.tally.totals)
+                    is_of_site = self._pending.rejections.has_site(origin for origin, _ in made.pn_counter.totals)
                     self._pending.rejections.add(self._store, key, error, depends=is_of_site)
                     taken.append((key, made.row, new))  # The next attempt omits it.
         if self._filter is None:
@@ -452,7 +452,7 @@ class RowMerge:
             self._count += 1
             return
         continued = [alias for alias in aliases if self._theirs.continues(theirs.dot, alias)]
-        is_successor = any(ours.row is None or not is_other_lineage(theirs.dot, alias) for alias in continued)
+        is_successor = any(ours.row is None or not is_other_provenance(theirs.dot, alias) for alias in continued)
         later, earlier = (ours, theirs) if blind == mine else (theirs, ours)
         is_replaced = not (self._is_strict or is_successor) and bool(blind or continued)
         if is_replaced:
@@ -517,11 +517,11 @@ class RowMerge:
         if self._has_level_3:
             self._incoming.conflicts.add(self._resolver.describe(loser, winner, self._database.clock_us(), rule))
 
-    def _log_amounts(self, key: Key, mine: Dot | None, theirs: Dot, result: Tally) -> None:
+    def _log_amounts(self, key: Key, mine: Dot | None, theirs: Dot, result: PnCounter) -> None:
         """The deleting node thus lists each dropped amount once, whichever node has dropped it."""
         if self._counting and mine and any(total.cleared_at for total in result.totals.values()):
             row = row_of_key(self._store.definition, key)
-            if amounts := self._counting.counters.dropped(row, Tally.of(mine), result):
+            if amounts := self._counting.counters.dropped(row, PnCounter.of(mine), result):
                 self._log_conflict(Version(amounts, theirs), Version(None, mine), AMOUNT)
 
     def _log_replaced(self, row: Version, blind: Version) -> None:

@@ -14,11 +14,11 @@ from typing import TYPE_CHECKING, Any, Final
 from exdbsql.engine.distributed.causality import without_displaced
 from exdbsql.engine.distributed.pieces import piece_rows, read_slices
 from exdbsql.engine.mvcc.base.versions import Key
-from exdbsql.engine.mvcc.dots.dot_blocks import Block, lineages_in, part_of
+from exdbsql.engine.mvcc.dots.dot_blocks import Block, part_of, provenances_in
 from exdbsql.engine.mvcc.dots.version_vectors import Dots, covers_all, node_of
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.reading.reads import Reads
-from exdbsql.schema.distribution.dot_set import DotSet, Lineage
+from exdbsql.schema.distribution.dot_set import DotSet, Provenance
 from exdbsql.schema.distribution.knowledge import Bookmark, Knowledge, merged
 from exdbsql.schema.distribution.shipment import EXCLUDED, Change, ChangeColumns, RowFilter, TableShipment, columns_of
 from exdbsql.schema.errors import ConflictError
@@ -85,10 +85,10 @@ class Selection:
 
 def changes_in(store: StoredTable, blocks: Iterator[tuple[int, Block]], reads: Reads) -> Iterator[ChangeColumns]:
     """Yield the changes of some dots in batches. `reads` must have the snapshot of the blocks."""
-    for keys, origins, counters, lineages in _columns(blocks):
+    for keys, origins, counters, provenances in _columns(blocks):
         for part, rows in read_slices(store, keys, partial(reads.get_each, store)):
             yield ChangeColumns(
-                keys[part], rows, origins[part], counters[part], lineages[part] if any(lineages) else ()
+                keys[part], rows, origins[part], counters[part], provenances[part] if any(provenances) else ()
             )
 
 
@@ -167,24 +167,24 @@ def _blocks_in_gaps(dots: Dots, wanted: DotSet) -> Iterator[tuple[int, Block]]:
     )
 
 
-def _columns(blocks: Iterator[tuple[int, Block]]) -> Iterator[tuple[list[Key], list[int], list[int], list[Lineage]]]:
-    """Regroup blocks into pieces of keys, origins, counters and lineages. The counters of an origin ascend."""
+def _columns(blocks: Iterator[tuple[int, Block]]) -> Iterator[tuple[list[Key], list[int], list[int], list[Provenance]]]:
+    """Regroup blocks into pieces of keys, origins, counters and provenances. The counters of an origin ascend."""
     size = piece_rows()
     keys: list[Key] = []
     origins: list[int] = []
     counters: list[int] = []
-    lineages: list[Lineage] = []
+    provenances: list[Provenance] = []
     for origin, block in blocks:
         order = sorted(block)
         keys += map(block.__getitem__, order)
         origins += [origin] * len(block)
         counters += order
-        lineages += map(lineages_in(block).get, order, repeat(0))
+        provenances += map(provenances_in(block).get, order, repeat(0))
         while len(keys) >= size:
-            yield keys[:size], origins[:size], counters[:size], lineages[:size]
-            del keys[:size], origins[:size], counters[:size], lineages[:size]
+            yield keys[:size], origins[:size], counters[:size], provenances[:size]
+            del keys[:size], origins[:size], counters[:size], provenances[:size]
     if keys:
-        yield keys, origins, counters, lineages
+        yield keys, origins, counters, provenances
 
 
 def altered_table(table: str, source: int) -> ConflictError:

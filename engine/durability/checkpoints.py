@@ -69,7 +69,7 @@ QUIET_CALLS: Final = 8
 QUIET_BYTES: Final = 128 << 10
 """After so many calls without a commit, each call writes this much. Beside small commits it writes one record."""
 
-REQUEST_PATIENCE_S: Final = 60.0
+REQUEST_TIMEOUT_S: Final = 60.0
 """CHECKPOINT fails if none can begin for this long."""
 
 Content = tuple[CheckpointFile, bytes, Generator[bytes, None, None]]
@@ -176,7 +176,7 @@ class Checkpoints:
                         raise OperationalError(f"the checkpoint has failed: {error.message}", sqlstate=error.sqlstate)
                     if self.is_under_way:
                         active_at = monotonic()
-                    if self._ticker.stopped.is_set() or monotonic() > active_at + REQUEST_PATIENCE_S:
+                    if self._ticker.stopped.is_set() or monotonic() > active_at + REQUEST_TIMEOUT_S:
                         raise OperationalError("no checkpoint can begin now", sqlstate=OBJECT_NOT_IN_PREREQUISITE_STATE)
                     sleep(0.005)
                     give_way()

@@ -18,7 +18,7 @@ from exdbsql.engine.log.unapplied import cannot_apply
 from exdbsql.engine.mvcc.base.empty_stack import with_room
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
-from exdbsql.engine.mvcc.tables.commit_dots import StoreDots, dot_run
+from exdbsql.engine.mvcc.tables.commit_dots import TableDots, dot_run
 from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.altering.ddl_parts import with_parts
@@ -214,8 +214,8 @@ class Replay:
             return rows.writes(store)
         return rows if isinstance(rows, Mapping) else rows_by_key(keys, rows, store)
 
-    def _dots(self, dots: Sequence[Any], changes: Changes) -> list[StoreDots]:
-        made: list[StoreDots] = []
+    def _dots(self, dots: Sequence[Any], changes: Changes) -> list[TableDots]:
+        made: list[TableDots] = []
         for table_id, *parts in dots:
             store = self._store(table_id)
             if len(parts) == 1:

@@ -44,7 +44,7 @@ from exdbsql.engine.history.weights import LSN_SHIFT, LogWeights, Weights
 from exdbsql.engine.history.writer import MOST_QUEUED_BYTES, Item, Owner, Writer
 from exdbsql.engine.log.features import Features
 from exdbsql.engine.log.redo import LoggedChanges, LoggedDatabase, Merge, dots_to_wire, merges_to_wire
-from exdbsql.engine.mvcc.tables.commit_dots import StoreDots
+from exdbsql.engine.mvcc.tables.commit_dots import TableDots
 from exdbsql.schema.errors import BusyError, Error
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.objects.system_tables import SLOTS
@@ -278,7 +278,7 @@ class History:
             self._ddl = NO_DDL
 
     def announce(
-        self, changes: LoggedChanges, index: int, dots: Sequence[StoreDots], has_merges: bool, role: str
+        self, changes: LoggedChanges, index: int, dots: Sequence[TableDots], has_merges: bool, role: str
     ) -> "LoggedChanges | None":
         """Prepare for a commit before it is logged. Return the changes for `add`, or None if it is not recorded."""
         stamp, self.entry_stamp = self.entry_stamp, None
@@ -330,7 +330,7 @@ class History:
     def add(
         self,
         changes: LoggedChanges,
-        dots: Sequence[StoreDots] = (),
+        dots: Sequence[TableDots] = (),
         merges: Sequence[Merge] = (),
         incoming: Sequence[TableChanges] = (),
     ) -> None:

@@ -24,7 +24,7 @@ for a deleted row. In the "rows" record of a standalone database without dots, a
 ``[table id, SPILLED, [number, count]]``. Their parts have no effect without that record.
 
 The dots of a table are ``[table id, [[key, origin, counter], ...]]``, or ``[table id, origin, first counter]`` if its
-change is SPILLED. A lineage may follow either counter.
+change is SPILLED. A provenance may follow either counter.
 
 Temporary tables are not logged. On a cluster node, replicated tables are stored by the replicated log instead.
 """
@@ -39,7 +39,7 @@ from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
 from exdbsql.engine.mvcc.dots.version_vectors import DotRun, Dots
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
-from exdbsql.engine.mvcc.tables.commit_dots import LoggedRuns, StoreDots
+from exdbsql.engine.mvcc.tables.commit_dots import LoggedRuns, TableDots
 from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.distribution.knowledge import Knowledge, merged
 from exdbsql.schema.errors import OperationalError
@@ -107,7 +107,7 @@ class Redo:
         self.written = self._log.end
 
     def rows(
-        self, changes: LoggedChanges, position: int, dots: Sequence[StoreDots], merges: Sequence[Merge] = ()
+        self, changes: LoggedChanges, position: int, dots: Sequence[TableDots], merges: Sequence[Merge] = ()
     ) -> bool:
         """Log the changes of one version and return True. An interrupted call writes nothing."""
         kept = [change for change in changes if self.keeps(change[0])]
@@ -121,7 +121,7 @@ class Redo:
             self._write(["rows", position, self.with_parts(kept, by_column), dots_to_wire(self._database, dots), more])
         return True
 
-    def definitions(self, resolved: bytes, changes: LoggedChanges, dots: Sequence[StoreDots]) -> bool:
+    def definitions(self, resolved: bytes, changes: LoggedChanges, dots: Sequence[TableDots]) -> bool:
         """Log DDL and its rows, which have the final ids of their tables. Return True, like `rows`."""
         kept = [(store, writes) for store, writes in changes if not store.definition.is_temporary]
         self._write(
@@ -257,10 +257,10 @@ def changes_to_wire(changes: LoggedChanges, by_column: bool = False, in_parts: b
     ]
 
 
-def dots_to_wire(database: LoggedDatabase, dots: Sequence[StoreDots]) -> list[Any]:
+def dots_to_wire(database: LoggedDatabase, dots: Sequence[TableDots]) -> list[Any]:
     """Dots as the records have them."""
     return [
-        [store.definition.id, made.origin, made.first, *filter(None, [made.lineage])]
+        [store.definition.id, made.origin, made.first, *filter(None, [made.provenance])]
         if isinstance(made, DotRun) and spilled_of(database, [(store, made.writes)])
         else [store.definition.id, [[key, *dot] for key, dot in store.distributed.listed(made)]]
         for store, made in dots

@@ -20,7 +20,7 @@ OLD_REVIEWS: Final = 3
 
 PINNED_BYTES: Final = 3 << 20
 MOST_POSTPONEMENTS: Final = 4
-"""A frozen key space keeps the write buffers of its moment. If they are larger, a few reviews wait for a flush."""
+"""A frozen key space keeps the memtables of its moment. If they are larger, a few reviews wait for a flush."""
 
 
 class OldSnapshots:

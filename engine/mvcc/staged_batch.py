@@ -295,7 +295,7 @@ class StagedBatch:
             self._count(store.table, contents := ended.fork(), writes)
             if self._is_journaled(writes):
                 store.table._journals.note(self._replaced, self._replaced)
-                contents.lineage = ended.lineage
+                contents.journal_epoch = ended.journal_epoch
             store._begin_generation(version, contents, writes)
             ended.cache.clear()  # Pruning would free its rows in one call.
         store.attach()

@@ -45,7 +45,7 @@ REVIEW_S = 5.0
 """The least pause between reviews of a folder. The pause grows with the chain, because its listing does."""
 ABSENCE_S = 10.0
 """How long a running node waits for a store that has become empty, because its mount may return."""
-PATIENCE_S = 10.0
+PROGRESS_TIMEOUT_S = 10.0
 """Closing gives up after so long without progress."""
 _BUCKET_REVIEW_S, _LONGEST_REVIEW_S = 60.0, 600.0
 _CLOCK_STEP_US: Final = 60_000_000
@@ -84,7 +84,7 @@ class Archiver:
         self._task.start()
         atexit.register(self.close)
         if replication is None and self._shipper is None:  # The caller's first commit should be archived too.
-            self._has_begun.wait(PATIENCE_S)
+            self._has_begun.wait(PROGRESS_TIMEOUT_S)
 
     def status(self) -> ArchiveStatus:
         """Any thread may call this."""
@@ -102,10 +102,10 @@ class Archiver:
         self._history.flush()
         self._is_closing, self._progress_at = True, monotonic()
         self._task.wake()
-        while self._task.is_running and monotonic() < self._progress_at + PATIENCE_S:
+        while self._task.is_running and monotonic() < self._progress_at + PROGRESS_TIMEOUT_S:
             self._task.join(0.1)
         if self._uploader is not None:
-            self._uploader.join(max(self._progress_at + PATIENCE_S - monotonic(), 0))
+            self._uploader.join(max(self._progress_at + PROGRESS_TIMEOUT_S - monotonic(), 0))
         self._task.stop(0)
         if lag_s := self.status().lag_s:
             log.warning("the archive %s lacks the commits of the last %.0f s", self._store.location, lag_s)

@@ -27,7 +27,7 @@ from tempfile import SpooledTemporaryFile, gettempdir
 from typing import IO, Final, NamedTuple
 
 from exdbsql.backup.files import BLOCK_BYTES, file_errors
-from exdbsql.backup.stores import Store, spooled
+from exdbsql.backup.stores import ObjectStore, spooled
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.sqlstate import DATA_CORRUPTED
 
@@ -96,7 +96,7 @@ class Base(NamedTuple):
 class Series:
     """The objects of a series. `bases` are its backups, oldest first."""
 
-    store: Store
+    store: ObjectStore
     timeline: str
     node: int
     id: str
@@ -184,7 +184,7 @@ def _unpacked_into(file: IO[bytes], packed: IO[bytes]) -> Iterator[bytes]:
             yield block
 
 
-def list_series(store: Store) -> list[Series]:
+def list_series(store: ObjectStore) -> list[Series]:
     """All series of an archive, oldest first. Objects with other names are ignored."""
     found: dict[str, Series] = {}
     for name in store.list("backups"):

@@ -12,7 +12,7 @@ from exdbsql.archive.layout import SALT_BYTES, Point, Series, as_microseconds, l
 from exdbsql.backup.encryption import Keys
 from exdbsql.backup.information import PathName, Place
 from exdbsql.backup.places import name_of
-from exdbsql.backup.stores import Store, is_url, open_store
+from exdbsql.backup.stores import ObjectStore, is_url, open_store
 from exdbsql.engine.history.records import Commit, read_commits
 from exdbsql.schema.errors import InvalidParameterError, OperationalError
 from exdbsql.schema.sqlstate import DATA_CORRUPTED, UNDEFINED_FILE
@@ -42,7 +42,7 @@ def commit_id(series: Series, commit: Commit) -> str:
     return f"{series.node}:" * series.in_cluster + str(commit.position.number)
 
 
-def archive_at(place: Place, keys: Keys, *, is_required: bool = False) -> Store | None:
+def archive_at(place: Place, keys: Keys, *, is_required: bool = False) -> ObjectStore | None:
     """The store if a place has an archive, and not a single backup or a data directory."""
     if is_url(place) or is_required or (isinstance(name := name_of(place), Path) and os.path.isdir(name)):
         store = open_store(cast(PathName, place), keys)
@@ -51,7 +51,7 @@ def archive_at(place: Place, keys: Keys, *, is_required: bool = False) -> Store 
     return None
 
 
-def timelines(store: Store, wanted: str | None = None) -> list[list[Series]]:
+def timelines(store: ObjectStore, wanted: str | None = None) -> list[list[Series]]:
     """The series of each timeline. `wanted` selects a timeline, or series with commas between them."""
     if not (every := list_series(store)):
         raise OperationalError(f"{store.location} contains no archive", sqlstate=UNDEFINED_FILE)

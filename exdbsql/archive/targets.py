@@ -23,7 +23,7 @@ from exdbsql.archive.reading import (
     seek,
     timelines,
 )
-from exdbsql.backup.stores import Store
+from exdbsql.backup.stores import ObjectStore
 from exdbsql.schema.errors import InvalidParameterError
 
 
@@ -54,7 +54,7 @@ class Target(NamedTuple):
         return point.entry <= self.entry and (point.time_us <= self.time_us or (is_entry and self.entry != NEVER))
 
 
-def choose(store: Store, moment: Moment, warn: Warn) -> tuple[list[Series], Target]:
+def choose(store: ObjectStore, moment: Moment, warn: Warn) -> tuple[list[Series], Target]:
     """Return the series of the only timeline that fits, and the target."""
     to, before, timeline = moment
     if to is not None and before is not None:

@@ -6,13 +6,13 @@ from exdbsql.archive.layout import Series, shown
 from exdbsql.archive.reading import commits, end_of, noting_damage, timelines
 from exdbsql.backup.file_format import BackupFile
 from exdbsql.backup.information import Progress
-from exdbsql.backup.stores import Store
+from exdbsql.backup.stores import ObjectStore
 from exdbsql.backup.verify import Verification, check_backup
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.sqlstate import DATA_CORRUPTED
 
 
-def verify_archive(store: Store, progress: Progress | None) -> Verification:
+def verify_archive(store: ObjectStore, progress: Progress | None) -> Verification:
     """Raise XX001 with all missing and damaged objects. Gaps are warnings."""
     result = Verification(checked=[store.location])
     damage: list[str] = []

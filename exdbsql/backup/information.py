@@ -10,7 +10,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import InvalidParameterError, OperationalError
 
 if TYPE_CHECKING:
-    from exdbsql.backup.stores import Store
+    from exdbsql.backup.stores import ObjectStore
 
 PathName = str | os.PathLike[str]
 Place = PathName | BinaryIO
@@ -84,7 +84,7 @@ class ArchiveParams:
         archive_store(self)
 
 
-def archive_store(params: ArchiveParams) -> "Store":
+def archive_store(params: ArchiveParams) -> "ObjectStore":
     """Check the location and the keys, without contacting the store."""
     from exdbsql.backup.encryption import Keys
     from exdbsql.backup.stores import open_store

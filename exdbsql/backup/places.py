@@ -10,7 +10,7 @@ from typing import BinaryIO, cast
 from exdbsql.backup.encryption import AGE_MAGIC, Keys
 from exdbsql.backup.files import as_path, atomic_file, blocks, file_errors, write_all
 from exdbsql.backup.information import Place
-from exdbsql.backup.stores import Store, is_url, open_store, spooled
+from exdbsql.backup.stores import ObjectStore, is_url, open_store, spooled
 from exdbsql.schema.errors import InvalidParameterError, OperationalError
 from exdbsql.schema.sqlstate import OBJECT_NOT_IN_PREREQUISITE_STATE, UNDEFINED_FILE
 
@@ -76,7 +76,7 @@ def opened(place: Place, keys: Keys) -> Iterator[BinaryIO]:
         yield file
 
 
-def _object(url: str, keys: Keys) -> tuple[Store, str]:
+def _object(url: str, keys: Keys) -> tuple[ObjectStore, str]:
     address, mark, options = url.partition("?")
     folder, _, name = address.rpartition("/")
     if not name or folder.endswith("/"):

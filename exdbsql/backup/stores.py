@@ -34,7 +34,7 @@ _OPTIONS: Final = {
 }
 
 
-class Store(ABC):
+class ObjectStore(ABC):
     """A place for objects. `location` names it in messages, and contains no secret."""
 
     def __init__(self, location: str, keys: Keys) -> None:
@@ -113,7 +113,7 @@ def is_url(location: object) -> bool:
     return isinstance(location, str) and location.startswith(("s3:/", "gs:/", "az:/"))
 
 
-def open_store(location: PathName, keys: Keys | None = None, option: str = "path") -> Store:
+def open_store(location: PathName, keys: Keys | None = None, option: str = "path") -> ObjectStore:
     """The store at a path or URL. This checks the location, and neither contacts nor creates it."""
     if is_url(location):
         return _Bucket(str(location), keys or Keys(), option)
@@ -133,7 +133,7 @@ def spooled(name: str, chunks: Iterator[bytes], keys: Keys) -> Iterator[BinaryIO
         yield cast(BinaryIO, file)
 
 
-class _Folder(Store):
+class _Folder(ObjectStore):
     def stream(self, name: str) -> Iterator[bytes]:
         with file_errors(path := Path(self.location, name)):
             try:
@@ -179,7 +179,7 @@ class _Folder(Store):
             raise
 
 
-class _Bucket(Store):
+class _Bucket(ObjectStore):
     def __init__(self, url: str, keys: Keys, option: str) -> None:
         found = _URL.fullmatch(url)
         options = dict(parse_qsl(found[3] or "", keep_blank_values=True)) if found else {}

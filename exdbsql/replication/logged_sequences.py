@@ -59,7 +59,7 @@ class LoggedSequences:
 
 
 class ReplicatedSequences:
-    """The :class:`~exdbsql.cluster.state_machine.SequenceStore` of a node."""
+    """The :class:`~exdbsql.cluster.state_machine.SequenceState` of a node."""
 
     def __init__(self, values: SequenceValues) -> None:
         self._values = values

@@ -7,7 +7,7 @@ threads would delay a login or a heartbeat by seconds. The rules:
    computed least. The others pause at their next yield point (:mod:`exdbsql.schema.threads.preemption`).
 2. Every `AGING_PERIOD` slices, the statement that has waited longest runs too, so none starves.
 3. A statement that waits, commits or has been cancelled is never paused.
-4. A statement can be far from a yield point. While several are, a chosen one waits `PATIENCE_S` for each of them.
+4. A statement can be far from a yield point. While several are, a chosen one waits `YIELD_TIMEOUT_S` for each of them.
 5. A statement that has paused, or has run for `LONG_S`, no longer counts towards the pool's limit. New requests
    therefore start even if all earlier ones run for ever.
 6. The newest connection also runs until it has computed for `NEW_S`. An administrator thus overtakes a burst of
@@ -35,7 +35,7 @@ Result = TypeVar("Result")
 
 SLICE_S: Final = 0.01
 AGING_PERIOD: Final = 4
-PATIENCE_S: Final = 0.1
+YIELD_TIMEOUT_S: Final = 0.1
 LONG_S: Final = 0.5
 NEW_S: Final = 1.0
 CROWD: Final = 4
@@ -83,7 +83,7 @@ def choose(tasks: list[Task], is_aging: bool, stalled_s: float) -> list[Task]:
     if is_aging:
         chosen.append(min(tasks, key=lambda task: task.ran_at))
     others = sum(task.is_overdue and not task.is_paused for task in tasks if task not in chosen)
-    if others > 1 and stalled_s < others * PATIENCE_S:
+    if others > 1 and stalled_s < others * YIELD_TIMEOUT_S:
         chosen = [task for task in chosen if not task.is_paused]
     newest = max(tasks, key=lambda task: task.connected_at)
     return [*chosen, newest] if newest.total_s < NEW_S else chosen

@@ -83,10 +83,10 @@ class SessionSlots:
         history = self._engine.history
         return history.place.stream_position(of_node=True) if of_node else history.applied()
 
-    def _lock(self, name: str, patience_s: float) -> Slot | None:
+    def _lock(self, name: str, timeout_s: float) -> Slot | None:
         if self._database.system_keeper.is_detached:
             raise ClusterError("a detached node cannot use replication slots")
-        deadline = monotonic() + patience_s
+        deadline = monotonic() + timeout_s
         while name not in self.held and not self._locks.lock_slot(name):
             if monotonic() >= deadline:
                 raise OperationalError(f'replication slot "{name}" is active', sqlstate=sqlstate.OBJECT_IN_USE)

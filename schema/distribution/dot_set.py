@@ -8,11 +8,11 @@ from typing import Final, TypeAlias
 
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
-Lineage: TypeAlias = int | bytes
-"""See R10 in docs/internals/consensus.md. The lineage of a row with counter columns is its packed tally."""
+Provenance: TypeAlias = int | bytes
+"""See R10 in docs/internals/consensus.md. The provenance of a row with counter columns is its packed PN-counter."""
 
-Dot: TypeAlias = tuple[int, int] | tuple[int, int, Lineage]
-"""Origin and counter. The dot of a row may add its lineage, which a set ignores."""
+Dot: TypeAlias = tuple[int, int] | tuple[int, int, Provenance]
+"""Origin and counter. The dot of a row may add its provenance, which a set ignores."""
 
 Edges: TypeAlias = tuple[int, ...]
 """Ascending bounds of ranges: (0, 4, 6, 9) stands for the counters 1 to 4 and 7 to 9."""

@@ -6,11 +6,11 @@ from enum import IntEnum
 from itertools import compress
 from typing import Any, Final, NamedTuple, Protocol, TypeAlias
 
-from exdbsql.schema.distribution.dot_set import Dot, Lineage
+from exdbsql.schema.distribution.dot_set import Dot, Provenance
 from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
-Change: TypeAlias = tuple[Any, Any, int, int] | tuple[Any, Any, int, int, Lineage]
+Change: TypeAlias = tuple[Any, Any, int, int] | tuple[Any, Any, int, int, Provenance]
 """The key, the row or None for a tombstone, and the fields of the dot."""
 
 Condition: TypeAlias = Callable[[Any], bool]
@@ -55,38 +55,38 @@ class RowChoice:
 
 @lazy_dataclass(frozen=True)
 class ChangeColumns(Sequence[Change]):
-    """Changes stored by column, which saves a tuple for each row. `lineages` is empty, or has 0 for none."""
+    """Changes stored by column, which saves a tuple for each row. `provenances` is empty, or has 0 for none."""
 
     keys: Sequence[Any]
     rows: Sequence[Any]
     origins: Sequence[int]
     counters: Sequence[int]
-    lineages: Sequence[Lineage] = ()
+    provenances: Sequence[Provenance] = ()
 
     def dots(self) -> list[Dot]:
         """Return the dot of each change."""
-        if not self.lineages:
+        if not self.provenances:
             return list(zip(self.origins, self.counters, strict=True))
-        return [dot if dot[2] else dot[:2] for dot in zip(self.origins, self.counters, self.lineages, strict=True)]
+        return [dot if dot[2] else dot[:2] for dot in zip(self.origins, self.counters, self.provenances, strict=True)]
 
     def only(self, wanted: Sequence[object]) -> "ChangeColumns":
         """Return the changes whose flag is set."""
-        columns: Any = self.keys, self.rows, self.origins, self.counters, self.lineages
+        columns: Any = self.keys, self.rows, self.origins, self.counters, self.provenances
         return self if all(wanted) else ChangeColumns(*(list(compress(column, wanted)) for column in columns))
 
     def __len__(self) -> int:
         return len(self.keys)
 
     def __iter__(self) -> Iterator[Change]:
-        if self.lineages:
+        if self.provenances:
             return map(self.__getitem__, range(len(self)))
         return zip(self.keys, self.rows, self.origins, self.counters, strict=True)
 
     def __getitem__(self, at: Any) -> Any:
         parts = self.keys[at], self.rows[at], self.origins[at], self.counters[at]
         if isinstance(at, slice):
-            return ChangeColumns(*parts, self.lineages[at])
-        return (*parts, self.lineages[at]) if self.lineages and self.lineages[at] else parts
+            return ChangeColumns(*parts, self.provenances[at])
+        return (*parts, self.provenances[at]) if self.provenances and self.provenances[at] else parts
 
 
 def columns_of(changes: Sequence[Change]) -> ChangeColumns:
@@ -94,8 +94,8 @@ def columns_of(changes: Sequence[Change]) -> ChangeColumns:
     if isinstance(changes, ChangeColumns):
         return changes
     keys, rows, origins, counters = (list[Any]([change[at] for change in changes]) for at in range(4))
-    lineages = [change[4] if len(change) == 5 else 0 for change in changes]
-    return ChangeColumns(keys, rows, origins, counters, lineages if any(lineages) else ())
+    provenances = [change[4] if len(change) == 5 else 0 for change in changes]
+    return ChangeColumns(keys, rows, origins, counters, provenances if any(provenances) else ())
 
 
 @lazy_dataclass(frozen=True)

@@ -33,7 +33,7 @@ _WAKE_UP_SECONDS = 0.2
 """A signal may be handled by another thread, which does not wake a wait: so it is never longer than this."""
 
 
-_PATIENCE_SECONDS = 1.0
+_CANCEL_TIMEOUT_S = 1.0
 """After so long a statement that was to be cancelled, and still runs, is worth a word."""
 
 
@@ -225,7 +225,7 @@ class Link:
                 if cancel is not None and interrupts > asked:
                     # In a thread: a node that is stuck keeps that waiting, not the user.
                     threading.Thread(target=_quietly, args=(cancel,), daemon=True).start()
-                    told_at = monotonic() + _PATIENCE_SECONDS if interrupts == 1 else told_at
+                    told_at = monotonic() + _CANCEL_TIMEOUT_S if interrupts == 1 else told_at
                     asked = interrupts
                 while not future.done():
                     wait([future], timeout=_WAKE_UP_SECONDS)

@@ -206,7 +206,7 @@ def test_a_node_that_is_killed_within_a_commit_has_all_of_it_when_it_is_ready(
         assert connection.execute("SELECT name FROM sites WHERE id = 1").fetchall() == [("both",)]
 
 
-TAKING = "exdbsql.replication.exchange_store:ClusterExchangeStore.finish"
+TAKING = "exdbsql.replication.distributed_tables:EngineTables.finish"
 
 
 def notes(cluster: LocalCluster, node: int) -> list[tuple[object, ...]]:

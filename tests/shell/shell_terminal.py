@@ -17,7 +17,7 @@ from pathlib import Path
 import forked
 
 _ESCAPES = re.compile(r"\x1b\[[0-9;?]*[ -/]*[@-~]|\x1b\][^\x07]*\x07|\x1b[=>()][0-9A-Za-z]?|[\x07\x08\r]")
-_PATIENCE_SECONDS = 60.0
+_CANCEL_TIMEOUT_S = 60.0
 
 
 class Terminal:
@@ -53,7 +53,7 @@ class Terminal:
         Raises:
             AssertionError: the program ended, or nothing came for a minute.
         """
-        deadline = time.monotonic() + _PATIENCE_SECONDS
+        deadline = time.monotonic() + _CANCEL_TIMEOUT_S
         while (found := self._text.find(text, self._seen)) < 0:
             if not self._read(deadline - time.monotonic()):
                 raise AssertionError(f"{text!r} did not appear in {self._text[self._seen :]!r}")
@@ -63,10 +63,10 @@ class Terminal:
 
     def exit_code(self) -> int:
         """Wait until the program ends."""
-        deadline = time.monotonic() + _PATIENCE_SECONDS
+        deadline = time.monotonic() + _CANCEL_TIMEOUT_S
         while self._read(deadline - time.monotonic()):
             pass
-        return self.process.wait(timeout=_PATIENCE_SECONDS)
+        return self.process.wait(timeout=_CANCEL_TIMEOUT_S)
 
     @property
     def rest(self) -> str:

@@ -6,7 +6,7 @@ from exdbsim.checks import Violation
 from exdbsim.counting import Counting
 from exdbsim.runs import counts_of
 from exdbsql.engine.distributed.counter_merge import CounterMerge
-from exdbsql.engine.mvcc.dots.tallies import Counters, Tally, Total
+from exdbsql.engine.mvcc.dots.pn_counters import Counters, PnCounter, Total
 
 
 @pytest.mark.parametrize(
@@ -22,9 +22,9 @@ def test_counters_add_up(seeds):
 
 
 def continues_a_returned_run(counters, origin, counter, former, *change, next_dot=Counters.next_dot):
-    tally = Tally.of(former)
-    run = next((run for run in tally.totals if run[0] == origin), tally.open_run)
-    return next_dot(counters, origin, counter, (0, 0, tally._replace(open_run=run).to_bytes()), *change)
+    pn_counter = PnCounter.of(former)
+    run = next((run for run in pn_counter.totals if run[0] == origin), pn_counter.open_run)
+    return next_dot(counters, origin, counter, (0, 0, pn_counter._replace(open_run=run).to_bytes()), *change)
 
 
 def keeps_the_old_dot(merge, target, *others, merged=CounterMerge.merged):

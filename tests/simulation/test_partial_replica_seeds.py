@@ -27,9 +27,9 @@ def test_partial_replicas_converge(seeds):
 @pytest.mark.parametrize(
     ("bug", "first", "says"),
     [
-        ("dots have no lineage", 2, "are lost"),
-        ("updates drop the lineage", 2, "are lost"),
-        ("updates begin a lineage", 1, "an update is reported"),
+        ("dots have no provenance", 2, "are lost"),
+        ("updates drop the provenance", 2, "are lost"),
+        ("updates begin a provenance", 1, "an update is reported"),
         ("received versions begin no branch", 0, "are lost"),
         ("a branch does not know its base", 152, "a current row conflicts"),
         ("merges are not recorded", 0, "merge unnoticed"),

@@ -24,7 +24,7 @@ from exdbsql.engine.distributed.prepared_exchange import Incoming, PreparedExcha
 from exdbsql.engine.distributed.sites.rights import Right, SiteRights, row_of_key
 from exdbsql.engine.distributed.sites.row_checks import checked_keys, violations
 from exdbsql.engine.mvcc.base.versions import Key, Row
-from exdbsql.engine.mvcc.dots.tallies import Tally
+from exdbsql.engine.mvcc.dots.pn_counters import PnCounter
 from exdbsql.engine.mvcc.dots.version_vectors import Dots, covers_all, node_of
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.integrity.constraints import key_text, pending_conflict
@@ -188,7 +188,7 @@ class Submission:
         }
         inserted, replaced, updated, deleted = tests.values()
         without_edit = (
-            {one[0] for one in changes if not Tally.of(one[2:]).edit[0]} if self._store.definition.counters else ()
+            {one[0] for one in changes if not PnCounter.of(one[2:]).edit[0]} if self._store.definition.counters else ()
         )
         errors = {key: _from_the_future() for key in compress(changes.keys, map(self._latest.__lt__, changes.counters))}
         late, winning = set[Key](), cache(self._winning_deletes)

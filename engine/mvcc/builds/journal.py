@@ -19,7 +19,7 @@ class Journal:
     def follows(self, rows: object) -> bool:
         """Whether it has recorded all changes of `rows`. The answer also holds during `Journals.redirect`."""
         own = self.rows
-        return getattr(own, "lineage", own) is getattr(rows, "lineage", rows)
+        return getattr(own, "journal_epoch", own) is getattr(rows, "journal_epoch", rows)
 
     def take(self) -> dict[Key, Row | None]:
         """Return what was recorded, and start again."""

@@ -59,7 +59,7 @@ class Contents:
         past: the earlier generations that snapshots may need, oldest first.
         changes: the changed keys that the row versions of these generations and of this one lack.
         begin: the first version that it serves.
-        lineage: shared by the generations between which the journals have missed no change.
+        journal_epoch: shared by the generations between which the journals have missed no change.
         row_bytes: the estimated size of all encoded rows.
         written: counts the changed rows.
         statistics: what :mod:`.estimates` has derived from `sample`.
@@ -74,7 +74,7 @@ class Contents:
         self.versions, self.cache, self.sample = OldVersions(), CachedRows(disk), KeySample()
         self.past: list[Generation] = []
         self.changes: list[ChangedKeys | BulkKeys] = []
-        self.begin, self.lineage = -1, object()
+        self.begin, self.journal_epoch = -1, object()
         self.row_bytes = self.written = 0
         self.statistics: dict[object, Any] = {}
         self._size_of = size_estimator(row_size_function, store.definition)
@@ -114,7 +114,7 @@ class Contents:
         other = copy(self)
         other.rows, other.spaces, other.past, other.statistics = rows, WeakKeyDictionary(spaces), [], {}
         other.versions, other.cache = OldVersions(self.versions.count), CachedRows(self.disk)
-        other.changes, other.begin, other.lineage = [], -1, object()
+        other.changes, other.begin, other.journal_epoch = [], -1, object()
         other.sample = KeySample(self.sample.threshold, self.sample.keys)
         return other
 

@@ -169,7 +169,7 @@ class DiskStore(DiskRows):
 
         def switch() -> None:
             contents = ended.fork() if self._contents is ended else self._contents
-            contents.lineage = ended.lineage
+            contents.journal_epoch = ended.journal_epoch
             self._begin_generation(self.table.changed_at, contents, ())
             self.table._journals.redirect(ended, contents)
 

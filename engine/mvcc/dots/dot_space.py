@@ -7,7 +7,7 @@ a zero byte, origin, counter the packed key  the logs of all origins
 the encoded key              origin, counter the dot of a row or tombstone
 ============================ =============== ==========================================
 
-A lineage follows the counter in both places.
+A provenance follows the counter in both places.
 
 Memory holds only the number of dots in each *span*, a range of counters with about 16,384 dots. A count therefore reads
 at most one span per origin.
@@ -21,16 +21,16 @@ from typing import Any, Final
 from exdbsql.engine.disk.key_space import KeySpace
 from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.dots.counter_ranges import LAST_COUNTER, CounterRanges, split_at
-from exdbsql.engine.mvcc.dots.dot_blocks import Block, with_lineages
+from exdbsql.engine.mvcc.dots.dot_blocks import Block, with_provenances
 from exdbsql.engine.mvcc.dots.dot_storage import DotStorage
-from exdbsql.schema.distribution.dot_set import Dot, Lineage
+from exdbsql.schema.distribution.dot_set import Dot, Provenance
 from exdbsql.schema.files.bad_sectors import Retries
 from exdbsql.schema.types.codec import pack, unpack
 from exdbsql.schema.types.key_encoding import encode_key
 
 SPAN_BITS: Final = 14
 _DOT: Final = Struct(">xQQ")
-_WITH_LINEAGE: Final = Struct(">xQQq")
+_WITH_PROVENANCE: Final = Struct(">xQQq")
 
 Span = tuple[int, int]
 """An origin, and the first counter of the span."""
@@ -80,7 +80,7 @@ class DotSpace(Mapping[Key, Dot], DotStorage):
         pairs: dict[bytes, bytes | None] = dict.fromkeys(filter(None, self.space.get_many(encoded)))
         added, removed = _by_origin(filter(None, dots)), _by_origin(map(_DOT.unpack_from, pairs))
         counts = self._counts_after(added, removed)
-        packed = [dot and (_DOT.pack(*dot) if len(dot) == 2 else _packed_with_lineage(*dot)) for dot in dots]
+        packed = [dot and (_DOT.pack(*dot) if len(dot) == 2 else _packed_with_provenance(*dot)) for dot in dots]
         pairs.update((dot, pack(key)) for key, dot in zip(keys, packed, strict=True) if dot)
         pairs.update(zip(encoded, packed, strict=True))
         self._unfinished = pairs, counts
@@ -173,20 +173,20 @@ def keyed_dots(dots: Sequence[bytes], keys: Sequence[bytes]) -> list[tuple[Any, 
     return [(_key(key), *_dot(dot)) for dot, key in zip(dots, keys, strict=True)]
 
 
-def _packed_with_lineage(origin: int, counter: int, lineage: Lineage) -> bytes:
-    return _DOT.pack(origin, counter) + (lineage if isinstance(lineage, bytes) else lineage.to_bytes(8))
+def _packed_with_provenance(origin: int, counter: int, provenance: Provenance) -> bytes:
+    return _DOT.pack(origin, counter) + (provenance if isinstance(provenance, bytes) else provenance.to_bytes(8))
 
 
 def _dot(data: bytes) -> Dot:
-    if len(data) > _WITH_LINEAGE.size:
+    if len(data) > _WITH_PROVENANCE.size:
         origin, counter = _DOT.unpack_from(data)
         return origin, counter, data[_DOT.size :]
-    return (_DOT if len(data) == _DOT.size else _WITH_LINEAGE).unpack(data)
+    return (_DOT if len(data) == _DOT.size else _WITH_PROVENANCE).unpack(data)
 
 
 def _block(dots: Sequence[bytes], keys: Sequence[bytes]) -> Block:
     block = {_DOT.unpack_from(dot)[1]: _key(key) for dot, key in zip(dots, keys, strict=True)}
-    return with_lineages(block, [_dot(dot) for dot in dots if len(dot) > _DOT.size])
+    return with_provenances(block, [_dot(dot) for dot in dots if len(dot) > _DOT.size])
 
 
 def _key(data: bytes) -> Any:
@@ -202,5 +202,5 @@ def _by_origin(dots: Iterable[Dot]) -> dict[int, list[int]]:
 
 
 def _bounds(origin: int, before: int, last: int) -> tuple[bytes, bytes]:
-    """A lineage is positive, so its first byte is below 255."""
+    """A provenance is positive, so its first byte is below 255."""
     return _DOT.pack(origin, before) + b"\xff", _DOT.pack(origin, last) + b"\xff"

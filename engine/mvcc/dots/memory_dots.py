@@ -12,7 +12,7 @@ from typing import Final
 
 from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.dots.counter_ranges import CounterRanges, split_at
-from exdbsql.engine.mvcc.dots.dot_blocks import Block, LineageBlock, part_of, with_lineages
+from exdbsql.engine.mvcc.dots.dot_blocks import Block, ProvenanceBlock, part_of, with_provenances
 from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.memory.gc_untracking import untrack
 
@@ -81,7 +81,7 @@ class MemoryDots:
                 in_range = bisect_right(counters, self._logs[origin].last_of(counters[at]), at)
                 stop = min(in_range, at + (1 << BLOCK_BITS) - len(block))
                 block.update(zip(counters[at:stop], keys[at:stop], strict=True))
-                self._log_lineages(dots[at:stop])
+                self._log_provenances(dots[at:stop])
                 at = stop
             self.by_key.update(zip(keys, dots, strict=True))
         untrack(self.by_key)
@@ -99,13 +99,13 @@ class MemoryDots:
     def _add_to_block(self, key: Key, dot: Dot) -> None:
         self._block_for(dot[0], dot[1])[dot[1]] = key
         if len(dot) == 3:
-            self._log_lineages((dot,))
+            self._log_provenances((dot,))
 
-    def _log_lineages(self, dots: Sequence[Dot]) -> None:
+    def _log_provenances(self, dots: Sequence[Dot]) -> None:
         """The dots are in one writable block."""
         log = self._logs[dots[0][0]]
         start = log.start_of(dots[0][1])
-        log[start] = with_lineages(log[start], dots)
+        log[start] = with_provenances(log[start], dots)
 
     def _block_for(self, origin: int, counter: int) -> Block:
         """Return the writable block of a counter, with room for it."""
@@ -147,8 +147,8 @@ class MemoryDots:
                     continue
                 block, block_origin, start = self._writable(log, found), origin, found
             block.pop(counter, None)
-            if type(block) is LineageBlock:
-                block.lineages.pop(counter, None)
+            if type(block) is ProvenanceBlock:
+                block.provenances.pop(counter, None)
             if not block:
                 self._logs[origin].remove(start)
                 if not self._logs[origin]:

@@ -6,10 +6,10 @@ leaves a *tombstone*, a dot without a row. The *version vector* gives, for each 
 changes are present. Counters need not be consecutive (:mod:`exdbsql.schema.distribution.hybrid_clock`).
 
 A node that has evicted rows cannot tell whether an inserted key is new. The dot of such an insert has a third field, a
-new *lineage*, which later changes of the row inherit. A receiver thus tells them from changes of the evicted row.
+new *provenance*, which later changes of the row inherit. A receiver thus tells them from changes of the evicted row.
 Nor can that node tell whether a received version descends from an evicted one. A change of it begins a *branch*: a
-lineage that encodes the received dot. Branches are even numbers, and the lineages of inserts are odd.
-In a table with counter columns, the third field has the totals instead (:mod:`.tallies`).
+provenance that encodes the received dot. Branches are even numbers, and the provenances of inserts are odd.
+In a table with counter columns, the third field has the totals instead (:mod:`.pn_counters`).
 
 A store in memory or on disk (:mod:`.dot_storage`) finds the dot of a key, and the keys that a vector does not cover.
 
@@ -35,7 +35,7 @@ from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
 from exdbsql.engine.mvcc.dots.dot_blocks import Block, dots_in
 from exdbsql.engine.mvcc.dots.dot_storage import DotStorage
 from exdbsql.engine.mvcc.dots.memory_dots import MemoryDots
-from exdbsql.engine.mvcc.dots.tallies import Counters
+from exdbsql.engine.mvcc.dots.pn_counters import Counters
 from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.distribution.knowledge import Knowledge, merged
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
@@ -55,7 +55,7 @@ _RESOLUTION_MARK: Final = 0x7F << 56
 A stored origin of users' changes may have these bits by chance. That can only cause a needless conflict.
 """
 _ONLY_BRANCHES: Final = 2
-"""The lineage of a commit whose inserts need none, because hidden row IDs never repeat."""
+"""The provenance of a commit whose inserts need none, because hidden row IDs never repeat."""
 _BRANCH_REACH: Final = 1 << 25
 """A branch recognises the 2 ** 24 counters up to its base. An unrelated dot passes with a probability of 2 ** -37."""
 
@@ -75,15 +75,15 @@ def is_resolution(dot: Dot) -> bool:
     return dot[0] & _RESOLUTION_MARK == _RESOLUTION_MARK
 
 
-def is_other_lineage(dot: Dot, earlier: Dot) -> bool:
-    """Whether a version has a lineage, and that does not show that it descends from an earlier version."""
+def is_other_provenance(dot: Dot, earlier: Dot) -> bool:
+    """Whether a version has a provenance, and that does not show that it descends from an earlier version."""
     if len(dot) == 2 or isinstance(dot[2], bytes) or dot[2:] == earlier[2:]:
         return False
     return not (is_branch(dot) and 0 <= dot[2] - branch_from(earlier) < _BRANCH_REACH)
 
 
 def is_branch(dot: Dot) -> bool:
-    """Whether the lineage of a dot began at a received version, and not with an insert."""
+    """Whether the provenance of a dot began at a received version, and not with an insert."""
     return len(dot) == 3 and isinstance(dot[2], int) and dot[2] % 2 == 0
 
 
@@ -101,16 +101,16 @@ def is_written_on(node_id: int, dot: Dot) -> bool:
     return node_of(dot[0]) == node_id and not is_resolution(dot)
 
 
-def commit_lineage(origin: int, counter: int, has_key: bool) -> int:
-    """Return the `DotRun.lineage` of a commit whose dots follow `counter`, in a table that has evicted rows."""
+def commit_provenance(origin: int, counter: int, has_key: bool) -> int:
+    """Return the `DotRun.provenance` of a commit whose dots follow `counter`, in a table that has evicted rows."""
     return _hash(origin, counter) | 1 if has_key else _ONLY_BRANCHES
 
 
-def next_dot(origin: int, counter: int, former: Dot | None, new_lineage: int) -> Dot:
-    """The dot of a change of a row whose dot is `former`. `DotRun` describes the lineage."""
+def next_dot(origin: int, counter: int, former: Dot | None, new_provenance: int) -> Dot:
+    """The dot of a change of a row whose dot is `former`. `DotRun` describes the provenance."""
     if former is None:
-        return (origin, counter, new_lineage) if new_lineage % 2 else (origin, counter)
-    if new_lineage and not is_written_on(node_of(origin), former):
+        return (origin, counter, new_provenance) if new_provenance % 2 else (origin, counter)
+    if new_provenance and not is_written_on(node_of(origin), former):
         return origin, counter, branch_from(former)
     return (origin, counter, former[2]) if len(former) == 3 else (origin, counter)
 
@@ -137,14 +137,14 @@ class DotRun:
     """The dots of a commit that is too large for a list: its writes are numbered in their order, from `first`.
 
     The deletion of a key without a dot leaves its number unused, because that row came and went within the transaction.
-    The insert of such a key gets `lineage`, if that is odd. With 0, no change begins a branch either.
+    The insert of such a key gets `provenance`, if that is odd. With 0, no change begins a branch either.
     In a table with `counters`, `edits` has a byte for each write, which tells whether it is an edit.
     """
 
     origin: int
     first: int
     writes: Mapping[Key, Row | None]
-    lineage: int = 0
+    provenance: int = 0
     counters: Counters | None = None
     edits: bytes = b""
 
@@ -249,7 +249,7 @@ class Dots:
         while batch := [(counter, key, row is not None) for counter, (key, row) in islice(numbered, _STEP_KEYS)]:
             for (counter, key, has_row), former in zip(batch, self.get_many([one[1] for one in batch]), strict=True):
                 if has_row or former:
-                    yield key, next_dot(made.origin, counter, former, made.lineage)
+                    yield key, next_dot(made.origin, counter, former, made.provenance)
 
     def rebuild(self, made: KeyDots | DotRun) -> None:
         """As `record`, where an earlier `record` of the same dots was interrupted."""

@@ -26,7 +26,7 @@ from exdbsql.engine.mvcc.base.keys import value_reader
 from exdbsql.engine.mvcc.base.row_sizes import ROW_BYTES
 from exdbsql.engine.mvcc.base.sorted_set import Bound
 from exdbsql.engine.mvcc.base.versions import Key, Row
-from exdbsql.engine.mvcc.dots.tallies import Counters
+from exdbsql.engine.mvcc.dots.pn_counters import Counters
 from exdbsql.engine.mvcc.encoding import conflicts
 from exdbsql.engine.mvcc.encoding.entry_keys import END, encode_bounds, encode_parts, encode_value, find_values
 from exdbsql.engine.mvcc.encoding.key_sample import KeySample

@@ -6,41 +6,41 @@ from typing import TypeAlias
 
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots import version_vectors
-from exdbsql.engine.mvcc.dots.tallies import Counters
-from exdbsql.engine.mvcc.dots.version_vectors import DotRun, KeyDots, commit_lineage
+from exdbsql.engine.mvcc.dots.pn_counters import Counters
+from exdbsql.engine.mvcc.dots.version_vectors import DotRun, KeyDots, commit_provenance
 from exdbsql.engine.mvcc.tables.overlay import LargeWrites
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.changes.relabelling import former_keys
 from exdbsql.schema.distribution.hybrid_clock import next_counter
 
-StoreDots: TypeAlias = tuple[StoredTable, KeyDots | DotRun]
+TableDots: TypeAlias = tuple[StoredTable, KeyDots | DotRun]
 LoggedRuns: TypeAlias = Mapping[int, tuple[int, int, int]]
-"""The origin, the first counter and the lineage of each `DotRun` of a commit, by table id."""
+"""The origin, the first counter and the provenance of each `DotRun` of a commit, by table id."""
 
 
 def new_dots(
     origin: int,
     changes: Iterable[tuple[StoredTable, Mapping[Key, Row | None]]],
     time_us: int,
-    has_lineages: Callable[[], bool],
+    has_provenances: Callable[[], bool],
     predecessors: Mapping[StoredTable, StoredTable] | None = None,
-) -> list[StoreDots]:
+) -> list[TableDots]:
     """Dots for changes made here to DISTRIBUTED tables at this time; ask before the changes are applied.
 
     A table that the same commit alters already lacks the rows that the changes replace. Its predecessor has them.
     """
-    made: list[StoreDots] = []
+    made: list[TableDots] = []
     for store, writes in changes:
         dots = store.distributed
         if dots is None:
             continue
         uses_clock = store.definition.on_conflict.rule == "newest"
         counter = next_counter(dots.vector.get(origin, 0), dots.highest, time_us if uses_clock else None) - 1
-        lineage = 0
-        if dots._knowledge.evicted and has_lineages():
-            lineage = commit_lineage(origin, counter, store.key_of is not None)
+        provenance = 0
+        if dots._knowledge.evicted and has_provenances():
+            provenance = commit_provenance(origin, counter, store.key_of is not None)
         if not isinstance(writes, dict):  # they have spilled
-            made.append((store, dot_run(store, origin, counter + 1, writes, lineage)))
+            made.append((store, dot_run(store, origin, counter + 1, writes, provenance)))
             continue
         keyed: KeyDots = []
         counters = Counters(store.definition) if store.definition.counters else None
@@ -49,7 +49,7 @@ def new_dots(
                 continue  # came and went within the transaction
             counter += 1
             if counters is None:
-                dot = version_vectors.next_dot(origin, counter, former, lineage)
+                dot = version_vectors.next_dot(origin, counter, former, provenance)
             else:
                 dot = counters.next_dot(origin, counter, former, row, counters.is_edit(store.newest(key), row))
             keyed.append((key, dot))
@@ -57,17 +57,17 @@ def new_dots(
     return made
 
 
-def as_logged(made: Iterable[StoreDots], logged: LoggedRuns) -> list[StoreDots]:
+def as_logged(made: Iterable[TableDots], logged: LoggedRuns) -> list[TableDots]:
     """Give the runs of a recovered entry their former dots.
 
     The entry's record overwrites listed dots, but computes those of a run from the stored ones. If recovery had
     stored new dots, each change of a counter would count twice.
     """
-    restored: list[StoreDots] = []
+    restored: list[TableDots] = []
     for store, dots in made:
         if isinstance(dots, DotRun) and store.definition.id in logged:
-            origin, first, lineage = logged[store.definition.id]
-            dots = replace(dots, origin=origin, first=first, lineage=lineage)
+            origin, first, provenance = logged[store.definition.id]
+            dots = replace(dots, origin=origin, first=first, provenance=provenance)
         restored.append((store, dots))
     return restored
 
@@ -78,10 +78,12 @@ def _had_row(store: StoredTable, predecessors: Mapping[StoredTable, StoredTable]
     return any(old.newest(one) is not None for one in former_keys(old.definition, store.definition, (key,)))
 
 
-def dot_run(store: StoredTable, origin: int, first: int, writes: Mapping[Key, Row | None], lineage: int = 0) -> DotRun:
+def dot_run(
+    store: StoredTable, origin: int, first: int, writes: Mapping[Key, Row | None], provenance: int = 0
+) -> DotRun:
     """Return the dots of a large commit. Ask before its writes are applied."""
     if not store.definition.counters:
-        return DotRun(origin, first, writes, lineage)
+        return DotRun(origin, first, writes, provenance)
     edits = writes.proven_edits() if isinstance(writes, LargeWrites) else None
     return DotRun(origin, first, writes, counters=Counters(store.definition), edits=edits or edits_of(store, writes))
 

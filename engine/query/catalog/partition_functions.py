@@ -55,7 +55,7 @@ class PartitionLookups(ObjectNames):
     def _table_of(self, name: str) -> Table | None:
         return self._source.dictionary.tables.get(name) or table_of_index(self._source.dictionary, name)
 
-    def _lineage(self, name: str) -> list[int]:
+    def _with_ancestors(self, name: str) -> list[int]:
         """The OIDs of a table or index and of its ancestors. A relation outside all trees has none."""
         names, first = [name], self._table_of(name)
         for one in names:
@@ -66,20 +66,20 @@ class PartitionLookups(ObjectNames):
 
     def pg_partition_root(self, oid: int) -> int | None:
         """The top of the tree."""
-        return next(reversed(self._lineage(self.relation(oid))), None)
+        return next(reversed(self._with_ancestors(self.relation(oid))), None)
 
     def pg_partition_ancestors(self, oid: int) -> list[tuple[int]]:
         """A relation and its ancestors."""
-        return [(one,) for one in self._lineage(self.relation(oid))]
+        return [(one,) for one in self._with_ancestors(self.relation(oid))]
 
     def pg_partition_tree(self, oid: int) -> list[tuple[int, int | None, bool, int]]:
         """The OID, the parent, whether it is a leaf, and the level of a relation and of each descendant."""
         name, dictionary = self.relation(oid), self._source.dictionary
-        if (top := self._table_of(name)) is None or not (depth := len(self._lineage(name))):
+        if (top := self._table_of(name)) is None or not (depth := len(self._with_ancestors(name))):
             return []
         tables = [(one, one.name) for one in subtree_of(dictionary, top)]
         rows = []
         for table, member in tables if name == top.name else index_subtree_of(dictionary, top, name):
-            own, *above = self._lineage(member)
+            own, *above = self._with_ancestors(member)
             rows.append((own, above[0] if above else None, table.partition_key is None, len(above) + 1 - depth))
         return rows

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 from exdbsql.engine.builds.builder import Rehearsal
 from exdbsql.engine.disk.spilled_map import SpilledMap
 from exdbsql.engine.mvcc.base.reservations import Reservations, SpilledReservations
-from exdbsql.engine.mvcc.dots.tallies import Counters
+from exdbsql.engine.mvcc.dots.pn_counters import Counters
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.commit_dots import edits_of
 from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex

@@ -19,7 +19,7 @@ from exdbsql.engine.log.unapplied import SALVAGE_HINT, describe
 from exdbsql.engine.mvcc.damaged_stores import make_unreadable
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.staged_batch import apply_spilled, is_ingested
-from exdbsql.engine.mvcc.tables.commit_dots import StoreDots
+from exdbsql.engine.mvcc.tables.commit_dots import TableDots
 from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.placement.sizes import added_bytes
@@ -120,7 +120,7 @@ def _needed_bytes(store: StoredTable, writes: Writes) -> int:
 
 
 def publish_around_damage(
-    database: "EngineState", position: int, changes: Changes, dots: Sequence[StoreDots], damage: DiskError
+    database: "EngineState", position: int, changes: Changes, dots: Sequence[TableDots], damage: DiskError
 ) -> None:
     """Apply rule 3 under the commit lock. The entry's node-local rows are published, because no snapshot has them."""
     version, sound = database.head[0] + 1, []
@@ -170,7 +170,7 @@ def halting(database: "EngineState", faults: type[Exception] = Exception) -> Ite
 
 
 def finish_publication(
-    database: "EngineState", version: int, position: int, changes: Changes, dots: Sequence[StoreDots]
+    database: "EngineState", version: int, position: int, changes: Changes, dots: Sequence[TableDots]
 ) -> None:
     """Complete the publication of `version` under rule 4, retrying after further interrupts."""
     while database.head != (version, position):
@@ -180,7 +180,7 @@ def finish_publication(
             continue
 
 
-def _finish(database: "EngineState", version: int, position: int, changes: Changes, dots: Sequence[StoreDots]) -> None:
+def _finish(database: "EngineState", version: int, position: int, changes: Changes, dots: Sequence[TableDots]) -> None:
     for store, _ in changes:
         store.changed_at = version
     for store, writes in changes:

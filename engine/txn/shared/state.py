@@ -27,7 +27,7 @@ from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.staged_batch import apply_spilled
 from exdbsql.engine.mvcc.subjects import subject_of
 from exdbsql.engine.mvcc.tables.catalog import Definitions, table_of
-from exdbsql.engine.mvcc.tables.commit_dots import LoggedRuns, StoreDots, as_logged, new_dots
+from exdbsql.engine.mvcc.tables.commit_dots import LoggedRuns, TableDots, as_logged, new_dots
 from exdbsql.engine.mvcc.tables.overlay import Overlay
 from exdbsql.engine.mvcc.tables.row_counts import RowCountsByDatabase
 from exdbsql.engine.mvcc.tables.row_ids import RowIds
@@ -245,7 +245,7 @@ class EngineState:
         self,
         changes: Changes,
         position: int,
-        dots: Sequence[StoreDots] | None = None,
+        dots: Sequence[TableDots] | None = None,
         merges: Sequence[Merge] = (),
         is_written: bool = False,
         committer: Transaction | None = None,
@@ -354,7 +354,7 @@ class EngineState:
 
     def new_dots(
         self, changes: Changes, time_us: int, predecessors: Mapping[StoredTable, StoredTable] | None = None
-    ) -> list[StoreDots]:
+    ) -> list[TableDots]:
         """Call `commit_dots.new_dots` for this node, after recording the late dots that the changes build on."""
         late = self.late_dots
         while late.runs and any(late.has_totals_for(store.distributed, writes) for store, writes in changes):

@@ -20,14 +20,14 @@ _LONGEST_CONDITION: Final = 64
 _ALL_ROWS: Final = all_of(())
 
 
-def _lineage(mark: str, labels: Sequence[str]) -> list[str]:
+def _prefix_terms(mark: str, labels: Sequence[str]) -> list[str]:
     """The terms from the empty path down to a path."""
     return list(accumulate((f"{one}." for one in labels[:_DEEPEST]), initial=mark))
 
 
 def _terms(path: Ltree) -> set[str]:
     labels = path.labels
-    return {*labels, *_lineage("<", labels)[1:], _lineage("=", labels)[-1]}
+    return {*labels, *_prefix_terms("<", labels)[1:], _prefix_terms("=", labels)[-1]}
 
 
 def _array_terms(paths: Array) -> set[str]:
@@ -35,7 +35,7 @@ def _array_terms(paths: Array) -> set[str]:
 
 
 def _below(labels: Sequence[str]) -> Search:
-    return Term(_lineage("<", labels)[-1]) if labels else _ALL_ROWS
+    return Term(_prefix_terms("<", labels)[-1]) if labels else _ALL_ROWS
 
 
 def _with_label(pattern: LabelPattern) -> Search:
@@ -78,9 +78,9 @@ _SEARCHES: Final[dict[str, Callable[..., Search]]] = {
     **_PATTERNS,
     # With an array as the operand, these two symbols stand for other operators.
     "<@": lambda path: _below(path.labels) if isinstance(path, Ltree) else _ALL_ROWS,
-    "@>": lambda path: any_of(map(Term, _lineage("=", path.labels))) if isinstance(path, Ltree) else _ALL_ROWS,
+    "@>": lambda path: any_of(map(Term, _prefix_terms("=", path.labels))) if isinstance(path, Ltree) else _ALL_ROWS,
 }
-_EQUALITY: Final = {"=": lambda path: Term(_lineage("=", path.labels)[-1])}
+_EQUALITY: Final = {"=": lambda path: Term(_prefix_terms("=", path.labels)[-1])}
 _COMMUTATORS: Final = {one: one for one in _PATTERNS}
 OPERATOR_CLASSES: Final = (
     OperatorClass("ltree_ops", "btree", "ltree", True),

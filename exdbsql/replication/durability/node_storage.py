@@ -65,7 +65,7 @@ log = logging.getLogger("exdbsql.cluster")
 SYNCHRONISED_S: Final = 1.0
 """A node that joins is synchronised within this time, in s, or else waits for others."""
 
-PATIENCE_S: Final = 30.0
+SAVE_TIMEOUT_S: Final = 30.0
 """For how long a commit waits, in s, until the state that a node has taken over is on its disk."""
 
 
@@ -345,7 +345,7 @@ class NodeStorage:
         begun = monotonic()
         while self._is_replaced and self.engine.redo is None:
             waited = monotonic() - begun
-            if self._is_over or waited > PATIENCE_S:
+            if self._is_over or waited > SAVE_TIMEOUT_S:
                 raise OperationalError(
                     "this commit and the state received from the cluster are not on this node's disk yet",
                     sqlstate=IO_ERROR,

@@ -221,12 +221,12 @@ class SessionCoordination(SessionLocks):
         store = self._engine.tables_by_id.get(table_id)
         if store is None:
             return
-        patience_s = FIRST_EXCLUSION_S
+        timeout_s = FIRST_EXCLUSION_S
         self.while_waiting = None if transaction.builds is None else transaction.builds.keep_alive
         try:
             self.await_writers(table_id)
-            while not self._lock_within(store, modes.SHARE_LOCK, patience_s):
-                patience_s = min(2 * patience_s, LONGEST_EXCLUSION_S)
+            while not self._lock_within(store, modes.SHARE_LOCK, timeout_s):
+                timeout_s = min(2 * timeout_s, LONGEST_EXCLUSION_S)
                 self.await_writers(table_id)
         finally:
             self.while_waiting = None

@@ -18,7 +18,7 @@ def test_repeating_a_refused_write_is_no_progress(monkeypatch):
 
     async def main():
         watch = work_watch.WorkWatch(SimpleNamespace(strand=Strand(), shortage_wait=wait), None)
-        watch._pulses = work_watch.PULSES_PER_TEST
+        watch._ticks = work_watch.TICKS_PER_TEST
 
         def write():
             watch._has_progressed()  # The next call has the answer of the disk.

@@ -11,7 +11,7 @@ from tiny_batches import stage_above
 import exdbsql
 from crash_images import copy_at_one_moment
 from exdbsql.engine.distributed.counter_merge import with_own_totals
-from exdbsql.engine.mvcc.dots.tallies import Tally, Total
+from exdbsql.engine.mvcc.dots.pn_counters import PnCounter, Total
 from exdbsql.engine.mvcc.tables import commit_dots
 from exdbsql.engine.mvcc.tables.commit_dots import edits_of
 from exdbsql.engine.placement import settings
@@ -153,17 +153,17 @@ def test_the_definition_follows_renames_and_partitions(start):
 
 
 @pytest.mark.parametrize(
-    "tally",
-    [7, b"\xc1", msgpack.packb([1]), Tally({}, (5, (1, 1))).to_bytes()]
+    "pn_counter",
+    [7, b"\xc1", msgpack.packb([1]), PnCounter({}, (5, (1, 1))).to_bytes()]
     + [
-        Tally({(1, 1): Total(1, amounts, 0, 0, ("0",))}).to_bytes()
+        PnCounter({(1, 1): Total(1, amounts, 0, 0, ("0",))}).to_bytes()
         for amounts in ((), ("NaN",), ("1e999999",), (1,), "1")
     ],
 )
-def test_malformed_totals_are_refused(start, tally):
+def test_malformed_totals_are_refused(start, pn_counter):
     hub, site, _ = start()
     with pytest.raises(ProtocolError, match="malformed totals"):
-        send(site, hub, alter=lambda change: (*change[:4], tally))
+        send(site, hub, alter=lambda change: (*change[:4], pn_counter))
 
 
 @pytest.mark.parametrize(
@@ -181,10 +181,10 @@ def test_a_confined_sender_changes_only_its_own_totals(start, altered):
     run(site, SELL)
 
     def confined(change):
-        tally = Tally.of(change[2:])
-        foreign, own = tally.totals.items()
-        tally = tally._replace(totals=altered(*foreign) | dict([own]), edit=(1, own[0]))
-        change = 1, (1, "a", 1000), *change[2:4], tally.to_bytes()
+        pn_counter = PnCounter.of(change[2:])
+        foreign, own = pn_counter.totals.items()
+        pn_counter = pn_counter._replace(totals=altered(*foreign) | dict([own]), edit=(1, own[0]))
+        change = 1, (1, "a", 1000), *change[2:4], pn_counter.to_bytes()
         return with_own_totals(hub.session.engine.tables["t"], change, change[2].__eq__, 1, may_delete=False)
 
     send(site, hub, alter=confined)
@@ -297,9 +297,9 @@ def test_a_node_finds_the_same_edits_ahead_as_in_its_commit(tmp_path, monkeypatc
     stage_above(monkeypatch, 20)
     matches, dot_run = [], commit_dots.dot_run
 
-    def compared(store, origin, first, writes, lineage):
+    def compared(store, origin, first, writes, provenance):
         matches.append(writes.proven_edits() == edits_of(store, writes))
-        return dot_run(store, origin, first, writes, lineage)
+        return dot_run(store, origin, first, writes, provenance)
 
     with nodes(tmp_path, (1, 0), TABLE.format("int", ""), is_disk=True) as made:
         run(made.connect(0), "ALTER CLUSTER UPGRADE")
@@ -348,7 +348,7 @@ def test_a_large_commit_in_the_log_counts_once_if_its_record_is_lost(tmp_path, m
 
 
 @pytest.mark.slow
-def test_a_restart_restores_the_lineage_of_a_large_commit_in_the_log(tmp_path, monkeypatch):
+def test_a_restart_restores_the_provenance_of_a_large_commit_in_the_log(tmp_path, monkeypatch):
     stage_above(monkeypatch, 20)
     schema = "CREATE TABLE r (id int); CREATE DISTRIBUTED TABLE t (id int PRIMARY KEY, name text, n int)"
     with nodes(tmp_path, (1, 0), schema, is_disk=True) as made:

@@ -67,13 +67,13 @@ def test_an_absent_mount(archive, monkeypatch, absence):
     mount(archive, remote)
     with archive.connect() as con:
         archive.write(con, CREATE, INSERT)
-        monkeypatch.setattr(stores.Store, "put", down if absence == "read-only" else PUT)
+        monkeypatch.setattr(stores.ObjectStore, "put", down if absence == "read-only" else PUT)
         mount(archive, local)
         con.execute("INSERT INTO t VALUES (2)")
         eventually(lambda: archive.status(con).gap_end if absence == "long" else archive.status(con).failures > 2)
         mount(archive, remote)
         eventually(lambda: absence == "long" or "hole" not in (archive.status(con).last_error or ""))
-        monkeypatch.setattr(stores.Store, "put", PUT)
+        monkeypatch.setattr(stores.ObjectStore, "put", PUT)
         con.execute("INSERT INTO t VALUES (3)")
     assert archive.restored() == [1, 2, 3]
     assert len(exdbsql.verify(archive.path).warnings) == any(local.iterdir()) == (absence == "long")

@@ -13,7 +13,7 @@ from exdbsql.archive import archiver, restore, shipping
 from exdbsql.archive.layout import list_series
 from exdbsql.archive.reading import parse_time
 from exdbsql.archive.retention import expired
-from exdbsql.backup.stores import Store, open_store
+from exdbsql.backup.stores import ObjectStore, open_store
 from exdbsql.engine.durability import history_replay
 from exdbsql.engine.history import recorder, writer
 from exdbsql.engine.placement.settings import StorageSettings
@@ -23,7 +23,7 @@ from waiting import eventually
 
 CREATE = "CREATE TABLE t (id serial PRIMARY KEY)"
 INSERT = "INSERT INTO t DEFAULT VALUES"
-PUT = Store.put
+PUT = ObjectStore.put
 
 
 def down(*arguments, **options):
@@ -135,7 +135,7 @@ def test_a_store_that_stays_down_leaves_a_gap_that_expires(archive, monkeypatch)
     monkeypatch.setattr(recorder, "TRIM_S", 0)
     with archive.connect(history_limit=50_000) as con:
         archive.write(con, CREATE, INSERT)
-        monkeypatch.setattr(Store, "put", down)
+        monkeypatch.setattr(ObjectStore, "put", down)
         before_gap = archive.objects("*")
         con.execute("INSERT INTO t SELECT generate_series(2, 20000)")
         within = datetime.now(UTC)
@@ -144,7 +144,7 @@ def test_a_store_that_stays_down_leaves_a_gap_that_expires(archive, monkeypatch)
         status = database_status(con._session._database)
         assert (status.archive.lag_s > 0, status.archive.gap_end) == (True, None)
         assert b"archive_gaps_total 1" in exposition(status)
-        monkeypatch.setattr(Store, "put", PUT)
+        monkeypatch.setattr(ObjectStore, "put", PUT)
         eventually(lambda: archive.status(con).gap_end and not archive.status(con).is_failing)
     with pytest.raises(exdbsql.OperationalError, match="has a gap there"):
         archive.restored(to=within)
@@ -159,8 +159,8 @@ def test_a_hung_store_stops_neither_commits_nor_closing(archive, monkeypatch):
     hangs, released = threading.Event(), threading.Event()
     with monkeypatch.context() as patch, archive.connect() as con:
         archive.write(con, CREATE)
-        patch.setattr(archiver, "PATIENCE_S", 0.1)
-        patch.setattr(Store, "put", lambda *given, **more: (PUT(*given, **more), hangs.set(), released.wait()))
+        patch.setattr(archiver, "PROGRESS_TIMEOUT_S", 0.1)
+        patch.setattr(ObjectStore, "put", lambda *given, **more: (PUT(*given, **more), hangs.set(), released.wait()))
         con.execute(INSERT)
         eventually(hangs.is_set)
         con.execute(INSERT)
@@ -174,7 +174,7 @@ def test_closing_waits_while_one_large_object_makes_progress(archive, monkeypatc
 
     def slowly(chunks):
         for chunk in chunks:
-            clock[0] += archiver.PATIENCE_S / 4
+            clock[0] += archiver.PROGRESS_TIMEOUT_S / 4
             time.sleep(0.02)
             yield chunk
 
@@ -182,7 +182,9 @@ def test_closing_waits_while_one_large_object_makes_progress(archive, monkeypatc
     monkeypatch.setattr(shipping, "BLOCK_BYTES", 1000)
     with archive.connect(None) as con:
         archive.write(con, CREATE)
-        monkeypatch.setattr(Store, "put", lambda store, name, chunks, **more: PUT(store, name, slowly(chunks), **more))
+        monkeypatch.setattr(
+            ObjectStore, "put", lambda store, name, chunks, **more: PUT(store, name, slowly(chunks), **more)
+        )
         con.execute("INSERT INTO t SELECT generate_series(1, 3000)")
     assert len(archive.restored()) == 3000
 
@@ -259,10 +261,10 @@ def test_sql_shows_a_failing_archive(archive, monkeypatch):
         split_part(name, '.', 2) FROM pg_stat_archiver, pg_ls_archive_statusdir()"""
     with archive.connect() as con:
         archive.write(con, CREATE)
-        monkeypatch.setattr(Store, "put", down)
+        monkeypatch.setattr(ObjectStore, "put", down)
         con.execute(INSERT)
         eventually(lambda: con.execute(query).fetchall() == [("on", True, True, "ready")])
-        monkeypatch.setattr(Store, "put", PUT)
+        monkeypatch.setattr(ObjectStore, "put", PUT)
         eventually(lambda: con.execute(query).fetchall() == [("on", True, False, "done")])
         con.execute("SELECT pg_stat_reset_shared('archiver')")
         assert con.execute("SELECT failed_count, last_failed_time FROM pg_stat_archiver").fetchall() == [(0, None)]

@@ -132,6 +132,6 @@ def test_each_node_writes_its_own_also_without_a_quorum(tmp_path, monkeypatch):
             with made.connect(node) as con:
                 assert con.execute("SELECT name, l.* FROM t, l").fetchall() == [("one", node)]
         monkeypatch.setattr(Replica, "checkpoint", lambda _: None)
-        monkeypatch.setattr(checkpoints, "REQUEST_PATIENCE_S", 0.1)
+        monkeypatch.setattr(checkpoints, "REQUEST_TIMEOUT_S", 0.1)
         with made.connect(0) as con:
             assert state(con, "CHECKPOINT") == "55000"

@@ -15,7 +15,7 @@ from exdbsql.engine.database import Database
 from exdbsql.engine.distributed.shipments import form_of
 from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.engine.query.runtime.digests import table_digest
-from exdbsql.replication.exchange_store import ClusterExchangeStore
+from exdbsql.replication.distributed_tables import EngineTables
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error, ProtocolError
 from exdbsql.schema.types.codec import pack_rows
@@ -84,7 +84,7 @@ def node() -> tuple[Database, ExchangeCoordinator, DeadEnd]:
     engine = Database(Dictionary().with_all(parse_ddl(SCHEMA)), node_id=0)
     engine.enter_cluster(0, 5)
     line = DeadEnd()
-    return engine, ExchangeCoordinator(0, 7, ClusterExchangeStore(engine.exchange), line), line
+    return engine, ExchangeCoordinator(0, 7, EngineTables(engine.exchange), line), line
 
 
 def nonsense(rng: Random, names: list[str], forms: list[str]) -> Frame:

@@ -48,7 +48,7 @@ def await_decisions(made, node, count=10):
 
 
 def eligible(runtime):
-    fit = list(filter(runtime.replica.core.health.judge.is_fit, range(3)))
+    fit = list(filter(runtime.replica.core.health.detector.is_fit, range(3)))
     return runtime.placement._eligible(fit, time.monotonic())
 
 

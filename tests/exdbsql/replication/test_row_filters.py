@@ -10,7 +10,7 @@ import pytest
 import exdbsql
 from exdbsql.common.address import Address
 from exdbsql.database.exchange_schedule import ExchangeSchedule
-from exdbsql.replication.exchange_store import ClusterExchangeStore
+from exdbsql.replication.distributed_tables import EngineTables
 from exdbsql.schema.threads.steps import BLOCKED
 from exdbsql.server.service import SqlService
 from waiting import DEADLINE_S
@@ -140,7 +140,7 @@ def test_an_eviction_is_listed_and_can_be_cancelled(made, hub, monkeypatch):
             yield BLOCKED
 
     has_begun = threading.Event()
-    monkeypatch.setattr(ClusterExchangeStore, "plan_eviction", lambda *arguments: stalled)
+    monkeypatch.setattr(EngineTables, "plan_eviction", lambda *arguments: stalled)
     with ThreadPoolExecutor() as pool:
         running = pool.submit(hub.execute, "EVICT p WHERE at < now() RECEIVED BY 1")
         assert has_begun.wait(DEADLINE_S)

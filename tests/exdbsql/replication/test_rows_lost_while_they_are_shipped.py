@@ -18,7 +18,7 @@ from exdbsql.cluster.transport.wire import Frame
 from exdbsql.engine.database import Database
 from exdbsql.engine.mvcc.dots.version_vectors import Dots
 from exdbsql.engine.query.dictionary import Dictionary
-from exdbsql.replication.exchange_store import ClusterExchangeStore
+from exdbsql.replication.distributed_tables import EngineTables
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ClusterError, Error
 from tests.row_writes import writing
@@ -32,7 +32,7 @@ class Node:
     def __init__(self, node_id: int, post: deque[tuple[int, int, Frame]]) -> None:
         self.node_id = node_id
         self.engine = Database(SCHEMA, node_id=node_id, debug=True)
-        self.coordinator = ExchangeCoordinator(node_id, 1, ClusterExchangeStore(self.engine.exchange), self)
+        self.coordinator = ExchangeCoordinator(node_id, 1, EngineTables(self.engine.exchange), self)
         self.results: list[object] = []
         self._post = post
 

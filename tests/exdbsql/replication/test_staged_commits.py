@@ -322,20 +322,20 @@ def test_a_long_apply_keeps_the_leader_and_the_locks(made, monkeypatch, stalls_l
     leader, holders = made.node(0).status().leader, [made.connect(one) for one in range(3)]
     for number, holder in enumerate(holders):
         holder.execute(f"SELECT pg_advisory_lock({number})")
-    terms, resume, pulse = set(), threading.Event(), WorkWatch.pulse
+    terms, resume, watchdog_tick = set(), threading.Event(), WorkWatch.watchdog_tick
 
     def counting(watch):
-        pulse(watch)
-        if watch._pulses:
+        watchdog_tick(watch)
+        if watch._ticks:
             terms.add(watch._ready_loop.replica.core.term)
-        if watch._pulses > 35:  # longer than an election timeout
+        if watch._ticks > 35:  # longer than an election timeout
             terms.update(made.node(one).status().term for one in range(3))
             resume.set()
 
     for node_id, database in made.databases.items():
         if (node_id == leader) is stalls_leader:
             strand, apply = made.node(node_id)._machine.strand, database.engine.apply_write_set
-            strand.pulse = partial(counting, strand.pulse.__self__)
+            strand.watchdog_tick = partial(counting, strand.watchdog_tick.__self__)
             database.engine.apply_write_set = lambda *given, apply=apply: resume.wait(DEADLINE_S) and apply(*given)
     holders[leader].execute(LOAD)
     assert count(made) == ROWS
@@ -387,10 +387,10 @@ def test_a_short_entry_that_finishes_a_move_keeps_the_heartbeats(tmp_path, monke
     monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings(budget=100_000))
     monkeypatch.setattr(Placement, "_move_next", lambda _: DEADLINE_S)  # The thread makes no progress.
     with nodes(tmp_path, ranks=(1,), is_disk=True) as made:
-        con, engine, pulsed = made.connect(0), made.databases[0].engine, threading.Event()
-        move_now, made.node(0)._machine.strand.pulse = engine.placement.move_now, pulsed.set
+        con, engine, ticked = made.connect(0), made.databases[0].engine, threading.Event()
+        move_now, made.node(0)._machine.strand.watchdog_tick = engine.placement.move_now, ticked.set
         seen = []
-        engine.placement.move_now = lambda one: (pulsed.clear(), seen.append(pulsed.wait(DEADLINE_S)), move_now(one))
+        engine.placement.move_now = lambda one: (ticked.clear(), seen.append(ticked.wait(DEADLINE_S)), move_now(one))
         for key in range(20):
             con.execute(f"INSERT INTO t VALUES ({key}, '{key}' || repeat('x', 10000))")
         assert seen == [True] and engine.table("t").is_on_disk

@@ -10,7 +10,7 @@ import pytest
 import exdbsql
 from exdbsql.common.cancellation import BUSY, Cancellation
 from exdbsql.scheduling import time_slices
-from exdbsql.scheduling.time_slices import PATIENCE_S, Task, choose
+from exdbsql.scheduling.time_slices import YIELD_TIMEOUT_S, Task, choose
 from exdbsql.schema.threads.preemption import preempted
 from exdbsql.server.service import RESERVED_CONNECTIONS
 from waiting import DEADLINE_S, eventually
@@ -191,8 +191,8 @@ def test_statements_that_have_not_paused_delay_the_next_one_for_a_limited_time()
     *overdue, new = every = tasks((2, 2, 1), (2, 2, 1), (0, 0, 0))
     for task in overdue:
         task.is_paused, task.is_overdue = False, True
-    assert not choose(every, False, PATIENCE_S)
-    assert set(choose(every, False, 2 * PATIENCE_S)) == {new}
+    assert not choose(every, False, YIELD_TIMEOUT_S)
+    assert set(choose(every, False, 2 * YIELD_TIMEOUT_S)) == {new}
 
 
 @pytest.mark.parametrize(

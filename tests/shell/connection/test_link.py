@@ -113,7 +113,7 @@ def test_ctrl_c_cancels_the_statement_and_keeps_the_connection(server, link):
 
 def test_ctrl_c_where_the_statement_does_not_end(server, link, monkeypatch):
     """A commit cannot be cancelled, nor can a stop() that waits for other nodes; what they do stands."""
-    monkeypatch.setattr("exdbsql.shell.connection.link._PATIENCE_SECONDS", 0)
+    monkeypatch.setattr("exdbsql.shell.connection.link._CANCEL_TIMEOUT_S", 0)
     told, asked, pressed = [], SimpleQueue(), []
 
     def wait_and_press(futures, timeout):

@@ -10,13 +10,13 @@ from exdbsql.schema.distribution.knowledge import Knowledge
 _passed_on = Knowledge.passed_on
 
 BUGS = {
-    "dots have no lineage": (version_vectors, "next_dot", lambda origin, counter, *_: (origin, counter)),
-    "updates drop the lineage": (
+    "dots have no provenance": (version_vectors, "next_dot", lambda origin, counter, *_: (origin, counter)),
+    "updates drop the provenance": (
         version_vectors,
         "next_dot",
         lambda origin, counter, former, new: (origin, counter, new) if new and not former else (origin, counter),
     ),
-    "updates begin a lineage": (version_vectors, "next_dot", lambda origin, counter, *_: (origin, counter, counter)),
+    "updates begin a provenance": (version_vectors, "next_dot", lambda origin, counter, *_: (origin, counter, counter)),
     "received versions begin no branch": (version_vectors, "is_written_on", lambda *_: True),
     "a branch does not know its base": (version_vectors, "_BRANCH_REACH", 0),
     "merges are not recorded": (row_merge, "are_separate_writes", lambda *_: False),

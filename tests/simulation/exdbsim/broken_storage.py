@@ -9,17 +9,17 @@ from exdbsql.cluster.exchange.coordinator import ExchangeCoordinator
 from exdbsql.engine.distributed.exchange_log import ExchangeLog
 from exdbsql.engine.durability.replay import Replay
 from exdbsql.engine.log.redo import Redo
+from exdbsql.replication.distributed_tables import EngineTables
 from exdbsql.replication.durability.in_doubt_recovery import InDoubtRecovery
 from exdbsql.replication.durability.node_local_writes import LocalWriteTokens
 from exdbsql.replication.durability.node_storage import NodeStorage
-from exdbsql.replication.exchange_store import ClusterExchangeStore
 
 # ---- R11: what was said to be prepared ----
 
 
 def prepared_before_it_is_synced() -> AbstractContextManager[object]:
     """A target says that it has prepared when that is written, and not on the disk yet."""
-    return patch.object(ClusterExchangeStore, "keep", lambda self, operation: self._exchange.keep(operation))
+    return patch.object(EngineTables, "keep", lambda self, operation: self._exchange.keep(operation))
 
 
 def prepared_is_forgotten() -> AbstractContextManager[object]:
@@ -65,6 +65,4 @@ def own_part_is_not_in_snapshots() -> AbstractContextManager[object]:
 
 def shipped_before_it_is_synced() -> AbstractContextManager[object]:
     """Others have rows by dots that a crash takes back."""
-    return patch.object(
-        ClusterExchangeStore, "read_changes", lambda self, *wanted: self._exchange.read_changes(*wanted)
-    )
+    return patch.object(EngineTables, "read_changes", lambda self, *wanted: self._exchange.read_changes(*wanted))

@@ -22,7 +22,7 @@ from exdbsql.engine.database import Database
 from exdbsql.engine.distributed.prepared_exchange import SETTLED_HERE
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots.version_vectors import Dot, covers, node_of, resolution_origin
-from exdbsql.engine.mvcc.tables.commit_dots import StoreDots
+from exdbsql.engine.mvcc.tables.commit_dots import TableDots
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.commits import Changes
 
@@ -96,7 +96,7 @@ class DotLedger:
         publish = engine.publish
 
         def watched(
-            changes: Changes, position: int, dots: Sequence[StoreDots] | None = None, *redo: Any, **more: Any
+            changes: Changes, position: int, dots: Sequence[TableDots] | None = None, *redo: Any, **more: Any
         ) -> None:
             touched = _touched(changes, dots or ())
             before = [
@@ -226,7 +226,7 @@ class DotLedger:
                 )
 
 
-def _touched(changes: Changes, dots: Sequence[StoreDots]) -> dict[StoredTable, dict[Key, None]]:
+def _touched(changes: Changes, dots: Sequence[TableDots]) -> dict[StoredTable, dict[Key, None]]:
     """The rows of DISTRIBUTED tables that are changed, or get another dot; in order, so that the ledger is the same in each run."""
     touched: dict[StoredTable, dict[Key, None]] = {}
     for store, writes in changes:

@@ -9,7 +9,7 @@ from exdbsim.checks import Violation
 from exdbsim.dot_ledger import DotLedger, Place
 from exdbsql.engine.database import Database
 from exdbsql.engine.txn.certifying.write_set import key_from_wire
-from exdbsql.replication.exchange_store import ClusterExchangeStore
+from exdbsql.replication.distributed_tables import EngineTables
 from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.distribution.shipment import TableShipment
 from exdbsql.schema.threads.steps import Steps
@@ -18,7 +18,7 @@ Finished = Callable[[str, bool], None]
 """Is told what became of a prepared operation."""
 
 
-class CheckedStore(ClusterExchangeStore):
+class CheckedStore(EngineTables):
     """Tells the world what becomes of prepared operations, and the ledger of dots what they bring."""
 
     def __init__(
@@ -65,7 +65,7 @@ class CheckedStore(ClusterExchangeStore):
     def _checked_finish(self, operation: str, commit: bool) -> Steps[None]:
         pending = self._exchange._pending.get(operation)
         expected = self._open.get(operation, []) if pending is not None and commit else []
-        steps = ClusterExchangeStore.finish(self, operation, commit)
+        steps = EngineTables.finish(self, operation, commit)
         while True:
             self._ledger.incoming = self._incoming.get(operation, {})
             try:

@@ -22,7 +22,7 @@ from exdbsql.cluster.host.apply_wait import ApplyWait
 from exdbsql.cluster.host.current_reads import LEASE_MS
 
 HEALTH = {"stall_ms": 3000, "leader_timeout_ms": 1000}
-PULSE_MS = 50
+WATCHDOG_TICK_MS = 50
 STATUS_MS = 100
 FOREVER_MS = 10**9
 
@@ -88,7 +88,7 @@ class TimedHost(SimulatedHost):
         """Suspend the fiber. A change of the node's condition ends the wait."""
         world, condition, end = self.world, self.condition, self.world.now + duration_ms
         while world.now < end and self.condition is condition:
-            world.at(min(PULSE_MS, end - world.now), self.fiber.switch)
+            world.at(min(WATCHDOG_TICK_MS, end - world.now), self.fiber.switch)
             self.fiber.parent.switch()
             self.has_stepped |= progresses
         self.has_stepped = True
@@ -118,9 +118,9 @@ class TimedHost(SimulatedHost):
             self.wait(condition.apply_ms, condition.apply_progresses)
         return apply(index, origin, command)
 
-    def pulse(self):
+    def watchdog_tick(self):
         world = self.world
-        world.at(PULSE_MS, self.pulse)
+        world.at(WATCHDOG_TICK_MS, self.watchdog_tick)
         if self.is_busy and not self.is_frozen and self.seen_ms == self._core.clock_ms:
             has_stepped, self.has_stepped = self.has_stepped, False
             for to, message in self._replica.while_working(world.clock(self.node), has_stepped):
@@ -184,7 +184,7 @@ class TimedWorld(FenceWorld, Leases):
     def tick(self, node, incarnation):
         host = self.hosts[node.id]
         host.run(host.tick)
-        host.pulse()
+        host.watchdog_tick()
 
     def when_awake(self, node, action):
         self.hosts[node.id].run(action)

@@ -1,4 +1,4 @@
-"""The leader's judgement of the members' health (R19).
+"""The leader's failure detector for members that are connected, but slow, stalled or damaged (R19).
 
 A sick node may be unable to report itself, so the leader also looks at acknowledgements. Lag is measured against the
 commit index, and the speed of a disk against those of a quorum. If all nodes are slow, none is therefore sick.
@@ -43,7 +43,7 @@ TRANSFER_MS: Final = 2000
 """The interval between a sick leader's attempts to hand over. It takes no proposals during an attempt."""
 
 
-class Judge:
+class GrayFailureDetector:
     """Judges the connected members while this node leads.
 
     Attributes:

@@ -26,8 +26,8 @@ PAUSE_S: Final = 0.02
 """The interval at which the status looks whether the commit lock is free."""
 
 
-class ClusterExchangeStore:
-    """The :class:`~exdbsql.cluster.state_machine.ExchangeStore` over an engine.
+class EngineTables:
+    """The :class:`~exdbsql.cluster.state_machine.DistributedTables` over an engine.
 
     Args:
         exchange: the engine's part.

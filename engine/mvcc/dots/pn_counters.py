@@ -1,12 +1,12 @@
 """The totals behind the counter columns of a row (R10 i in docs/internals/consensus.md).
 
-A *tally* is stored and shipped as the third field of the row's dot. It has one total for each *run*, a series of changes
-that one origin has made while it kept the row. The dot of the first change names the run.
+A *PN-counter* is stored and shipped as the third field of the row's dot. It has one total for each *run*, a series of
+changes that one origin has made while it kept the row. The dot of the first change names the run.
 
 1. Only the origin changes a total. Of two copies, the one with the later version counts.
 2. A node continues a run only while it keeps the row. A row that returns may carry an outdated total.
 3. A delete clears the totals that it has seen. A counter is the sum of its totals, less their cleared amounts.
-4. An *edit* is an insert, a delete, or a change of another column. A tally names the edit that made the row.
+4. An *edit* is an insert, a delete, or a change of another column. A PN-counter names the edit that made the row.
 """
 
 import re
@@ -64,12 +64,12 @@ class Total(NamedTuple):
         return self if cleared == self.cleared else Total(*self[:2], self.overrides + 1, self.version, cleared)
 
 
-class Tally(NamedTuple):
+class PnCounter(NamedTuple):
     """The state of one row or tombstone.
 
     Attributes:
         edit: the version and the run of the edit.
-        rulings: the number of resolved conflicts. It orders two tallies that have seen each other's edit.
+        rulings: the number of resolved conflicts. It orders two PN-counters that have seen each other's edit.
         open_run: the run that this node may continue. A receiver ignores it.
     """
 
@@ -79,19 +79,19 @@ class Tally(NamedTuple):
     open_run: Run = NO_RUN
 
     @staticmethod
-    def of(dot: Dot | None) -> "Tally":
-        """Return the tally of a stored dot. Only a dot that replaces a damaged one has none."""
+    def of(dot: Dot | None) -> "PnCounter":
+        """Return the PN-counter of a stored dot. Only a dot that replaces a damaged one has none."""
         if dot is None or len(dot) == 2:
-            return Tally({})
+            return PnCounter({})
         totals, *rest = msgpack.unpackb(dot[2], use_list=False)
-        return Tally({run: Total(*total) for run, total in totals}, *rest)
+        return PnCounter({run: Total(*total) for run, total in totals}, *rest)
 
     def to_bytes(self) -> bytes:
-        """Return the third field of a dot. It is longer than a lineage, and its first byte is below 255."""
+        """Return the third field of a dot. It is longer than a provenance, and its first byte is below 255."""
         return bytes(msgpack.packb([list(self.totals.items()), *self[1:]]))
 
-    def has_seen_edit(self, other: "Tally") -> bool:
-        """Whether this tally includes the edit of another."""
+    def has_seen_edit(self, other: "PnCounter") -> bool:
+        """Whether this PN-counter includes the edit of another."""
         version, run = other.edit
         return version <= (self.totals[run].version if run in self.totals else 0)
 
@@ -100,8 +100,8 @@ class Tally(NamedTuple):
         totals = self.totals.values()
         return EXACT.subtract(_sum(one.amounts[number] for one in totals), _sum(one.cleared[number] for one in totals))
 
-    def deleted(self) -> "Tally":
-        """Return the tally with all totals cleared."""
+    def deleted(self) -> "PnCounter":
+        """Return the PN-counter with all totals cleared."""
         return self._replace(totals={run: total.deleted() for run, total in self.totals.items()})
 
 
@@ -123,53 +123,61 @@ class Counters:
 
     def next_dot(self, origin: int, counter: int, former: Dot | None, row: Row | None, is_edit: bool) -> Dot:
         """Return the dot of a local change. It may be called again after that dot was stored."""
-        tally = Tally.of(former)
-        run = tally.open_run if tally.open_run[0] == origin and tally.open_run in tally.totals else (origin, counter)
-        total = tally.totals.get(run, Total(0, self.zeros, 0, 0, self.zeros))
+        pn_counter = PnCounter.of(former)
+        run = (
+            pn_counter.open_run
+            if pn_counter.open_run[0] == origin and pn_counter.open_run in pn_counter.totals
+            else (origin, counter)
+        )
+        total = pn_counter.totals.get(run, Total(0, self.zeros, 0, 0, self.zeros))
         decreases = (
-            EXACT.subtract(tally.value(number), row[at]) if row and _is_finite(row[at]) else "0"
+            EXACT.subtract(pn_counter.value(number), row[at]) if row and _is_finite(row[at]) else "0"
             for number, at in enumerate(self._positions)
         )
-        totals = {**tally.totals, run: Total(counter, _minus(total.amounts, decreases), *total[2:])}
-        made = Tally(totals, (counter, run) if is_edit else tally.edit, tally.rulings, run)
+        totals = {**pn_counter.totals, run: Total(counter, _minus(total.amounts, decreases), *total[2:])}
+        made = PnCounter(totals, (counter, run) if is_edit else pn_counter.edit, pn_counter.rulings, run)
         return origin, counter, (made if row else made.deleted()).to_bytes()
 
-    def with_values(self, row: Row, tally: Tally) -> Row:
-        """Return a row with the counters of a tally. Raises DataError 22003."""
+    def with_values(self, row: Row, pn_counter: PnCounter) -> Row:
+        """Return a row with the counters of a PN-counter. Raises DataError 22003."""
         values = list(row)
-        for number, at in enumerate(self._positions if tally.totals else ()):
+        for number, at in enumerate(self._positions if pn_counter.totals else ()):
             if _is_finite(row[at]):
-                column, value = self._table.columns[at], tally.value(number)
+                column, value = self._table.columns[at], pn_counter.value(number)
                 if (limits := column.type.integer_range) and not limits[0] <= value <= limits[1]:
                     message = f'counter "{column.name}" of table {self._table.name} is out of range for {column.type}'
                     raise DataError(message, sqlstate=NUMERIC_VALUE_OUT_OF_RANGE)
                 values[at] = column.type.coerce(int(value) if limits else row[at] if row[at] == value else value)
         return tuple(values)
 
-    def dropped(self, row: Row, former: Tally, tally: Tally) -> Row | None:
-        """Return `row` with the amounts that were cleared between two tallies of one edit, if there are any."""
+    def dropped(self, row: Row, former: PnCounter, pn_counter: PnCounter) -> Row | None:
+        """Return `row` with the amounts that were cleared between two PN-counters of one edit, if there are any."""
         values = list(row)
-        for number, at in enumerate(self._positions if former.edit == tally.edit else ()):
-            after, before = (_sum(total.cleared[number] for total in one.totals.values()) for one in (tally, former))
+        for number, at in enumerate(self._positions if former.edit == pn_counter.edit else ()):
+            after, before = (
+                _sum(total.cleared[number] for total in one.totals.values()) for one in (pn_counter, former)
+            )
             values[at] = EXACT.subtract(after, before)
         return tuple(values) if any(values[at] for at in self._positions) else None
 
-    def received(self, dot: Dot) -> Tally:
-        """Return the tally of a dot from another node. Raises ProtocolError."""
+    def received(self, dot: Dot) -> PnCounter:
+        """Return the PN-counter of a dot from another node. Raises ProtocolError."""
         try:
-            tally = Tally.of(dot)
-            version, (origin, first) = tally.edit
-            numbers, amounts = [version, origin, first, tally.rulings], list[Amounts]()
-            for (origin, first), total in tally.totals.items():
+            pn_counter = PnCounter.of(dot)
+            version, (origin, first) = pn_counter.edit
+            numbers, amounts = [version, origin, first, pn_counter.rulings], list[Amounts]()
+            for (origin, first), total in pn_counter.totals.items():
                 numbers += origin, first, total.version, total.overrides, total.cleared_at
                 amounts += total.amounts, total.cleared
             if (
                 all(type(one) is int and 0 <= one < 1 << 63 for one in numbers)
-                and all(type(one) is tuple for one in (tally.edit, tally.edit[1], *tally.totals, *amounts))
+                and all(
+                    type(one) is tuple for one in (pn_counter.edit, pn_counter.edit[1], *pn_counter.totals, *amounts)
+                )
                 and all(len(one) == len(self.zeros) and all(map(_AMOUNT.fullmatch, one)) for one in amounts)
-                and tally.has_seen_edit(tally)
+                and pn_counter.has_seen_edit(pn_counter)
             ):
-                return tally._replace(open_run=NO_RUN)
+                return pn_counter._replace(open_run=NO_RUN)
         except (TypeError, ValueError):
             pass
         raise ProtocolError(f"received malformed totals for the counters of table {self._table.name}")
