@@ -12,7 +12,7 @@ import exdbsql
 from exdbsql.common.shared_socket import FOLDER_VARIABLE
 from exdbsql.daemon.config import NodeConfig, load_config
 from exdbsql.daemon.environment import _keys, _variable
-from exdbsql.integrations.sqlalchemy.targets import target_of
+from exdbsql.integrations.sqlalchemy.dialect import target_of
 from exdbsql.metrics.embedded import serve_http
 from exdbsql.schema.files.local_paths import local_path
 from exdbsql.shell.cli import main

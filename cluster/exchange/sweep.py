@@ -1,6 +1,6 @@
 """The origin of a sweep, which runs periodically while a node has tombstones.
 
-It collects the inventories of the connected members. engine/distributed/clearances.py decides which tombstones go.
+It collects the inventories of the connected members. engine/distributed/tombstones.py decides which tombstones go.
 """
 
 from collections.abc import Sequence

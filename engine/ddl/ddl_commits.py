@@ -35,8 +35,7 @@ from exdbsql.engine.mvcc.tables.commit_dots import TableDots
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import commits
 from exdbsql.engine.txn.altering.catalogs import PrivateCatalog
-from exdbsql.engine.txn.altering.ddl_parts import without_parts
-from exdbsql.engine.txn.altering.resolved_ddl import ResolvedDdl, TableChange
+from exdbsql.engine.txn.altering.resolved_ddl import ResolvedDdl, TableChange, without_parts
 from exdbsql.engine.txn.certifying import certification
 from exdbsql.engine.txn.certifying.certification import REWRITTEN, WINDOW, CertificationHistory, certify, too_old
 from exdbsql.engine.txn.certifying.index_keys import CostlyKeys, IndexKeys

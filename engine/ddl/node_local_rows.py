@@ -1,23 +1,28 @@
 """Converts LOCAL and DISTRIBUTED rows when a node installs another node's definitions.
 
 A node that catches up from a snapshot has not seen the DDL between its old and new definitions. The layouts of its
-tables give the exact conversion (:mod:`exdbsql.engine.ddl.layouts`). Without them, names are the only evidence
-(:mod:`exdbsql.engine.ddl.unrecorded_ddl`). Rows that fit no table are discarded, with the rows that reference them.
+tables give the exact conversion (:mod:`exdbsql.engine.ddl.layouts`). Without them, names are the only evidence.
+Rows that fit no table are discarded, with the rows that reference them.
 Every outcome but the exact one is reported as `DoubtfulRows`, before any row changes.
 
 A node that discards DISTRIBUTED rows takes a new origin. Otherwise, other nodes would mistake its new changes for ones
 they have seen (R10).
+
+Tables and columns are matched by name where no layouts connect two dictionaries. That is the case below feature level
+3, and for the definitions of another cluster. A match is only an assumption, so it is reported, and the original
+rows are saved.
 """
 
 import hashlib
 from collections.abc import Collection, Iterable
 from contextlib import suppress
+from dataclasses import replace
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from exdbsql.engine.ddl.definition_changes import checked_indexes, needs_rebuild
+from exdbsql.engine.ddl.alterations import first_values
+from exdbsql.engine.ddl.definition_changes import checked_indexes, needs_rebuild, refuse_by_rows
 from exdbsql.engine.ddl.dropped_rows import dropped_rows
 from exdbsql.engine.ddl.layouts import layout_after, mapping_between
-from exdbsql.engine.ddl.unrecorded_ddl import assumed_mapping, assumed_table
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.mvcc.dots.version_vectors import node_of, origin_of, resolution_origin
 from exdbsql.engine.mvcc.places import reset_dots
@@ -33,12 +38,15 @@ from exdbsql.engine.txn.altering.rebuilds import (
     takes_writes,
 )
 from exdbsql.engine.txn.altering.resolved_ddl import ResolvedDdl
+from exdbsql.engine.txn.altering.row_mapping import RowMapping, Source
 from exdbsql.engine.txn.commits import Changes, DefinitionChange, PreparedCommit
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entries.layouts import Layout
-from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.objects.table import Column, Table, TableKind
 from exdbsql.schema.threads.decimal_context import in_own_context
+from exdbsql.schema.types.nested_types import converts_to
+from exdbsql.schema.values.date_style import ISO_ONLY
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.shared.state import EngineState
@@ -110,7 +118,7 @@ def match_tables(
     taken = {match.table.id for match in matches.values()}
     dropped = {one for one in stores if one not in matches and layouts[one].revisions[0] in made.layouts.dropped}
     for store in (one for one in stores if one not in matches and one not in dropped):
-        match = _by_name(before, store.definition, made, assumed_table(before, store.definition, made))
+        match = _by_name(before, store.definition, made, _assumed_table(before, store.definition, made))
         if match is not None and match.table.id not in taken:
             matches[store] = match
     return matches, dropped
@@ -133,7 +141,7 @@ def _by_layout(old: Table, layout: Layout, made: Dictionary, ids: Iterable[int],
 
 def _by_name(before: Dictionary, old: Table, made: Dictionary, table: Table | None) -> Match | None:
     with suppress(Error):
-        if table is not None and (mapping := assumed_mapping(before, old, made, table)) is not None:
+        if table is not None and (mapping := _assumed_mapping(before, old, made, table)) is not None:
             return Match(table, mapping.row_change(old, table), is_exact=False)
     return None
 
@@ -233,3 +241,47 @@ def another_origin(store: StoredTable, origin: int) -> int:
         return origin
     digest = hashlib.blake2b(repr((origin, store.name, counter)).encode(), digest_size=6)
     return origin_of(node_of(origin), int.from_bytes(digest.digest(), "big"))
+
+
+def _assumed_table(before: Dictionary, old: Table, made: Dictionary) -> Table | None:
+    """The table of `made` with the name of `old`, or else with its ID and a new name.
+
+    A DISTRIBUTED table with an ID that `before` has not assigned is a new one. Its counters restart at 1, so the old
+    version vector would make exchanges miss rows (R10).
+    """
+    named, renamed = made.tables.get(old.name), made.table_by_id(old.id)
+    if named is None or named.id >= before.next_table_id:
+        if renamed is not None and renamed.name not in before.tables and renamed.kind is old.kind:
+            return renamed
+        if old.kind is TableKind.DISTRIBUTED:
+            return None
+    return named if named is not None and named.kind is old.kind else None
+
+
+def _assumed_mapping(before: Dictionary, old: Table, made: Dictionary, new: Table) -> RowMapping | None:
+    """Give added columns their defaults. Return None if the key has changed or a column may have been renamed.
+
+    Raises:
+        Error: the rows might violate `new`, or a default fails.
+    """
+    widened = replace(old, columns=tuple(_widened(column, new) for column in old.columns))
+    indexes = [replace(index, table=new.name) for index in before.indexes_of(old.name)]
+    refuse_by_rows(widened, new, indexes, made.indexes_of(new.name))
+    added = [column for column in new.columns if not old.has_column(column.name)]
+    gone = {str(column.type) for column in old.columns if not new.has_column(column.name)}
+    if not same_key(widened, new) or any(str(column.type) in gone for column in added):
+        return None
+    values = iter(ISO_ONLY.run(first_values, made, old, made, new) if added else ())
+
+    def source(column: Column) -> Source:
+        if not old.has_column(column.name):
+            return Source(constant=next(values))
+        return Source(old.column_index(column.name), labels=None if old.column(column.name).type == column.type else {})
+
+    return RowMapping(tuple(map(source, new.columns)))
+
+
+def _widened(column: Column, new: Table) -> Column:
+    """The column with its type in `new`, if that has only gained labels or fields."""
+    there = new.column(column.name).type if new.has_column(column.name) else column.type
+    return replace(column, type=there) if converts_to(column.type, there) else column

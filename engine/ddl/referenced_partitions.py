@@ -5,8 +5,7 @@ from operator import itemgetter
 
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn.integrity.foreign_keys import ForeignKeyGraph, Reference
-from exdbsql.engine.txn.integrity.referenced_trees import ReferencedTree
+from exdbsql.engine.txn.integrity.foreign_keys import ForeignKeyGraph, Reference, ReferencedTree
 from exdbsql.schema.errors import IntegrityError
 from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.sqlstate import FOREIGN_KEY_VIOLATION

@@ -5,18 +5,26 @@ from collections.abc import Collection
 from dataclasses import replace
 
 from exdbsql.engine.ddl.definition_changes import checked_indexes, is_same_table
-from exdbsql.engine.ddl.partition_locks import locks_in_trees
 from exdbsql.engine.txn.sequences import restarted_by
 from exdbsql.schema.isolation import lock_modes as modes
+from exdbsql.schema.isolation.lock_modes import ACCESS_EXCLUSIVE_LOCK, ACCESS_SHARE_LOCK, SHARE_UPDATE_EXCLUSIVE_LOCK
 from exdbsql.schema.model.changed_objects import changed_sequences, changed_tables
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entries.parts import changed_entries, parts_of
 from exdbsql.schema.model.objects.table import ONLY_CHECKS, ForeignKey, Table
-from exdbsql.schema.model.partitioning.partition_references import keys_from_rows, keys_to_rows
-from exdbsql.schema.model.partitioning.partition_tree import subtree_of
+from exdbsql.schema.model.partitioning.partition_tree import (
+    ancestors_of,
+    default_partition,
+    keys_from_rows,
+    keys_to_rows,
+    subtree_of,
+)
 from exdbsql.schema.model.statements.ddl_actions import (
     AddConstraint,
     AlterAction,
+    AttachPartition,
+    DetachPartition,
+    RenameTable,
     SetFiring,
     StorageSetting,
     ValidateConstraint,
@@ -28,6 +36,7 @@ from exdbsql.schema.model.statements.ddl_statements import (
     AlterTable,
     AlterTrigger,
     CreateIndex,
+    CreatePartition,
     CreatePolicy,
     CreateTrigger,
     CreateView,
@@ -93,7 +102,7 @@ def named_locks(dictionary: Dictionary, statement: DdlStatement) -> dict[int, in
             names, mode = list(read_relations(view.query)), modes.ACCESS_SHARE_LOCK
         case _:
             names, mode = [], modes.ACCESS_SHARE_LOCK
-    return locks_in_trees(dictionary, statement, list(filter(None, map(dictionary.tables.get, names))), mode)
+    return _locks_in_trees(dictionary, statement, list(filter(None, map(dictionary.tables.get, names))), mode)
 
 
 def is_concurrent(statement: DdlStatement) -> bool:
@@ -183,4 +192,36 @@ def name_locks(before: Dictionary, made: Dictionary) -> dict[str, int]:
             if name in before.types and made.types.get(name) != before.types[name]
         },
         **{f"relation {name}": modes.EXCLUSIVE for name in names if name in now and name not in known},
+    }
+
+
+def _locks_in_trees(dictionary: Dictionary, statement: DdlStatement, named: list[Table], mode: int) -> dict[int, int]:
+    """The lock modes by table ID for a statement that needs `mode` on the tables that it names. Parents come first."""
+    locks: dict[int, int] = {}
+    match statement:
+        case CreatePartition(table) if table.name not in dictionary.tables:
+            return _for_new_bounds(dictionary, statement.parent, "", ACCESS_EXCLUSIVE_LOCK)
+        case AlterTable(parent, (AttachPartition(name) | DetachPartition(name, "concurrently" | "finalize"),)):
+            return _for_new_bounds(dictionary, parent, name, SHARE_UPDATE_EXCLUSIVE_LOCK)
+        case AlterTable(parent, (DetachPartition(name),)):
+            return _for_new_bounds(dictionary, parent, name, ACCESS_EXCLUSIVE_LOCK)
+        case AlterTable(_, (RenameTable(),)) | CreateView():
+            return {table.id: mode for table in named}
+        case DropTable():
+            for place in filter(None, (table.partition_of for table in named)):
+                wanted = _for_new_bounds(dictionary, place.parent, "", mode)
+                locks |= {one: max(found, locks.get(one, found)) for one, found in wanted.items()}
+    tables = named if statement.only else [one for table in named for one in subtree_of(dictionary, table)]
+    return locks | {table.id: mode for table in tables}
+
+
+def _for_new_bounds(dictionary: Dictionary, name: str, partition: str, mode: int) -> dict[int, int]:
+    """The locks for a table that gains or loses a partition. That also changes what its default partition accepts."""
+    if (parent := dictionary.tables.get(name)) is None:
+        return {}
+    tops = filter(None, (default_partition(dictionary, parent), dictionary.tables.get(partition)))
+    return {
+        **{one.id: ACCESS_SHARE_LOCK for one in reversed(ancestors_of(dictionary, parent))},
+        parent.id: mode,
+        **{one.id: ACCESS_EXCLUSIVE_LOCK for top in tops for one in subtree_of(dictionary, top)},
     }

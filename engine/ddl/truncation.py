@@ -21,7 +21,7 @@ from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.model.objects.system_tables import SLOTS
 from exdbsql.schema.model.objects.table import REPLICATED, TableKind
-from exdbsql.schema.model.partitioning.partition_references import keys_to_rows
+from exdbsql.schema.model.partitioning.partition_tree import keys_to_rows
 from exdbsql.schema.model.statements.ddl_statements import NoEffect
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.threads.preemption import give_way

@@ -19,13 +19,12 @@ from typing import TYPE_CHECKING, Final, TypeVar, cast
 from exdbsql.engine.ddl.index_problems import review_table
 from exdbsql.engine.disk.spilled_map import SpilledMap
 from exdbsql.engine.distributed import quarantine, shipments, tombstones
-from exdbsql.engine.distributed.clearances import Clearances
 from exdbsql.engine.distributed.eviction import Counts, Eviction, LockFreeRows, Receipts
 from exdbsql.engine.distributed.exchange_checks import check_constraints
-from exdbsql.engine.distributed.exchange_conflicts import Conflicts
 from exdbsql.engine.distributed.exchange_log import ExchangeLog
 from exdbsql.engine.distributed.filter_cache import FilterCache
 from exdbsql.engine.distributed.installation import Installation, overflowing_tables
+from exdbsql.engine.distributed.merge_target import Conflicts
 from exdbsql.engine.distributed.missed_changes import report_missed, report_replaced
 from exdbsql.engine.distributed.pieces import piece_rows
 from exdbsql.engine.distributed.prepared_exchange import Incoming, PreparedExchange
@@ -34,6 +33,7 @@ from exdbsql.engine.distributed.row_merge import RowMerge
 from exdbsql.engine.distributed.sites.deliveries import Delivery
 from exdbsql.engine.distributed.sites.rights import SiteRights
 from exdbsql.engine.distributed.sites.submissions import Submission
+from exdbsql.engine.distributed.tombstones import Clearances
 from exdbsql.engine.log.redo import take_in
 from exdbsql.engine.mvcc.dots.conflict_log import DISCARD
 from exdbsql.engine.mvcc.dots.version_vectors import Dots, node_of, resolution_origin

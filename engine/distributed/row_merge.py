@@ -34,8 +34,7 @@ from typing import TYPE_CHECKING, Final, Protocol
 from exdbsql.engine.distributed import due_changes, shipments
 from exdbsql.engine.distributed.causality import Causality, without_displaced
 from exdbsql.engine.distributed.counter_merge import CounterMerge, by_author, delivered, submitted
-from exdbsql.engine.distributed.exchange_conflicts import Conflicts
-from exdbsql.engine.distributed.merge_target import MergeTarget
+from exdbsql.engine.distributed.merge_target import Conflicts, MergeTarget
 from exdbsql.engine.distributed.missed_changes import doubtful_dots, evicted_unheard
 from exdbsql.engine.distributed.pieces import cost_of, piece_rows, pieces
 from exdbsql.engine.distributed.prepared_exchange import SETTLED_HERE, Incoming, PreparedExchange

@@ -21,8 +21,7 @@ from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
 from exdbsql.engine.mvcc.tables.commit_dots import TableDots, dot_run
 from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn.altering.ddl_parts import with_parts
-from exdbsql.engine.txn.altering.resolved_ddl import ResolvedDdl
+from exdbsql.engine.txn.altering.resolved_ddl import ResolvedDdl, with_parts
 from exdbsql.engine.txn.certifying.write_set import WriteSet, key_from_wire, rows_by_key
 from exdbsql.engine.txn.commits import Changes, PreparedCommit, reserve
 from exdbsql.engine.txn.integrity.foreign_key_checks import Written

@@ -16,7 +16,7 @@ from exdbsql.engine.query.codegen.function import compile_statement
 from exdbsql.engine.query.ir.expressions import Column, Expr, Param, ParamList
 from exdbsql.engine.query.ir.plan import Join, ParamRows, Plan, PointAccess, Project, Scan, Values, rewrite, walk
 from exdbsql.engine.query.ir.statements import BoundStatement, Change, Delete, Insert, Update, as_tuple
-from exdbsql.schema.model.partitioning.partition_references import keys_to_rows
+from exdbsql.schema.model.partitioning.partition_tree import keys_to_rows
 
 _REL: Final = 1_000_000
 """The relation of the parameters. A change of one row has only a few others."""

@@ -20,8 +20,7 @@ from exdbsql.engine.query.ir.volatility import evaluated_parts
 from exdbsql.engine.query.short_statements import is_referred_to
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.objects.table import ONLY_CHECKS, REPLICATED, Table
-from exdbsql.schema.model.partitioning.partition_references import keys_from_rows, keys_to_rows
-from exdbsql.schema.model.partitioning.partition_tree import with_partitions
+from exdbsql.schema.model.partitioning.partition_tree import keys_from_rows, keys_to_rows, with_partitions
 
 _READ_NO_TABLE: Final = frozenset(
     (

@@ -70,8 +70,7 @@ from exdbsql.engine.query.rules.indexes.index_searches import served_filters
 from exdbsql.engine.txn.session_sequences import plain_name
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.objects.table import ONLY_CHECKS, ForeignKey, Sequence, Table
-from exdbsql.schema.model.partitioning.partition_references import keys_to_rows
-from exdbsql.schema.model.partitioning.partition_tree import subtree_of
+from exdbsql.schema.model.partitioning.partition_tree import keys_to_rows, subtree_of
 
 MAX_ROWS: Final = 100
 """Rows of VALUES, or keys in an IN list."""

@@ -19,8 +19,7 @@ from exdbsql.engine.routines.casts import declared_fields, needed_type
 from exdbsql.engine.txn.routine_host import RoutineCall
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.objects.routine_types import POLYMORPHIC
-from exdbsql.schema.model.objects.routines import INVALID_DEFINITION
+from exdbsql.schema.model.objects.routines import INVALID_DEFINITION, POLYMORPHIC
 from exdbsql.schema.types.domain_types import Domain, base_and_domain
 from exdbsql.schema.types.sql_types import SqlType, record_of
 

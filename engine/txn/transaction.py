@@ -28,12 +28,11 @@ from exdbsql.engine.txn.deferral import AS_DEFINED, Deferral
 from exdbsql.engine.txn.event_state import EventState
 from exdbsql.engine.txn.integrity import constraints
 from exdbsql.engine.txn.integrity.foreign_keys import ForeignKeyGraph
-from exdbsql.engine.txn.journal import Journal
+from exdbsql.engine.txn.journal import Journal, Reinsertions
 from exdbsql.engine.txn.large import spilling
 from exdbsql.engine.txn.large.backlog import most_keys
 from exdbsql.engine.txn.reading.read_set import ReadSet
 from exdbsql.engine.txn.reading.reads import Reads
-from exdbsql.engine.txn.reinsertions import Reinsertions
 from exdbsql.engine.txn.session_sequences import NO_SESSION_VALUES, Sequences, SessionValues
 from exdbsql.engine.txn.triggers.deferred import DeferredEvents, check_definitions_kept
 from exdbsql.engine.txn.waivers import Waiver

@@ -13,7 +13,7 @@ from exdbsql.common.result import Shape
 from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.query.semantics.scope import alias_of
 from exdbsql.engine.txn.certifying.moved_rows import moved_keys
-from exdbsql.engine.txn.reinsertions import Reinsertions
+from exdbsql.engine.txn.journal import Reinsertions
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
 from exdbsql.schema.lexer.identifiers import quote_name

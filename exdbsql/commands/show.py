@@ -39,15 +39,15 @@ from exdbsql.schema.model.objects.access import ObjectKey
 from exdbsql.schema.model.objects.row_types import relation_of
 from exdbsql.schema.model.objects.table import Column, Table
 from exdbsql.schema.model.partitioning.partition_tree import leaves_of
-from exdbsql.schema.model.printing.policy_printer import row_security_sql
 from exdbsql.schema.model.printing.printer import (
     attachment_sql,
     comment_sql,
     create_sequence_sql,
     create_table_sql,
+    row_security_sql,
     sequence_owner_sql,
 )
-from exdbsql.schema.model.publication_printer import identity_sql
+from exdbsql.schema.model.script import identity_sql
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.nested_types import is_user_defined, with_element
 from exdbsql.schema.types.sql_types import enum_type

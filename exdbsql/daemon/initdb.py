@@ -10,10 +10,16 @@
    their work is lost too.
 5. The session that holds the lock drops the role, so a node that has lost the lock cannot finish (R16). Its script is
    killed at the next check. Until then it fails only because the new holder has dropped its user, unless that is `exdb`.
+
+`_run_scripts` runs the files of ``/docker-entrypoint-initdb.d``. They were written for PostgreSQL's image, so psql and
+bash read them here too. Those programs report the line of an error.
 """
 
 import os
+import signal
+import subprocess
 import time
+from collections.abc import Callable, Mapping
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -21,19 +27,29 @@ from typing import Final
 
 from exdbsql.auth.authenticator import INITDB_ROLE, has_initdb_role
 from exdbsql.common.address import Address
-from exdbsql.daemon.initdb_scripts import run_scripts
 from exdbsql.daemon.ports import reachable_locally
 from exdbsql.daemon.serve import NodeProcess
 from exdbsql.engine.durability import progress
 from exdbsql.schema import sqlstate
 from exdbsql.schema.credentials.passwords import make_verifier
-from exdbsql.schema.errors import Error, InterfaceError
+from exdbsql.schema.errors import Error, InterfaceError, OperationalError
 from exdbsql.schema.lexer.identifiers import quote_name, quote_text
 from exdbsql.schema.model.objects.access import SUPERUSER
 from exdbsql.session.session import Session
 
 _LOCK: Final = int.from_bytes(b"initdb.d")
 _RETRY_S: Final = 0.2
+
+_CHECK_INTERVAL_S: Final = 0.2
+# DISCARD ALL fails if a script ends inside a transaction, which would otherwise be rolled back silently.
+_PSQL: Final = "psql --no-psqlrc --no-password --quiet --set ON_ERROR_STOP=1 --file {} --command 'DISCARD ALL'"
+_COMMANDS: Final = {
+    ".sql": _PSQL.format('"$0"'),
+    ".sql.gz": 'gzip -dc "$0" | ' + _PSQL.format("-"),
+    ".sql.xz": 'xz -dc "$0" | ' + _PSQL.format("-"),
+    ".sql.zst": 'zstd -dc "$0" | ' + _PSQL.format("-"),
+    ".sh": """if [ -x "$0" ]; then exec "$0"; fi; trap 'echo "$0:$LINENO: exit status $?" >&2' ERR; . "$0" """,
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,7 +109,7 @@ class Initdb:
         else:
             session.execute(f"CREATE ROLE {INITDB_ROLE} SUPERUSER")
         self._create_account(session)
-        run_scripts(self._scripts, self._environment(), check=lambda: session.execute("SELECT 1"))
+        _run_scripts(self._scripts, self._environment(), check=lambda: session.execute("SELECT 1"))
         session.execute(f"DROP ROLE {INITDB_ROLE}")
         progress.log.info("the database is initialized")
 
@@ -139,3 +155,56 @@ def _empty(session: Session) -> None:
 
 def _names(session: Session, query: str) -> list[str]:
     return [quote_name(name) for (name,) in session.execute(query).rows]
+
+
+def _run_scripts(folder: Path, environment: Mapping[str, str], check: Callable[[], object]) -> None:
+    """Run the scripts in `folder`, if it exists. `check` is called several times a second, and its error ends them.
+
+    Raises:
+        OperationalError: a script has failed.
+    """
+    # Kubernetes keeps the files of a volume in hidden folders.
+    paths = [path for path in folder.iterdir() if not path.name.startswith(".")] if folder.exists() else []
+    for path in sorted(paths, key=_dictionary_order):
+        command = next((command for suffix, command in _COMMANDS.items() if path.name.endswith(suffix)), None)
+        if command is None:
+            progress.log.warning("ignoring %s: the name ends in none of %s", path, ", ".join(_COMMANDS))
+            continue
+        progress.log.info("running %s", path)
+        if path.suffix == ".sql":
+            _check_text(path)
+        if status := _run(["bash", "-Eeo", "pipefail", "-c", command, str(path.absolute())], environment, check):
+            raise _failure(path, f"exit status {status}")
+
+
+def _dictionary_order(path: Path) -> tuple[list[tuple[bool, str]], str]:
+    """PostgreSQL's image sorts in the locale en_US, which ignores case and puts punctuation before digits."""
+    return [(character.isalnum(), character) for character in path.name.lower()], path.name
+
+
+def _check_text(path: Path) -> None:
+    """psql skips a line from its first zero byte, so it would pass over a whole file in UTF-16."""
+    with path.open("rb") as file:
+        if b"\0" in file.read(4096):
+            raise _failure(path, "it has zero bytes and may be UTF-16; save it as UTF-8")
+
+
+def _run(command: list[str], environment: Mapping[str, str], check: Callable[[], object]) -> int:
+    check()
+    with subprocess.Popen(command, env=environment, stdin=subprocess.DEVNULL, start_new_session=True) as process:
+        try:
+            while True:
+                with suppress(subprocess.TimeoutExpired):
+                    return process.wait(_CHECK_INTERVAL_S)
+                check()
+        finally:
+            if process.poll() is None:
+                os.killpg(process.pid, signal.SIGKILL)
+
+
+def _failure(path: Path, why: str) -> OperationalError:
+    return OperationalError(
+        f"initialization script {path} failed: {why}",
+        sqlstate=sqlstate.CONFIG_FILE_ERROR,
+        hint="Correct the script and restart. The server then empties the database and runs all scripts again.",
+    )

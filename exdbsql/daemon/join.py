@@ -1,10 +1,13 @@
 """``exdbsql serve DIR --join``: the settings of a durable cluster node, derived from the list of the founders.
 
-The node's address comes from own_address.py, and its ID from identity.py.
+The node's address is the entry of ``--join`` that names this machine. Its ID comes from identity.py.
 """
 
+import re
+import socket
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from copy import deepcopy
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -17,10 +20,9 @@ from exdbsql.daemon.certificate_folder import require_name, use_certificates
 from exdbsql.daemon.config import ClusterSection, NodeConfig
 from exdbsql.daemon.folder_options import JOIN_VARIABLES, FolderOptions, checked, exposed, require_password
 from exdbsql.daemon.generated_files import invalid
-from exdbsql.daemon.host_names import HOST_NAME
+from exdbsql.daemon.host_names import HOST_NAME, checked_host
 from exdbsql.daemon.identity import Identity, ask_for_identity, stored_identity
 from exdbsql.daemon.log_writer import Output
-from exdbsql.daemon.own_address import UnresolvedError, bind_host, cluster_address, founders_in, own_address
 from exdbsql.schema.files.local_paths import local_path
 
 _IMPLIED: Final = tuple(f"EXDBSQL_CLUSTER_{key}" for key in ("NODEID", "NODES", "FOUNDING", "HUB_ONLY", "CONFINED"))
@@ -28,6 +30,8 @@ _IMPLIED: Final = tuple(f"EXDBSQL_CLUSTER_{key}" for key in ("NODEID", "NODES", 
 RETRY_S: Final = 0.3
 _PORT_DISTANCE: Final = 100
 """The SQL port is this far below the cluster port by default, and the HTTP port this far above."""
+
+DEFAULT_CLUSTER_PORT: Final = 5600
 
 
 @dataclass(frozen=True)
@@ -123,7 +127,7 @@ class JoiningNode:
         return f"its ID from a ready member: {found}" if isinstance(found, str) else self._config(own, found)
 
     def _config(self, own: Address, identity: Identity) -> NodeConfig:
-        values, host = deepcopy(self._values), bind_host(own)
+        values, host = deepcopy(self._values), _bind_host(own)
         sql, http, cluster = (values.setdefault(section, {}) for section in ("sql", "http", "cluster"))
         cluster |= {"nodeId": identity.node_id, "nodes": identity.nodes(own, self._founders), "founding": "all"}
         for address in own, _listen(cluster, Address(host, own.port)):
@@ -168,3 +172,85 @@ def _listen(section: dict[str, Any], default: Address) -> Address:
     address = parse_address(section.get("listen") or str(default), default_port=default.port, lowest_port=0)
     section["listen"] = str(address)
     return address
+
+
+class UnresolvedError(Exception):
+    """No entry names this machine, but one may once its name resolves. An orchestrator can publish names late."""
+
+
+def cluster_address(text: str) -> Address:
+    """The canonical form of ``HOST[:PORT]``. Raises InterfaceError."""
+    address = parse_address(text.strip(), default_port=DEFAULT_CLUSTER_PORT)
+    return Address(checked_host(address.host), address.port)
+
+
+def founders_in(text: str) -> list[Address]:
+    """The addresses of a comma-separated list. They are sorted, so that a node's ID does not depend on their order."""
+    addresses = [cluster_address(part) for part in text.split(",")]
+    if repeated := [one for one in addresses if addresses.count(one) > 1]:
+        raise invalid(f"--join lists {repeated[0]} twice")
+    return sorted(addresses, key=lambda one: re.sub(r"\d+", lambda digits: digits[0].zfill(20), str(one)))
+
+
+def own_address(founders: Sequence[Address], advertised: Address | None, recorded: Address | None) -> Address:
+    """This node's cluster address.
+
+    `recorded` is its address in the membership file. It decides where this machine's interfaces do not.
+
+    Raises:
+        InterfaceError: no entry or several entries name this machine, or `advertised` spells one differently.
+        UnresolvedError: the answer depends on a name that does not resolve.
+    """
+    if advertised is not None:
+        if advertised in founders or advertised == recorded:
+            return advertised
+        numbers = _resolve(advertised)
+        for one in founders:  # Accepting the other spelling would make the node's identity depend on DNS.
+            if one.port == advertised.port and numbers & _resolve(one):
+                raise invalid(f"--advertise {advertised} is listed in --join as {one}", f"Write --advertise {one}.")
+        return advertised
+    resolved = {one: _resolve(one) for one in founders}
+    local = [one for one in founders if any(map(_is_local, resolved[one]))]
+    if recorded is not None and (len(local) != 1 or _is_further_node_here(recorded, founders)):
+        return recorded
+    if len(local) == 1:
+        return local[0]
+    if local:
+        raise invalid(
+            f"several addresses of --join belong to this machine: {', '.join(map(str, local))}",
+            "Name this node's address with --advertise.",
+        )
+    if unresolved := [one.host for one in founders if not resolved[one]]:
+        raise UnresolvedError(", ".join(unresolved))
+    raise invalid(
+        "no address of --join belongs to this machine",
+        "A further node, or one behind NAT, needs --advertise with the address at which the others reach it.",
+    )
+
+
+def _bind_host(address: Address) -> str:
+    """The host to listen on for clients. A name is not used, because many machines resolve their own to loopback."""
+    if address.is_loopback:
+        return address.host
+    numbers = _resolve(address)
+    return "::" if numbers and all(":" in number for number in numbers) else "0.0.0.0"
+
+
+def _is_further_node_here(recorded: Address, founders: Sequence[Address]) -> bool:
+    return recorded not in founders and any(map(_is_local, _resolve(recorded)))
+
+
+def _resolve(address: Address) -> set[str]:
+    try:
+        return {str(found[4][0]) for found in socket.getaddrinfo(address.host, None, type=socket.SOCK_STREAM)}
+    except OSError:
+        return set()
+
+
+def _is_local(number: str) -> bool:
+    """Only an address of this machine can be bound."""
+    family = socket.AF_INET6 if ":" in number else socket.AF_INET
+    with suppress(OSError), socket.socket(family, socket.SOCK_DGRAM) as probe:
+        probe.bind((number, 0))
+        return True
+    return False

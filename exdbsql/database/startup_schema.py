@@ -18,7 +18,6 @@ from exdbsql.commands.syntax.control import parse_control
 from exdbsql.commands.syntax.copy_syntax import Copy
 from exdbsql.common.interface import IDLE
 from exdbsql.database.database import Database
-from exdbsql.database.script_reader import ScriptReader
 from exdbsql.engine.compat.rules import PUBLISHER_SPELLINGS, STARTUP_RULES, STARTUP_SPELLINGS
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.alterations import check_expressions, single_steps
@@ -35,8 +34,9 @@ from exdbsql.schema.changes.check_zones import with_all_marks
 from exdbsql.schema.credentials.passwords import redact
 from exdbsql.schema.ddl.files import definitions_in, schema_text
 from exdbsql.schema.ddl.parser import is_ddl, parse_ddl
-from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
-from exdbsql.schema.lexer.statements import StatementText, first_keywords, split_statements
+from exdbsql.schema.errors import DataError, Error, NotSupportedError, ProgrammingError
+from exdbsql.schema.lexer.statements import Splitter, StatementText, first_keywords, split_statements
+from exdbsql.schema.lexer.tokens import TokenKind, scan, unfinished_error
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.objects.access import INITIAL_ACCESS
 from exdbsql.schema.model.objects.admissions import NO_CLUSTER, Admission
@@ -59,6 +59,8 @@ _SKIPPED: Final = {
     "COMMENT ON SCHEMA public": r'comment\s+on\s+schema\s+"?public\b',
 }
 _COPY_LINE: Final = re.compile(r", line (\d+)")
+
+_END_OF_DATA: Final = re.compile(r"^\\\.[ \t]*\r?$", re.MULTILINE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -278,3 +280,56 @@ def _admission_in(sql: str) -> Admission | None:
 def _reads_stdin(sql: str) -> bool:
     statement = parse_control(sql)
     return isinstance(statement, Copy) and statement.is_from and statement.file is None
+
+
+class ScriptReader:
+    """Reads a script from start to end."""
+
+    def __init__(self, text: str) -> None:
+        self._text = text
+        self._position = 0
+
+    def next_statement(self) -> StatementText | None:
+        """The next statement or backslash command, or None at the end.
+
+        Raises:
+            ProgrammingError: a string, a quoted name or a comment is not terminated.
+        """
+        text, start, end = self._text, None, 0
+        splitter = Splitter()
+        for token in scan(text, self._position):
+            self._position = token.end
+            if token.kind is TokenKind.UNFINISHED:
+                raise unfinished_error(text, token)
+            if start is None and token.is_symbol("\\"):
+                self._position = self._next_line()
+                return StatementText(text[token.start : self._position].rstrip(), token.start)
+            if not splitter.ends_statement(token):
+                start, end = token.start if start is None else start, token.end
+            elif start is not None:
+                break
+        return None if start is None else StatementText(text[start:end], start)
+
+    def copy_data(self) -> StatementText:
+        """The lines between the last statement and the end-of-data marker.
+
+        Raises:
+            DataError: the marker is missing, or another statement is on the line of the COPY.
+        """
+        start = self._next_line()
+        if next(scan(self._text[self._position : start]), None) is not None:
+            raise DataError(
+                "COPY FROM STDIN must be the last statement on its line", sqlstate=sqlstate.BAD_COPY_FILE_FORMAT
+            )
+        marker = _END_OF_DATA.search(self._text, start)
+        if marker is None:
+            raise DataError(
+                'the COPY data does not end with a line "\\."',
+                sqlstate=sqlstate.BAD_COPY_FILE_FORMAT,
+                hint="The file may be truncated.",
+            )
+        self._position = marker.end()
+        return StatementText(self._text[start : marker.start()], start)
+
+    def _next_line(self) -> int:
+        return self._text.find("\n", self._position) + 1 or len(self._text)

@@ -7,7 +7,7 @@ Module           Attribute            Registered in
 ``types``        `TYPES`              :mod:`exdbsql.schema.types.registry`
 ``functions``    `MODULE`             :mod:`exdbsql.engine.query.functions.registry`
 ``indexing``     `OPERATOR_CLASSES`   :mod:`exdbsql.engine.mvcc.indexing.operator_classes`
-``triggers``     `TRIGGER_FUNCTIONS`  :mod:`exdbsql.engine.txn.triggers.built_in`
+``triggers``     `TRIGGER_FUNCTIONS`  :mod:`exdbsql.engine.txn.triggers.relations`
 ================ ==================== ===================================================
 
 Only the manifest is required. Clients load ``types``, so it must not import the engine.

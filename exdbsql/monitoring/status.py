@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
-from itertools import chain
+from itertools import accumulate, chain
 from time import monotonic, perf_counter, time
 from typing import TYPE_CHECKING, Final, Protocol
 
 from exdbsql.backup.source import BackupSource
+from exdbsql.cluster.core.configuration import Member
+from exdbsql.cluster.core.health_states import FULL, HEALTHY, SLOW
+from exdbsql.cluster.core.phases import NORMAL
 from exdbsql.cluster.features import VERSION
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.disk.disk import Disk
@@ -34,7 +37,6 @@ from exdbsql.monitoring.status_types import (
     TableStatus,
     TaskStatus,
 )
-from exdbsql.monitoring.voters import available_nodes, tolerated_failures
 from exdbsql.monitoring.warnings import certificate_warnings, cluster_warnings
 from exdbsql.replication.durability.storage_health import has_failing_storage, storage_state
 from exdbsql.schema.lexer.stored_names import split_name
@@ -43,6 +45,7 @@ from exdbsql.schema.threads.supervisor import PROCESS
 
 if TYPE_CHECKING:
     from exdbsql.cluster.host.node import ClusterNode
+    from exdbsql.cluster.replica.status import ReplicaStatus
     from exdbsql.engine.txn.transaction import Transaction
     from exdbsql.replication.durability.node_storage import NodeStorage
     from exdbsql.replication.replicator import Replication
@@ -51,6 +54,9 @@ LOCK_WAIT_S: Final = 0.5
 
 SAMPLE_ROWS: Final = 32
 """The memory estimate reads this many rows at each end of a table."""
+
+_SAVING: Final = (HEALTHY, FULL, SLOW)
+"""The states of health in which a voter saves and acknowledges new entries. A recovering node is catching up."""
 
 
 class MonitoredBlock(Protocol):
@@ -300,3 +306,29 @@ def cluster_status(node: ClusterNode) -> ClusterStatus:
         bytes_sent=info.bytes_sent,
         bytes_received=info.bytes_recv,
     )
+
+
+def available_nodes(status: ReplicaStatus, health: Mapping[int, str]) -> set[int]:
+    """The nodes on which a quorum could rely now. `health` has the states of the connected ones."""
+    available = {node_id for node_id, state in health.items() if state in _SAVING} - status.without_memory
+    return available if status.phase == NORMAL else available - {status.node_id}
+
+
+def tolerated_failures(status: ReplicaStatus, available: Collection[int], *, has_quorum: bool) -> int | None:
+    """The number of available voters that may fail, whichever they are. It is None under a `quorumCallback`.
+
+    During a change of members, both lists must keep their quorum (R7).
+    """
+    if not has_quorum:
+        return 0
+    if status.asks_application:
+        return None
+    return min(_tolerated(members, available) for members in (status.members, status.outgoing or status.members))
+
+
+def _tolerated(members: Iterable[Member], available: Collection[int]) -> int:
+    """In the worst case, the highest ranks fail first."""
+    ranks = {member.node_id: member.rank for member in members if member.rank}
+    present = sorted((rank for node_id, rank in ranks.items() if node_id in available), reverse=True)
+    spare = sum(present) - (sum(ranks.values()) // 2 + 1)
+    return sum(lost <= spare for lost in accumulate(present))

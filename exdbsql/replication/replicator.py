@@ -59,9 +59,9 @@ from exdbsql.replication import commit_ids
 from exdbsql.replication.detached.detachment import Detachment, KeptTables
 from exdbsql.replication.detached.discarded_rows import DiscardedRows, report_losses, saved_scripts
 from exdbsql.replication.detached.unshipped_rows import Receivers
-from exdbsql.replication.durability.in_doubt_reads import reads_to_wire
 from exdbsql.replication.durability.in_doubt_recovery import InDoubtRecovery
 from exdbsql.replication.durability.node_local_writes import with_local_writes
+from exdbsql.replication.durability.node_records import reads_to_wire
 from exdbsql.replication.durability.node_storage import NodeStorage
 from exdbsql.replication.durability.quorum_space import quorum_shortage
 from exdbsql.replication.event_keys import with_event_key

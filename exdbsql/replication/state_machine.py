@@ -46,8 +46,7 @@ from exdbsql.engine.mvcc.base.empty_stack import with_room
 from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.query.dictionary import new_dictionary
 from exdbsql.engine.replication.replicated_state import export_replicated
-from exdbsql.engine.txn.altering.ddl_parts import with_parts, without_parts
-from exdbsql.engine.txn.altering.resolved_ddl import ResolvedDdl
+from exdbsql.engine.txn.altering.resolved_ddl import ResolvedDdl, with_parts, without_parts
 from exdbsql.engine.txn.certifying.history_summary import TABLE_BYTES
 from exdbsql.engine.txn.certifying.write_set import WriteSet
 from exdbsql.engine.txn.commits import PreparedCommit

@@ -24,9 +24,15 @@ from exdbsql.schema.model.objects.large_objects import PAGE_BYTES, LargeObject
 from exdbsql.schema.model.objects.table import Check, CommentKey, Table, TableKind
 from exdbsql.schema.model.printing.printer import add_foreign_key_sql
 from exdbsql.schema.model.printing.routine_printer import quoted_body, routine_name_sql
-from exdbsql.schema.model.publication_printer import publications_sql
-from exdbsql.schema.model.routine_script import Item, in_order, triggers_sql
-from exdbsql.schema.model.script import deepest_first, dictionary_sql, tables_in_order
+from exdbsql.schema.model.script import (
+    Item,
+    deepest_first,
+    dictionary_sql,
+    in_order,
+    publications_sql,
+    tables_in_order,
+    triggers_sql,
+)
 from exdbsql.schema.structures.persistent_map import PersistentMap
 from exdbsql.schema.types.domain_types import Domain, DomainCheck
 from exdbsql.schema.types.nested_types import user_types

@@ -20,8 +20,7 @@ from exdbsql.schema.model.entries.refs import Ref, routine_ref
 from exdbsql.schema.model.entries.stored_texts import StoredText, texts_of
 from exdbsql.schema.model.names.routine_lookup import difference_function, support_calls, support_functions
 from exdbsql.schema.model.objects.extensions import mentioned_extensions, providers
-from exdbsql.schema.model.objects.routine_types import user_type_name
-from exdbsql.schema.model.objects.routines import Routine
+from exdbsql.schema.model.objects.routines import Routine, user_type_name
 from exdbsql.schema.model.objects.table import ForeignKey, IndexDef, Table
 from exdbsql.schema.model.partitioning.partition_members import key_columns
 from exdbsql.schema.model.partitioning.partition_tree import original_of

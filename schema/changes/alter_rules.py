@@ -9,8 +9,7 @@ from exdbsql.schema.model.counters import fixed_counters
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.objects.object_errors import duplicate_column, undefined_column
 from exdbsql.schema.model.objects.table import Column, Table
-from exdbsql.schema.model.relation_names import TakenNames
-from exdbsql.schema.model.table_rules import complete_table
+from exdbsql.schema.model.table_rules import TakenNames, complete_table
 from exdbsql.schema.structures.copies import replace
 
 

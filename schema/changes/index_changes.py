@@ -7,9 +7,8 @@ from exdbsql.schema.changes.type_rules import require_no_composite
 from exdbsql.schema.errors import DdlNotSupportedError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.objects.table import IndexDef, Table, TableKind
-from exdbsql.schema.model.relation_names import TakenNames
 from exdbsql.schema.model.statements.ddl_statements import AlterIndex, CreateIndex
-from exdbsql.schema.model.table_rules import complete_index, require_new_constraint
+from exdbsql.schema.model.table_rules import TakenNames, complete_index, require_new_constraint
 from exdbsql.schema.structures.copies import replace
 
 

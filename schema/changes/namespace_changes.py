@@ -34,9 +34,8 @@ from exdbsql.schema.model.objects.access import (
     schema_key,
 )
 from exdbsql.schema.model.objects.object_errors import undefined_relation, undefined_type, wrong_kind
-from exdbsql.schema.model.relation_names import TakenNames
 from exdbsql.schema.model.statements import ddl_statements as ddl
-from exdbsql.schema.model.table_rules import require_new_relation
+from exdbsql.schema.model.table_rules import TakenNames, require_new_relation
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.sql_types import SqlType
 

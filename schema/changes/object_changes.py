@@ -1,12 +1,20 @@
-"""Applies DDL for types, sequences, views and comments to a dictionary."""
+"""Applies DDL for types, sequences, views and comments to a dictionary.
+
+`_with_range_members` creates what belongs to a range type: its multirange type and the constructors of both. As in
+PostgreSQL, the constructors are functions of their own. They keep their names when a type is renamed.
+"""
+
+from collections.abc import Iterator
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.catalogs.read_only import refuse_system_relation
 from exdbsql.schema.changes.drops import without_objects
-from exdbsql.schema.changes.entries import with_entry
-from exdbsql.schema.changes.range_changes import with_range_members
+from exdbsql.schema.changes.entries import current, with_entry
+from exdbsql.schema.changes.extension_uses import duplicate_function
+from exdbsql.schema.changes.ownership import require_schema
 from exdbsql.schema.changes.relation_changes import has_relation
 from exdbsql.schema.changes.renames import rename_relation
+from exdbsql.schema.changes.routine_rules import support_result
 from exdbsql.schema.changes.table_changes import added_sequence
 from exdbsql.schema.changes.type_rules import (
     check_composite,
@@ -16,9 +24,12 @@ from exdbsql.schema.changes.type_rules import (
     type_names,
 )
 from exdbsql.schema.changes.uses import views_reading
-from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.errors import ProgrammingError, invalid_object
+from exdbsql.schema.lexer.identifiers import quote_name
+from exdbsql.schema.lexer.stored_names import bare_name, schema_of, sibling_name
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entries.refs import Ref
+from exdbsql.schema.model.names.routine_lookup import difference_function
 from exdbsql.schema.model.objects.object_errors import (
     required_by,
     undefined_column,
@@ -26,6 +37,7 @@ from exdbsql.schema.model.objects.object_errors import (
     undefined_type,
     wrong_kind,
 )
+from exdbsql.schema.model.objects.routines import Argument, Routine, user_type_text
 from exdbsql.schema.model.objects.sequences import altered_sequence, made_sequence
 from exdbsql.schema.model.objects.table import CommentKey, Sequence
 from exdbsql.schema.model.statements import ddl_statements as ddl
@@ -43,7 +55,7 @@ def create_type(dictionary: Dictionary, stmt: ddl.CreateType) -> Dictionary:
     if made.is_composite:
         require_new_relation(made.name, dictionary.relation_names())
     dictionary = dictionary.changed(types=dictionary.types.set(made.name, made))
-    return with_range_members(dictionary, made, stmt.role) if isinstance(made, RangeType) else dictionary
+    return _with_range_members(dictionary, made, stmt.role) if isinstance(made, RangeType) else dictionary
 
 
 def drop_types(dictionary: Dictionary, stmt: ddl.DropType) -> Dictionary:
@@ -163,3 +175,50 @@ def _nothing_to_comment(dictionary: Dictionary, key: CommentKey) -> ProgrammingE
     if key.name in dictionary.relation_names():
         return wrong_kind(key.name, f"a {key.kind.lower()}")
     return ProgrammingError(f'{key.kind.lower()} "{key.name}" does not exist', sqlstate=sqlstate.UNDEFINED_TABLE)
+
+
+def _constructors(made: RangeType) -> Iterator[Routine]:
+    bounds, own = (Argument("", str(made.subtype)),) * 2, user_type_text(made.name)
+    forms = {
+        "range_constructor2": bounds,
+        "range_constructor3": (*bounds, Argument("", "text")),
+        "multirange_constructor0": (),
+        "multirange_constructor1": (Argument("", own),),
+        "multirange_constructor2": (Argument("", f"{own}[]", "variadic"),),
+    }
+    for body, arguments in forms.items():
+        name = made.partner_name if body.startswith("multi") else made.name
+        yield Routine(
+            sibling_name(made.name, name), "function", arguments, user_type_text(name), language="internal", body=body, volatility="immutable",
+            is_strict=name != made.name, parallel="safe", cost=1.0,
+        )  # fmt: skip
+
+
+def _with_range_members(dictionary: Dictionary, made: RangeType, role: str) -> Dictionary:
+    """Complete a dictionary that has just got a range type."""
+    _check_difference(dictionary, made, role)
+    dictionary.access.require(role, require_schema(dictionary, schema_of(made.partner_name)), "CREATE")
+    require_new_type(made.partner_name, type_names(dictionary))
+    dictionary = dictionary.changed(types=dictionary.types.set(made.partner_name, made.partner))
+    for one in _constructors(made):
+        if current(dictionary, one) is not None:
+            raise duplicate_function(one)
+        routines = dictionary.routines.set(one.name, (*dictionary.routines.get(one.name, ()), one))
+        dictionary = dictionary.changed(routines=routines)
+    return dictionary
+
+
+def _check_difference(dictionary: Dictionary, made: RangeType, role: str) -> None:
+    if (name := made.difference) is None:
+        return
+    function, bound = difference_function(dictionary, made), str(made.subtype)
+    is_for_other_type = name.endswith("mi") and name != f"{made.bound}mi"  # The binder would convert its arguments.
+    if function is None and (name in dictionary.routines or is_for_other_type):
+        message = f"function {bare_name(name)}({bound}, {bound}) does not exist"
+        raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_FUNCTION)
+    is_immutable = function is None or (function.volatility == "immutable" and not function.is_temporary)
+    if support_result(dictionary, function, quote_name(name), (bound, bound)) != "double precision" or not is_immutable:
+        message = f"range subtype diff function {bare_name(name)} must be immutable and return type double precision"
+        raise invalid_object(message)
+    if function is not None:
+        dictionary.access.require(role, function.key, "EXECUTE")

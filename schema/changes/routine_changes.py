@@ -17,8 +17,7 @@ from exdbsql.schema.model.entries.refs import Changes, routine_ref
 from exdbsql.schema.model.entries.stored_texts import StoredText, with_texts
 from exdbsql.schema.model.names.routine_lookup import find_routine, matching, support_calls, support_functions
 from exdbsql.schema.model.objects.access import INITIAL_ACCESS, denied, schema_key
-from exdbsql.schema.model.objects.routine_types import shown_type
-from exdbsql.schema.model.objects.routines import INVALID_DEFINITION, Routine, RoutineName
+from exdbsql.schema.model.objects.routines import INVALID_DEFINITION, Routine, RoutineName, shown_type
 from exdbsql.schema.model.statements import ddl_statements as ddl
 from exdbsql.schema.model.text.stored_calls import calls_in
 from exdbsql.schema.structures.copies import replace

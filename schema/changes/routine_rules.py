@@ -6,17 +6,20 @@ from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.names.routine_lookup import resolved_type, support_calls, support_functions
-from exdbsql.schema.model.objects.routine_types import (
+from exdbsql.schema.model.objects.routines import (
     COMPATIBLE_POLYMORPHIC,
     COMPATIBLE_RANGES,
+    INVALID_DEFINITION,
     POLYMORPHIC,
     PSEUDO_TYPES,
     SIMPLE_POLYMORPHIC,
     SIMPLE_RANGES,
+    Aggregation,
+    Operation,
+    Routine,
     shown_type,
     user_type_name,
 )
-from exdbsql.schema.model.objects.routines import INVALID_DEFINITION, Aggregation, Operation, Routine
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.type_names import parse_type
 

@@ -11,9 +11,8 @@ from exdbsql.schema.lexer.identifiers import combined_name, quote_name, quote_te
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.objects.sequences import SequenceOptions, made_sequence
 from exdbsql.schema.model.objects.table import Sequence, Table
-from exdbsql.schema.model.relation_names import TakenNames
 from exdbsql.schema.model.statements.ddl_statements import CreateTable
-from exdbsql.schema.model.table_rules import complete_table, require_new_relation
+from exdbsql.schema.model.table_rules import TakenNames, complete_table, require_new_relation
 from exdbsql.schema.structures.copies import replace
 
 

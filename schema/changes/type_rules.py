@@ -11,8 +11,7 @@ from exdbsql.schema.model.names.search_path import find_type
 from exdbsql.schema.model.objects.object_errors import undefined_type, wrong_kind
 from exdbsql.schema.model.objects.row_types import relation_of
 from exdbsql.schema.model.objects.table import Table
-from exdbsql.schema.model.relation_names import TakenNames
-from exdbsql.schema.model.table_rules import MAX_COLUMNS
+from exdbsql.schema.model.table_rules import MAX_COLUMNS, TakenNames
 from exdbsql.schema.model.text.references import referenced_relations, referenced_types
 from exdbsql.schema.types.collations import CODE_POINT_COLLATIONS
 from exdbsql.schema.types.composite_types import MAX_NESTING, Composite

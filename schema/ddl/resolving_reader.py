@@ -21,8 +21,7 @@ from exdbsql.schema.lexer.stored_names import (
 from exdbsql.schema.lexer.tokens import Token, TokenKind
 from exdbsql.schema.model.names.routine_lookup import best_function, fits, matching, not_unique
 from exdbsql.schema.model.names.search_path import STORED_PATH, Names, missing_schema
-from exdbsql.schema.model.objects.routine_types import shown_type
-from exdbsql.schema.model.objects.routines import Routine, RoutineName
+from exdbsql.schema.model.objects.routines import Routine, RoutineName, shown_type
 from exdbsql.schema.model.text.references import Reference
 from exdbsql.schema.model.text.stored_calls import Call
 from exdbsql.schema.sqlstate import (

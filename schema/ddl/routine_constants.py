@@ -7,8 +7,7 @@ from exdbsql.schema.lexer.identifiers import quote_name, quote_text
 from exdbsql.schema.lexer.tokens import tokenize
 from exdbsql.schema.model.names.routine_lookup import find_routine
 from exdbsql.schema.model.names.search_path import Names
-from exdbsql.schema.model.objects.routine_types import user_type_name
-from exdbsql.schema.model.objects.routines import Routine
+from exdbsql.schema.model.objects.routines import Routine, user_type_name
 from exdbsql.schema.model.text.references import Reference
 
 

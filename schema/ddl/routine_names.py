@@ -8,8 +8,7 @@ from exdbsql.schema.lexer.identifiers import FUNCTION_NAME_WORDS, quote_name
 from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, bare_name
 from exdbsql.schema.lexer.tokens import TokenKind, is_operator_symbol
 from exdbsql.schema.model.names.routine_lookup import support_calls
-from exdbsql.schema.model.objects.routine_types import UNRESERVED_TYPES, user_type_text
-from exdbsql.schema.model.objects.routines import Argument, Mode, Routine, RoutineName
+from exdbsql.schema.model.objects.routines import UNRESERVED_TYPES, Argument, Mode, Routine, RoutineName, user_type_text
 from exdbsql.schema.model.text.canonical import canonical_text
 from exdbsql.schema.model.text.expressions import default_expression
 from exdbsql.schema.structures.copies import replace

@@ -2,21 +2,29 @@
 
 The order is databases, schemas, extensions, types, sequences, tables with their indexes, sequence owners, views, triggers and
 comments. A table follows the tables that it references. Foreign keys that close a cycle are added at the end.
-:mod:`exdbsql.schema.model.routine_script` places the routines.
 
 Nodes and data directories of all releases compare the digest of this script, so its order cannot change.
+
+A routine comes as early as its types allow, and before the objects that call it. A body in standard form that names
+other objects could close a cycle. Such a routine is first created with an empty body, and replaced at the end.
 """
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
+from typing import NamedTuple
 
-from exdbsql.schema.lexer.identifiers import quote_name
-from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, stored_schema
+from exdbsql.schema.lexer.identifiers import quote_name, quote_names, quote_text
+from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, bare_name, sibling_name, split_name, stored_schema
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.entries.dependencies import routine_constant_term, structural_terms, textual_terms
+from exdbsql.schema.model.entries.lookups import Term
 from exdbsql.schema.model.objects.extensions import create_extension_sql
+from exdbsql.schema.model.objects.publications import IDENTITY_KINDS
+from exdbsql.schema.model.objects.routines import Routine
 from exdbsql.schema.model.objects.row_types import relation_of
 from exdbsql.schema.model.objects.schema_objects import object_sql
 from exdbsql.schema.model.objects.table import ForeignKey, Table, View
+from exdbsql.schema.model.partitioning.partition_members import row_triggers
 from exdbsql.schema.model.partitioning.partition_tree import ancestors_of
 from exdbsql.schema.model.printing.printer import (
     add_foreign_key_sql,
@@ -26,15 +34,116 @@ from exdbsql.schema.model.printing.printer import (
     create_table_sql,
     create_type_sql,
     create_view_sql,
+    row_security_sql,
     sequence_owner_sql,
 )
-from exdbsql.schema.model.publication_printer import publications_sql
-from exdbsql.schema.model.routine_script import Item, triggers_sql, with_routines_sql
+from exdbsql.schema.model.printing.routine_printer import (
+    create_routine_sql,
+    routine_comment_sql,
+    trigger_sql,
+    unenforced_references_sql,
+)
+from exdbsql.schema.model.published import members_of
 from exdbsql.schema.model.text.queries import read_relations
+from exdbsql.schema.model.text.references import references_in
 from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.nested_types import user_types
 from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.sql_types import SqlType
+
+
+class Item(NamedTuple):
+    """The statements that create an entry. With an empty `part`, they only need all earlier items.
+
+    An item of a routine creates only the `overloads`.
+    """
+
+    sql: str
+    part: str = ""
+    name: str = ""
+    overloads: tuple[Routine, ...] = ()
+
+
+def _with_routines_sql(dictionary: Dictionary, items: list[Item]) -> list[Item]:
+    """The statements of the items and of the routines, in an order in which a session accepts them."""
+    if not dictionary.routines:
+        return items
+    routines = sorted(
+        (one for group in dictionary.routines.values() for one in group if not one.is_constructor),
+        key=lambda one: one.key.name,
+    )
+    early = [_without_cycle(dictionary, one) for one in routines]
+    everything = [Item(f"{create_routine_sql(one)};", "routines", one.name, (one,)) for one in early] + items
+    places: dict[tuple[bool, str], list[int]] = {}
+    for at, item in enumerate(everything):
+        places.setdefault((item.part == "routines", item.name), []).append(at)
+        if item.part == "types" and isinstance(made := dictionary.types[item.name], RangeType):
+            for member in (
+                (False, made.partner_name),
+                (True, sibling_name(made.name, made.partner_name)),
+                (True, made.name),
+            ):
+                places.setdefault(member, []).append(at)
+
+    def needed(terms: list[Term]) -> set[int]:
+        return {at for term in terms if len(term) > 1 for at in places.get((term[0] == "routine", term[1]), ())}
+
+    needs = [needed(_terms(one)) - {at} for at, one in enumerate(early)]
+    for at, item in enumerate(items, len(early)):
+        indexes = [("indexes", one.name) for one in dictionary.indexes_of(item.name)]
+        terms = [term for entry in ((item.part, item.name), *indexes) for term in dictionary.terms_of(*entry)]
+        needs.append({one for one in needed(terms) if one < at} if item.part else set(range(len(early), at)))
+    script = [everything[at] for at in in_order(needs, len(early))]
+    pairs = zip(routines, early, strict=True)
+    script += [Item(f"{create_routine_sql(one, or_replace=True)};") for one, first in pairs if one is not first]
+    return script + [Item(f"{sql};") for one in routines for sql in routine_comment_sql(one)]
+
+
+def _terms(routine: Routine) -> list[Term]:
+    found = (term for of in (structural_terms, textual_terms) for term in of("routines", routine.name, (routine,)))
+    return [term for term in found if term[0] != "schema"]
+
+
+def _without_cycle(dictionary: Dictionary, routine: Routine) -> Routine:
+    if routine.body_form == "string":
+        return routine
+    terms = textual_terms("routines", routine.name, (replace(routine, arguments=()),))
+    # Releases had no terms for these constants, and the digest must not change.
+    ignored = {routine_constant_term(one.parts[-1]) for one in references_in(routine.body) if one.kind == "routine"}
+    is_dependent = any(word != "routine" or name in dictionary.routines for word, name in set(terms) - ignored)
+    return replace(routine, body="", body_form="string") if is_dependent else routine
+
+
+def in_order(needs: list[set[int]], routines: int) -> Iterator[int]:
+    """Each position after those that it needs. A call needs all overloads, so one that is no routine breaks a cycle."""
+    waiting = dict(enumerate(needs))
+    while waiting:
+        before = len(waiting)
+        for at, needed in list(waiting.items()):
+            if not any(one in waiting for one in needed):
+                del waiting[at]
+                yield at
+        if len(waiting) == before:
+            del waiting[first := next((at for at in waiting if at >= routines), min(waiting))]
+            yield first
+
+
+def triggers_sql(dictionary: Dictionary) -> list[str]:
+    """The statements for all triggers and policies, and for the tables whose foreign keys are disabled."""
+    found = [sql for _, table in sorted(dictionary.tables.items()) for sql in unenforced_references_sql(table)]
+    of_copies: list[str] = []
+    for name, group in sorted(dictionary.triggers.items()):
+        table = dictionary.tables.get(name)
+        copied = row_triggers(dictionary, table.partition_of.parent) if table and table.partition_of else {}
+        for trigger in group:
+            create, *changes = trigger_sql(trigger, only=table is not None and table.partition_key is not None)
+            if trigger.name in copied:
+                of_copies += changes
+            else:
+                found += [create, *changes]
+    found += of_copies
+    found += [sql for entry in sorted(dictionary.policies.items()) for sql in row_security_sql(*entry)]
+    return [f"{sql};" for sql in found]
 
 
 def dictionary_sql(
@@ -68,7 +177,7 @@ def dictionary_sql(
         else:
             items.append(Item(f"{create_view_sql(view)};", "views", view.name))
     script = _namespaces_sql(dictionary) + list(map(object_sql, sorted(dictionary.collations.values())))
-    script += [item.sql for item in reordered(with_routines_sql(dictionary, items))]
+    script += [item.sql for item in reordered(_with_routines_sql(dictionary, items))]
     script += list(map(object_sql, sorted(dictionary.statistics.values())))
     script += [sql for table in deepest_first(dictionary, ordered) for sql in attachment_sql(table)]
     script += triggers_sql(dictionary) if with_triggers else ()
@@ -141,3 +250,29 @@ def _views_in_order(views: Mapping[str, View]) -> list[View]:
         name = next(n for n, view in waiting.items() if not read_relations(view.query) & waiting.keys())
         ordered.append(waiting.pop(name))
     return ordered
+
+
+def identity_sql(dictionary: Dictionary, table: str) -> Iterator[str]:
+    """The statement for a table whose replica identity is not the default."""
+    if table in dictionary.replica_identities:
+        kind, index = dictionary.replica_identities[table]
+        words = IDENTITY_KINDS["n" if kind == "i" and not index else kind].upper()
+        name = f" {quote_name(bare_name(index))}" if index else ""
+        yield f"ALTER TABLE {quote_name(table)} REPLICA IDENTITY {words}{name};"
+
+
+def publications_sql(dictionary: Dictionary, spelled: Callable[[str], str] = str) -> Iterator[str]:
+    """The statements for all replica identities and publications. `spelled` gets the names that have no schema."""
+    for table in sorted(dictionary.replica_identities):
+        yield from identity_sql(dictionary, table)
+    for key, one in sorted(dictionary.publications.items()):
+        name = f"PUBLICATION {quote_name(spelled(stored_schema(split_name(key)[0], bare_name(key))))}"
+        options = f"publish = '{', '.join(one.actions)}'" + ", publish_via_partition_root = true" * one.via_root
+        yield f"CREATE {name}{' FOR ALL TABLES' * one.all_tables} WITH ({options});"
+        for _, table, columns, where in members_of(dictionary, "published_tables", key).values():
+            clauses = f" ({quote_names(columns)})" * bool(columns) + f" WHERE ({where})" * bool(where)
+            yield f"ALTER {name} ADD TABLE {quote_name(table)}{clauses};"
+        for schema in members_of(dictionary, "published_schemas", key):
+            yield f"ALTER {name} ADD TABLES IN SCHEMA {quote_name(spelled(schema))};"
+        if one.comment:
+            yield f"COMMENT ON {name} IS {quote_text(one.comment)};"

@@ -24,7 +24,6 @@ from exdbsql.schema.model.objects.table import (
     TableKind,
     UniqueKey,
 )
-from exdbsql.schema.model.relation_names import TakenNames
 from exdbsql.schema.model.text.canonical import called_function
 from exdbsql.schema.model.text.expressions import check_expression, referenced_columns
 from exdbsql.schema.model.text.stored_calls import trees
@@ -245,3 +244,16 @@ def with_constraints(table: Table, change: Callable[[Any], Any]) -> Table:
 def without_includes(table: Table) -> Table:
     """The table whose keys have no INCLUDE."""
     return with_constraints(table, lambda one: replace(one, include=()) if isinstance(one, UniqueKey) else one)
+
+
+class TakenNames:
+    """The names that are in any of several containers and are not `freed`. Nothing is copied."""
+
+    __slots__ = ("_containers", "_freed")
+
+    def __init__(self, *containers: Container[str], freed: Container[str] = ()) -> None:
+        self._containers = containers
+        self._freed = freed
+
+    def __contains__(self, name: object) -> bool:
+        return name not in self._freed and any(name in names for names in self._containers)

@@ -3,6 +3,10 @@
 Keys: Enter runs the input if it is complete and begins a new line if not; Alt-Enter runs it anyway. Ctrl-C drops what
 is
 typed, or cancels what runs. Ctrl-D leaves, and asks first while a transaction is open.
+
+The prompt shows the database, the node, and the state of the transaction: ``exdb@node0> `` when no transaction is
+open, ``exdb@node0*> `` inside one, ``exdb@node0!> `` when it has failed and only ROLLBACK helps, ``exdb@node0?> ``
+when the connection is gone. The lines of a statement that follow the first are aligned under it.
 """
 
 from pathlib import Path
@@ -19,15 +23,17 @@ from exdbsql.schema.errors import Error
 from exdbsql.schema.lexer.statements import is_complete
 from exdbsql.shell.commands import registry
 from exdbsql.shell.commands.dispatch import Dispatcher
+from exdbsql.shell.connection.link import Link
 from exdbsql.shell.connection.words import command_place
 from exdbsql.shell.editor.completion import ShellCompleter
 from exdbsql.shell.editor.history import ShellHistory
 from exdbsql.shell.editor.lexer import COLOURS, ShellLexer
-from exdbsql.shell.editor.prompt import continuation_text, prompt_text
 from exdbsql.shell.execution.context import Context, QuitRequest
 from exdbsql.shell.execution.executor import is_blank
 
 _STYLE = Style.from_dict({"prompt": "bold", "prompt.continuation": "ansibrightblack", **COLOURS})
+
+MARKS = {"idle": "", "open": "*", "failed": "!", "disconnected": "?"}
 
 
 def is_finished(text: str) -> bool:
@@ -144,3 +150,15 @@ def _keys() -> KeyBindings:
         event.current_buffer.validate_and_handle()
 
     return keys
+
+
+def prompt_text(link: Link, last: tuple[str, int | None] | None = None) -> str:
+    """The prompt; `last` is the description to show while the connection is gone."""
+    database, node = link.description if link.is_open or last is None else last
+    where = database if node is None else f"{database}@node{node}"
+    return f"{where}{MARKS.get(link.transaction_state, '')}> "
+
+
+def continuation_text(width: int) -> str:
+    """What stands before the second and later lines, as wide as the prompt."""
+    return "-> ".rjust(width)

@@ -9,7 +9,7 @@ from exdbsim.folder_disk import FolderDisk
 from exdbsim.runs import first_broken, run_kind
 from exdbsql.cluster.replica import long_log
 from exdbsql.engine.placement import settings
-from exdbsql.replication.durability import record_queue
+from exdbsql.replication.durability import node_recovery
 from exdbsql.replication.durability.node_storage import NodeStorage
 
 SEEDS = 12
@@ -33,7 +33,7 @@ def test_with_tables_on_disk_and_spooled_recovery(monkeypatch: pytest.MonkeyPatc
     monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings("disk", cache=1 << 20))
     monkeypatch.setattr(NodeStorage, "_saves_disk", lambda _: True)  # these worlds activate no feature level
     monkeypatch.setattr(long_log, "HELD_BYTES", 0)
-    monkeypatch.setattr(record_queue, "HELD_BYTES", 0)
+    monkeypatch.setattr(node_recovery, "HELD_BYTES", 0)
     for seed in range(seeds):
         assert isinstance(run_kind(seed, "durable"), DurableExchanges)
 

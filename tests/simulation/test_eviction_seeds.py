@@ -8,7 +8,7 @@ from exdbsim.runs import counts_of
 from exdbsql.cluster.exchange.evict import Evict
 from exdbsql.engine.distributed import eviction
 from exdbsql.engine.distributed.causality import Causality
-from exdbsql.engine.distributed.clearances import Clearances
+from exdbsql.engine.distributed.tombstones import Clearances
 from exdbsql.schema.distribution.dot_set import DotSet
 from exdbsql.schema.distribution.knowledge import Knowledge
 

@@ -8,9 +8,8 @@ from exdbsim.range_world import RangeWorld
 from exdbsim.runs import counts_of
 from exdbsql.engine.replication import snapshot_import
 from exdbsql.replication.ranges import grants
-from exdbsql.replication.ranges.own_ranges import OwnRanges
+from exdbsql.replication.ranges.own_ranges import OwnRanges, Stock
 from exdbsql.replication.ranges.sizes import RangedSequence
-from exdbsql.replication.ranges.stock import Stock
 
 
 def test_seeds():

@@ -6,7 +6,7 @@ import pytest
 
 from exdbsim.runs import SeedFailure, run_kind
 from exdbsql.cluster.core.backlog import Backlog
-from exdbsql.cluster.core.incoming_snapshot import IncomingSnapshot
+from exdbsql.cluster.core.follower import IncomingSnapshot
 from exdbsql.engine.replication import received_tables
 
 READ, ADD = Backlog.read, IncomingSnapshot.add

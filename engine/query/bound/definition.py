@@ -20,8 +20,7 @@ from exdbsql.schema.model.entries.refs import Changes, Ref, routine_ref
 from exdbsql.schema.model.entries.stored_texts import StoredText
 from exdbsql.schema.model.names.search_path import STORED_PATH, Names, SearchPath
 from exdbsql.schema.model.objects.access import SYSTEM_COLUMNS
-from exdbsql.schema.model.objects.routine_types import user_type_name
-from exdbsql.schema.model.objects.routines import Routine
+from exdbsql.schema.model.objects.routines import Routine, user_type_name
 from exdbsql.schema.model.objects.row_types import relation_of
 from exdbsql.schema.model.text.canonical import canonical_text
 from exdbsql.schema.model.text.references import Edits, Reference, references_in, replaced

@@ -13,8 +13,7 @@ from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.lexer.tokens import scan
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entries.refs import Changes
-from exdbsql.schema.model.objects.routine_types import PSEUDO_TYPES
-from exdbsql.schema.model.objects.routines import Routine
+from exdbsql.schema.model.objects.routines import PSEUDO_TYPES, Routine
 from exdbsql.schema.model.text.canonical import canonical_text
 from exdbsql.schema.model.text.references import Edits
 from exdbsql.schema.syntax import nodes as syntax

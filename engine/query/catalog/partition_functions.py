@@ -7,8 +7,7 @@ from exdbsql.schema.model.objects.partitions import PartitionOf
 from exdbsql.schema.model.objects.table import IndexColumn, Table
 from exdbsql.schema.model.partitioning.partition_members import index_subtree_of, table_of_index
 from exdbsql.schema.model.partitioning.partition_tree import key_as_index, original_of, subtree_of
-from exdbsql.schema.model.printing.partition_constraint import ConstraintWriter
-from exdbsql.schema.model.printing.partition_printer import bound_sql, key_sql
+from exdbsql.schema.model.printing.partition_printer import ConstraintWriter, bound_sql, key_sql
 
 
 class PartitionLookups(ObjectNames):

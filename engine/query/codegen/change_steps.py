@@ -26,7 +26,7 @@ from exdbsql.engine.txn.lock_needs import key_columns
 from exdbsql.engine.txn.writes.conflicts import FEW_ROWS, arbiter_indexes
 from exdbsql.schema.isolation.lock_modes import PROBE, REPLACED, UPDATED
 from exdbsql.schema.model.objects.table import Table
-from exdbsql.schema.model.partitioning.partition_references import keys_to_rows
+from exdbsql.schema.model.partitioning.partition_tree import keys_to_rows
 
 
 def has_one_row(source: Plan) -> bool:

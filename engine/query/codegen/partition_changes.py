@@ -14,8 +14,7 @@ from exdbsql.engine.query.ir.statements import Change, Insert, OnConflict, Updat
 from exdbsql.engine.txn.writes.partitions import PartitionWriter, routing_of
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.partitioning.partition_references import all_copies, keys_to_rows
-from exdbsql.schema.model.partitioning.partition_tree import ancestors_of, subtree_of
+from exdbsql.schema.model.partitioning.partition_tree import all_copies, ancestors_of, keys_to_rows, subtree_of
 from exdbsql.schema.sqlstate import INVALID_COLUMN_REFERENCE
 
 _ROWS: Final = {"INSERT": "row", "UPDATE": "key, old, row", "DELETE": "key, old"}

@@ -11,38 +11,57 @@ because older versions are never read. `own` has the caller's write buffers by t
 
 The rows may be joined by key, sorted and aggregated. Expressions must have no effects and read the session only
 as `session_constants` allows.
+
+`_in_single_leaf` gives the fast path of reads to an index scan whose equalities select one leaf of a partitioned table.
+The query is compiled for the first leaf. Its store and its index then become local variables, which pruning sets.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.base.expression_errors import ROW_ERRORS
 from exdbsql.engine.mvcc.tables.catalog import Catalog
 from exdbsql.engine.partitions.tree import tree_of
-from exdbsql.engine.query.codegen.brief_reads import reads_few_rows
 from exdbsql.engine.query.codegen.harmless import HARMLESS, is_column, is_harmless
-from exdbsql.engine.query.codegen.index_reads import key_of
+from exdbsql.engine.query.codegen.index_reads import index_of, key_of
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.codegen.session_constants import with_session_constants
 from exdbsql.engine.query.codegen.short_scans import NotShort, ShortScanCompiler
-from exdbsql.engine.query.codegen.single_leaf import in_single_leaf
 from exdbsql.engine.query.functions.signatures import is_extension_type
-from exdbsql.engine.query.ir.expressions import Call, Case, Coalesce, Exists, Expr, Param, ScalarSubquery
+from exdbsql.engine.query.ir import plan as p
+from exdbsql.engine.query.ir.expressions import Call, Case, Coalesce, Const, Exists, Expr, Param, ScalarSubquery
 from exdbsql.engine.query.ir.plan import (
+    Aggregate,
+    AggregateCall,
+    Cut,
+    Derived,
+    Distinct,
+    Filter,
+    Join,
+    Limit,
+    ListAccess,
+    OneRow,
     Plan,
     PointAccess,
     Project,
+    RangeAccess,
     Scan,
+    SearchAccess,
     SeekAccess,
+    Sort,
     walk,
 )
 from exdbsql.engine.query.ir.volatility import gives_the_same
+from exdbsql.engine.query.rules.access.partitions import leaf_paths
+from exdbsql.engine.query.rules.common import map_plans
 from exdbsql.engine.query.rules.indexes.index_searches import served_filters
 from exdbsql.engine.query.runtime.partition_scans import parts_in_key
 from exdbsql.engine.query.semantics.context import COMPARE, Slot
+from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.syntax.parse import Placeholders
 from exdbsql.schema.types.sql_types import BOOLEAN
 
@@ -68,8 +87,8 @@ def compile_read(
         return None
     module = Module(database)
     plan, constants = with_session_constants(plan, len(slots), module)
-    plan, routing = in_single_leaf(plan, module)
-    if not reads_few_rows(plan):
+    plan, routing = _in_single_leaf(plan, module)
+    if not _reads_few_rows(plan):
         return None
     searching = [part for scan in walk(plan) if isinstance(scan, Scan) for part in walk(served_filters(scan))]
     if not all(_is_accepted(part) or (part in searching and _needs_no_context(part)) for part in walk(plan)):
@@ -263,3 +282,58 @@ class _LookupWriter:
         (position,) = definition.key_positions
         kind = definition.columns[position].type
         return (kind.is_integer or kind.is_text) and all(is_column(e, self.scan.rel, position) for e in self.plan.exprs)
+
+
+def _reads_few_rows(parts: Any) -> bool:
+    """Whether all plans in `parts` read by key or through index ranges, whose length the generated code limits."""
+    return all(map(_is_bounded, walk(parts)))
+
+
+def _is_bounded(part: Any) -> bool:
+    match part:
+        case Scan(access=ListAccess(index=None, key=(_,))):
+            return True
+        case Scan(access=ListAccess(key=(_,))):
+            return not part.keyed
+        case Scan():
+            return isinstance(part.access, (PointAccess, SeekAccess, RangeAccess, SearchAccess)) and not part.keyed
+        case Join():
+            return part.kind != "full" and isinstance(part.right, Scan) and isinstance(part.right.access, PointAccess)
+        case Limit():
+            return not part.locks
+        case Aggregate():
+            return not part.keys
+        case AggregateCall():
+            return part.name in ("count", "sum", "min", "max") and not part.template
+    return isinstance(part, (Project, Sort, Distinct, Cut, Filter, Derived, OneRow)) or not isinstance(part, Plan)
+
+
+def _in_single_leaf(plan: p.Plan, module: Module) -> tuple[p.Plan, list[str]]:
+    """The plan for the first leaf, and the lines that switch to the right one. Any other plan stays as it is."""
+    scans = [node for node in p.walk(plan) if isinstance(node, p.Scan)]
+    if len(scans) != 1 or not isinstance(access := scans[0].access, p.PartitionedAccess) or access.own:
+        return plan, []
+    tree = tree_of(module.database, scans[0].table)
+    values = {
+        test.part: module.slot(value.slot) if isinstance(value, Param) else module.constant(value.value)
+        for test in access.pruning.tests
+        if test.op == "==" and not test.cast and isinstance(value := test.value, (Param, Const))
+    }
+    if len(values) < len(tree.parts) or len({_shape(leaf.table) for leaf in tree.leaves}) != 1:
+        return plan, []
+    first, (paths,) = tree.leaves[0], leaf_paths(tree, access, module.database)
+    if first.to_root or not isinstance(paths[first], (p.SeekAccess, p.RangeAccess)):
+        return plan, []
+    objects = {leaf: (leaf.store, index_of(leaf.store, path)) for leaf, path in paths.items()}
+    scan = replace(scans[0], table=first.table.name, access=paths[first])
+    return map_plans(plan, lambda node: scan if isinstance(node, p.Scan) else node), [
+        f"leaf = {module.bind('leaf_of', tree.leaf_of)}({', '.join(values[part] for part in sorted(values))})",
+        "if leaf is None:",
+        "    return None",
+        f"{module.store(scan.table)}, {module.bind('index', objects[first][1])} = {module.bind('leaves', objects)}[leaf]",
+    ]
+
+
+def _shape(table: Table) -> tuple[object, ...]:
+    """What the generated code may assume about a leaf."""
+    return table.key_positions, *((column.name, column.not_null) for column in table.columns)

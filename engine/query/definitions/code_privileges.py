@@ -21,8 +21,7 @@ from exdbsql.schema.model.entries.stored_texts import StoredText
 from exdbsql.schema.model.names.named_routines import named_objects
 from exdbsql.schema.model.names.search_path import note_names
 from exdbsql.schema.model.objects.access import Requirement, schema_key
-from exdbsql.schema.model.objects.routine_types import POLYMORPHIC
-from exdbsql.schema.model.objects.routines import Routine
+from exdbsql.schema.model.objects.routines import POLYMORPHIC, Routine
 from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.model.partitioning.partition_tree import partitions_of
 from exdbsql.schema.model.table_rules import index_expressions

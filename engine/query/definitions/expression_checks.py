@@ -38,8 +38,7 @@ from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError, in
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entries.dependencies import user_type
 from exdbsql.schema.model.objects.domains import as_table
-from exdbsql.schema.model.objects.routine_types import shown_type
-from exdbsql.schema.model.objects.routines import Routine
+from exdbsql.schema.model.objects.routines import Routine, shown_type
 from exdbsql.schema.model.objects.table import Check, IndexDef, Table
 from exdbsql.schema.model.text.collate_clauses import collate_clauses
 from exdbsql.schema.model.text.expressions import referenced_columns

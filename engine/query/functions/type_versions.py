@@ -3,17 +3,21 @@
 Labels are never removed or reordered. Versions that differ only by RENAME VALUE therefore agree in their positions.
 All others are matched by label, because another type may have taken the name.
 
-A row value knows its own version, and is converted by column (:mod:`.field_origins`). In the present version, it lacks
+A row value knows its own version, and is converted by column. In the present version, it lacks
 the dropped fields and has the defaults of the added ones. A former version takes only a row that loses nothing.
+
+`origins` matches the fields of two versions of a row type. Fields have no IDs. The DDL that the running routines have
+executed shows what has become of each one. After any other DDL only the names are known, which cannot tell a renamed
+field from a dropped and an added one.
 """
 
+from collections.abc import Iterable, Iterator
 from functools import partial
 from typing import Any
 
 from exdbsql.engine.mvcc.tables.catalog import Definitions
 from exdbsql.engine.mvcc.tables.definition_compiler import compiler
 from exdbsql.engine.query.functions.conversions import shape_of
-from exdbsql.engine.query.functions.field_origins import Origins, origins
 from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.engine.query.library.array_values import map_array
 from exdbsql.engine.txn.routine_host import RoutineHost
@@ -23,10 +27,70 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.names.search_path import find_type, note_names
 from exdbsql.schema.model.objects.domains import expanded
 from exdbsql.schema.model.objects.row_types import relation_of, row_type_name
+from exdbsql.schema.model.statements.ddl_actions import DropColumn, RenameColumn, SetType
+from exdbsql.schema.model.statements.ddl_statements import (
+    AlterTable,
+    AlterType,
+    AlterView,
+    ChangeAttributes,
+    DdlStatement,
+)
 from exdbsql.schema.types.composite_types import Composite, composite_type
 from exdbsql.schema.types.nested_types import is_user_defined, user_types, with_element, with_parts
 from exdbsql.schema.types.sql_types import SqlType, record_of
 from exdbsql.schema.values.record import Record
+
+Origins = list[tuple[int, bool] | None]
+"""For each field, its former position and whether a cast is known to convert its values. None marks a new field."""
+
+
+def origins(
+    old: Composite, new: Composite, steps: Iterable[tuple[Composite, DdlStatement, Composite]]
+) -> Origins | None:
+    """The origins of the fields of `new`, or None if they are unknown.
+
+    `steps` are statements with the versions before and after them, latest first. Some may have been rolled back.
+    """
+    found: Origins = [(at, True) for at in range(len(new.members))]
+    for before, statement, after in steps:
+        if new == old:
+            break
+        if after == new != before:
+            found, new = _composed(list(_of_step(before, statement, after)), found), before
+    if new == old:
+        return found
+    former, names = old.shape.names, new.shape.names
+    if names[: len(former)] != former and names != tuple(name for name in former if name in names):
+        return None
+    return _composed([(former.index(name), False) if name in former else None for name in names], found)
+
+
+def _composed(first: Origins, second: Origins) -> Origins:
+    return [(early[0], early[1] and late[1]) if late and (early := first[late[0]]) else None for late in second]
+
+
+def _of_step(before: Composite, statement: DdlStatement, after: Composite) -> Iterator[tuple[int, bool] | None]:
+    positions, computed = {name: at for at, name in enumerate(before.shape.names)}, set()
+    for action in _actions(statement):
+        match action:
+            case RenameColumn() if action.name in positions and action.name not in after.shape.names:
+                positions[action.new_name] = positions[action.name]
+            case DropColumn() if before.shape.names != after.shape.names:
+                positions.pop(action.name, None)
+            case SetType() if action.using is not None:
+                computed.add(action.name)
+    return ((positions[name], name not in computed) if name in positions else None for name in after.shape.names)
+
+
+def _actions(statement: DdlStatement) -> Iterable[object]:
+    match statement:
+        case AlterTable(actions=actions):
+            return actions
+        case AlterType(action=ChangeAttributes(changes=changes)):
+            return (RenameColumn(one.name, one.new.name) if one.new else DropColumn(one.name) for one in changes)
+        case AlterView(column=(name, new_name)):
+            return [RenameColumn(name, new_name)]
+    return ()
 
 
 def row_types_in(kind: SqlType) -> list[Composite]:

@@ -25,8 +25,13 @@ from exdbsql.schema.model.entries.parts import changed_entries, parts_of
 from exdbsql.schema.model.names.search_path import ALL_NAMES, Names, SearchPath, looked_up, note_names
 from exdbsql.schema.model.objects.access import SUPERUSER, VIEW_OPTIONS, ObjectKey, database_key, schema_key
 from exdbsql.schema.model.objects.table import ONLY_CHECKS
-from exdbsql.schema.model.partitioning.partition_references import keys_from_rows, keys_to_rows
-from exdbsql.schema.model.partitioning.partition_tree import ancestors_of, partitions_of, subtree_of
+from exdbsql.schema.model.partitioning.partition_tree import (
+    ancestors_of,
+    keys_from_rows,
+    keys_to_rows,
+    partitions_of,
+    subtree_of,
+)
 
 T = TypeVar("T")
 

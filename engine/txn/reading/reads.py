@@ -1,12 +1,18 @@
 """The read methods that compiled SQL calls. They see the snapshot and the transaction's own writes.
 
 They use only the storage interface (:mod:`exdbsql.engine.mvcc.tables.storage`).
+
+`_search_old` searches inverted indexes in a snapshot after which many rows have changed. Each changed row is a
+candidate of such a search. A reader that searches repeatedly therefore indexes the versions that it sees, in the way
+of own writes. It then needs only the candidates of later commits.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from itertools import chain, filterfalse, islice
 from operator import countOf, itemgetter
 from typing import Any, Final, Protocol
+from weakref import ref
 
 from exdbsql.engine.mvcc.base.batches import FIRST_BATCH, batches_of
 from exdbsql.engine.mvcc.base.keys import AFTER, canonical
@@ -16,6 +22,8 @@ from exdbsql.engine.mvcc.indexing.term_search import Matches, StreamedMatches
 from exdbsql.engine.mvcc.memory_account import MemoryAccount
 from exdbsql.engine.mvcc.tables.index import ALL_GROUPS, Index
 from exdbsql.engine.mvcc.tables.inverted_scan import Branch
+from exdbsql.engine.mvcc.tables.overlay import Overlay
+from exdbsql.engine.mvcc.tables.scan_state import scan_state
 from exdbsql.engine.mvcc.tables.shortcuts import SHORT_RANGE
 from exdbsql.engine.mvcc.tables.storage import NEWEST, View
 from exdbsql.engine.mvcc.tables.table import StoredTable
@@ -25,9 +33,8 @@ from exdbsql.engine.txn.reading.index_scan import (
     scan,
     scan_mixed,
 )
-from exdbsql.engine.txn.reading.old_searches import search_old
 from exdbsql.engine.txn.reading.table_scan import StreamingScan, TableScan, is_large, reads_disk
-from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.errors import ConflictError, ProgrammingError
 from exdbsql.schema.sqlstate import UNDEFINED_OBJECT
 from exdbsql.schema.threads.preemption import give_way, preempted
 
@@ -37,6 +44,9 @@ _WRITES_PER_VALUE: Final = 200
 """An index lookup that regards own writes takes as long as a test of so many writes for deletions."""
 _INDEX_ROW_COST: Final = 6
 """A row from a multicolumn index costs about as much as this many rows of a table scan."""
+
+_MANY_CANDIDATES: Final = 256
+_PLAIN_SEARCHES: Final = 2
 
 
 class ReadState(Protocol):
@@ -212,7 +222,7 @@ class Reads(View):
         """Rows, or items, that include all matches in inverted indexes. None if there may be more than `most`."""
         self.record_scan(store)  # Other nodes have other terms.
         if self.snapshot < store.changed_at < NEWEST:
-            keys = search_old(self, store, branches, most, self._database.head[0])
+            keys = _search_old(self, store, branches, most, self._database.head[0])
         else:
             keys = store.search(branches, self.snapshot, self.by_table.get(store), most)
         if keys is None:
@@ -353,3 +363,37 @@ def primary_of(store: StoredTable) -> Index:
     if store.primary is None:
         raise ProgrammingError(f"table {store.name} has no primary key", sqlstate=UNDEFINED_OBJECT)
     return store.primary
+
+
+def _search_old(
+    view: View, store: StoredTable, branches: Sequence[Branch], most: int, published: int
+) -> list[Key] | None:
+    """Like `Storage.search` for a view. All commits up to the version `published` are complete."""
+    if not store.is_frozen_at(view.snapshot):
+        with suppress(ConflictError):  # It has been frozen meanwhile.
+            keys = _search_later_version(view, store, branches, most, published)
+            if not store.is_frozen_at(view.snapshot):
+                return keys
+    return store.search(branches, view.snapshot, view.by_table.get(store), most)
+
+
+def _search_later_version(
+    view: View, store: StoredTable, branches: Sequence[Branch], most: int, published: int
+) -> list[Key] | None:
+    known = scan_state(view)
+    indexes, own = tuple(ref(index) for index, _ in branches), view.by_table.get(store)
+    searches, version, former = known.get(indexes, (0, view.snapshot, None))
+    keys = store.search(branches, version, own, most)
+    if keys is None:
+        return None
+    if former is not None:
+        others = store.search(branches, version, former, most)
+        return None if others is None else list(dict.fromkeys(keys + others))
+    if min(len(keys), store.version_count()) > _MANY_CANDIDATES:
+        if searches + 1 >= _PLAIN_SEARCHES:
+            changed = store.changed_keys(version, keys)
+            former = Overlay(store)
+            former.put_many(dict(zip(changed, store.get_many(changed, version), strict=True)))
+            version = published
+        known[indexes] = searches + 1, version, former
+    return keys

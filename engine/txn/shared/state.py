@@ -36,6 +36,7 @@ from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.placement.placement import Placement
 from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.txn import commits
+from exdbsql.engine.txn.altering.doubtful_rows import DoubtfulRows
 from exdbsql.engine.txn.certifying.certification import CertificationHistory
 from exdbsql.engine.txn.certifying.moved_rows import record_moves
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
@@ -48,13 +49,13 @@ from exdbsql.engine.txn.sequences import Detached, SequenceLog, SequenceValues
 from exdbsql.engine.txn.serializable import RecentChanges, SerializableTransaction
 from exdbsql.engine.txn.shared.ddl_versions import DdlVersions
 from exdbsql.engine.txn.shared.faults import Health, finish_publication, halt, halting, publish_around_damage
-from exdbsql.engine.txn.shared.hooks import Hooks
 from exdbsql.engine.txn.shared.pruning import Pruner
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.credentials.keyring import Keyring
 from exdbsql.schema.distribution.hybrid_clock import wall_clock_us
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED, REPEATABLE_READ, SERIALIZABLE
+from exdbsql.schema.memory.lazy_free import Footprint
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.objects.system_tables import EVENT_TABLES, SYSTEM_TABLES
 from exdbsql.schema.model.statements.ddl_statements import DdlStatement
@@ -391,3 +392,24 @@ class EngineState:
     def sequences_through(self) -> SequenceLog | None:
         """The log that replicates sequence changes, or None in a standalone database."""
         return self.sequence_log if self.in_cluster or self.sequence_log is None else Detached()
+
+
+class Hooks:
+    """The calls from the engine to the layers above it, which set these attributes.
+
+    Attributes:
+        has_other_writers: whether a long commit could delay another session or node.
+        on_database_removed: called under the commit lock with the name of a dropped or renamed database.
+        on_discarded: called with rows and indexes that no new snapshot can read. It must not block.
+        on_doubtful_rows: called with definitions and node-local rows, before DDL or a snapshot may discard these.
+        after_schema_change: called under the commit lock, with the definitions that were replaced.
+    """
+
+    __slots__ = ("after_schema_change", "has_other_writers", "on_database_removed", "on_discarded", "on_doubtful_rows")
+
+    def __init__(self) -> None:
+        self.on_database_removed: Callable[[str], None] = lambda name: None
+        self.on_discarded: Callable[[Footprint], None] = lambda discarded: None
+        self.on_doubtful_rows: Callable[[Dictionary, list[DoubtfulRows]], None] = lambda definitions, rows: None
+        self.after_schema_change: Callable[[Definitions], None] = lambda before: None
+        self.has_other_writers: Callable[[], bool] = bool

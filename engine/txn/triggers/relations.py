@@ -7,9 +7,11 @@ from typing import TYPE_CHECKING, Final, get_args
 
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.txn.routine_host import TriggerCall, TriggerFunction
-from exdbsql.engine.txn.triggers.built_in import built_in_function
+from exdbsql.schema.errors import OperationalError, ProgrammingError
+from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.model.objects.triggers import BUILT_IN_TRIGGER_FUNCTIONS, Event
+from exdbsql.schema.sqlstate import UNDEFINED_FUNCTION
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 if TYPE_CHECKING:
@@ -17,6 +19,8 @@ if TYPE_CHECKING:
 
 _FOREIGN_KEYS: Final = "RI_ConstraintTrigger"
 """PostgreSQL enforces foreign keys with triggers whose names begin like this."""
+
+_PROTOCOL_VIOLATED: Final = "39P01"
 
 
 @lazy_dataclass(frozen=True, eq=False)
@@ -43,7 +47,7 @@ class CompiledTrigger:
     def function(self, txn: "Transaction", transition_tables: Mapping[str, Sequence[Row]]) -> TriggerFunction:
         """The function, for the rest of one statement."""
         if self.call.routine is None:
-            return built_in_function(self.call)
+            return _built_in_function(self.call)
         host = txn.given_values.host
         assert host is not None, "only sessions run statements with triggers"
         run = host.trigger(self.call, transition_tables)
@@ -119,3 +123,32 @@ class RelationTriggers:
         calls = [one.call for one in self.triggers]
         any_column = any(c.event == "UPDATE" and c.trigger.timing == "BEFORE" and c.trigger.for_each_row for c in calls)
         return {*columns, *(name for name, read in self.generated_from if any_column or not read.isdisjoint(columns))}
+
+
+def _suppress_redundant_updates(call: TriggerCall) -> TriggerFunction:
+    for holds, when in (
+        (call.event == "UPDATE", "on update"),
+        (call.trigger.timing == "BEFORE", "before update"),
+        (call.trigger.for_each_row, "for each row"),
+    ):
+        if not holds:
+            raise OperationalError(f"{call.trigger.function}: must be called {when}", sqlstate=_PROTOCOL_VIOLATED)
+    formats = [kind.format for _, kind in call.row_type.attributes or ()]
+
+    def is_same(old: Row, new: Row) -> bool:
+        """Equal values can differ, as 1.0 and 1.00 do."""
+        return all(
+            a is b or (a is not None and b is not None and text(a) == text(b))
+            for a, b, text in zip(old, new, formats, strict=True)
+        )
+
+    return lambda txn, old, new: None if old and new and is_same(old, new) else new
+
+
+def _built_in_function(call: TriggerCall) -> TriggerFunction:
+    """Make the function of a trigger that names one of `BUILT_IN_TRIGGER_FUNCTIONS`."""
+    name = call.trigger.function
+    if name not in BUILT_IN_TRIGGER_FUNCTIONS:  # Another session may drop the function of a temporary trigger.
+        raise ProgrammingError(f"function {bare_name(name)}() does not exist", sqlstate=UNDEFINED_FUNCTION)
+    folder = BUILT_IN_TRIGGER_FUNCTIONS[name]
+    return folder.load("triggers", "TRIGGER_FUNCTIONS")[name](call) if folder else _suppress_redundant_updates(call)

@@ -24,8 +24,7 @@ from exdbsql.engine.txn.writes.references import Child, Gone, check_children, ch
 from exdbsql.schema.isolation.lock_modes import KEY_SHARE, REPLACED, UPDATED
 from exdbsql.schema.model.objects.access import ObjectKey
 from exdbsql.schema.model.objects.table import ReferentialAction
-from exdbsql.schema.model.partitioning.partition_references import all_copies
-from exdbsql.schema.model.partitioning.partition_tree import original_of
+from exdbsql.schema.model.partitioning.partition_tree import all_copies, original_of
 from exdbsql.schema.model.published import require_identity
 from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 

@@ -25,7 +25,7 @@ from exdbsql.engine.txn.writes.rows import Changed
 from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
 from exdbsql.schema.isolation.lock_modes import KEY_SHARE
 from exdbsql.schema.model.objects.table import UniqueKey
-from exdbsql.schema.model.partitioning.partition_references import all_copies
+from exdbsql.schema.model.partitioning.partition_tree import all_copies
 from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 
 Gone = dict[Value, Row | None]

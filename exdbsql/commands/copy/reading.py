@@ -2,10 +2,13 @@
 
 Plain blocks are converted column by column. Other blocks are converted field by field. As in PostgreSQL, the context of
 an error names the line and the column.
+
+`Decoder` decodes the stream of COPY FROM. A byte order mark at its start selects the encoding and is not data.
 """
 
 from __future__ import annotations
 
+import codecs
 import re
 from array import array
 from collections.abc import Iterable, Sequence
@@ -14,12 +17,12 @@ from typing import Any
 from exdbsql.commands.copy import advice
 from exdbsql.commands.copy.columns import Fields, column_reader, columns_of_rows, columns_of_text, read_column
 from exdbsql.commands.copy.csv_format import quick_reader, split_csv
-from exdbsql.commands.copy.decoding import Decoder
 from exdbsql.commands.copy.records import END_OF_DATA, Records, check_ends
 from exdbsql.commands.copy.text_format import invalid_bytes, split_text, unescaped
 from exdbsql.commands.syntax.copy_options import CopyOptions
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import DataError, Error, ProgrammingError
+from exdbsql.schema.files.encodings import BYTE_ORDER_MARK, LONGEST_MARK, marked_encoding
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.sql_types import SqlType
@@ -298,3 +301,39 @@ def type_mismatch(names: Sequence[str]) -> ProgrammingError:
         f"the columns {', '.join(names)} were changed by another transaction while the COPY was running",
         sqlstate=states.OBJECT_NOT_IN_PREREQUISITE_STATE,
     )
+
+
+class Decoder:
+    """Turns pieces that are cut anywhere into text.
+
+    Attributes:
+        encoding: Python's name of the encoding in use.
+    """
+
+    def __init__(self, encoding: str) -> None:
+        self.encoding = encoding
+        self._decoder = codecs.getincrementaldecoder(encoding)()
+        self._start: bytes | None = b"" if encoding == "utf-8" else None
+        self._has_text = False
+
+    def decode(self, data: bytes | str, last: bool) -> str:
+        """The text that is complete so far; UnicodeError for bytes that the encoding does not have."""
+        if isinstance(data, str):
+            text = self._decode_bytes(b"", True) + data if self._start is not None else data
+        else:
+            text = self._decode_bytes(data, last)
+        if text and not self._has_text:
+            self._has_text = True
+            return text.removeprefix(BYTE_ORDER_MARK)
+        return text
+
+    def _decode_bytes(self, data: bytes, last: bool) -> str:
+        if self._start is not None:
+            data = self._start + data
+            if len(data) < LONGEST_MARK and not last and data[:1] in b"\0\xfe\xff":
+                self._start = data
+                return ""
+            self._start = None
+            self.encoding = marked_encoding(data) or self.encoding
+            self._decoder = codecs.getincrementaldecoder(self.encoding)()
+        return self._decoder.decode(data, last)

@@ -33,8 +33,7 @@ from exdbsql.schema.model.entries.refs import routine_ref
 from exdbsql.schema.model.names.routine_lookup import matching, missing_type, written_name
 from exdbsql.schema.model.names.search_path import Names
 from exdbsql.schema.model.objects.access import INITIAL_ACCESS, ObjectKey, language_key
-from exdbsql.schema.model.objects.routine_types import shown_type, user_type_name
-from exdbsql.schema.model.objects.routines import RoutineName
+from exdbsql.schema.model.objects.routines import RoutineName, shown_type, user_type_name
 from exdbsql.schema.model.statements.ddl_statements import (
     AlterRoutine,
     AlterTable,

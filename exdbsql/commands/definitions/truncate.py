@@ -24,8 +24,7 @@ from exdbsql.schema.isolation.lock_modes import ACCESS_EXCLUSIVE_LOCK
 from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.model.objects.sequences import SequenceOptions
 from exdbsql.schema.model.objects.table import Table, TableKind
-from exdbsql.schema.model.partitioning.partition_references import keys_to_rows
-from exdbsql.schema.model.partitioning.partition_tree import subtree_of
+from exdbsql.schema.model.partitioning.partition_tree import keys_to_rows, subtree_of
 from exdbsql.schema.model.statements.ddl_statements import AlterSequence
 from exdbsql.schema.sqlstate import UNDEFINED_TABLE, WRONG_OBJECT_TYPE
 

@@ -6,8 +6,10 @@ The dialect's name stays "postgresql". Alembic, type variants and compiler exten
 import asyncio
 import sys
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from pathlib import Path
 from typing import Any, Final
+from urllib.parse import quote, urlencode
 
 from sqlalchemy import URL, Table, exc, pool
 from sqlalchemy.dialects.postgresql.base import PGDialect, PGExecutionContext
@@ -16,12 +18,15 @@ from sqlalchemy.sql.compiler import InsertmanyvaluesSentinelOpts
 from sqlalchemy.util import await_only
 
 import exdbsql
+from exdbsql import Connection, DatabaseError, NotSupportedError, ProgrammingError
+from exdbsql.common.startup_options import parse_options
 from exdbsql.integrations.sqlalchemy.async_adapter import AsyncAdapter
 from exdbsql.integrations.sqlalchemy.column_types import COLUMN_TYPES, load_value
 from exdbsql.integrations.sqlalchemy.inserts import StatementCompiler, as_executemany
-from exdbsql.integrations.sqlalchemy.session_settings import apply_settings
 from exdbsql.integrations.sqlalchemy.table_kinds import DdlCompiler, reflect_kinds
-from exdbsql.integrations.sqlalchemy.targets import target_of, url_arguments
+from exdbsql.pgwire.settings import client_defaults
+from exdbsql.schema.files.local_paths import local_path
+from exdbsql.schema.sqlstate import FEATURE_NOT_SUPPORTED, INVALID_PARAMETER_VALUE, UNDEFINED_COLUMN, UNDEFINED_OBJECT
 
 _MANY_PARAMETERS: Final = 100
 
@@ -84,7 +89,7 @@ class Dialect(PGDialect):
     def connect(self, *arguments: Any, options: str = "", application_name: str | None = None, **target: Any) -> Any:
         connection = self._open(*arguments, **target)
         try:
-            apply_settings(connection, options, application_name)
+            _apply_settings(connection, options, application_name)
         except BaseException:
             connection.close()
             raise
@@ -212,3 +217,71 @@ def _run(connection: Any, sql: str) -> str:
     if was_idle and connection.transaction_state != "idle":
         connection.commit()
     return value
+
+
+def _apply_settings(connection: Connection, options: str, application_name: str | None) -> None:
+    """`options` has libpq's syntax. It overrides the settings of the role and database, which override the defaults."""
+    stored = _stored_settings(connection)
+    hub_only = connection.execute("SELECT current_setting('hub_only', true)").fetchone() == ("on",)
+    for name, value in client_defaults(hub_only=hub_only).items():
+        if name not in stored:
+            _set_if_known(connection, name, value)
+    settings = dict(parse_options(options))
+    if application_name is not None:
+        settings["application_name"] = application_name
+    for setting in settings.items():
+        connection.execute("SELECT set_config(?, ?, false)", setting)
+    connection.commit()
+
+
+def _set_if_known(connection: Connection, name: str, value: str) -> None:
+    """An older server may lack a setting or one of its values. It then keeps its own default."""
+    try:
+        connection.execute("SELECT set_config(?, ?, false)", (name, value))
+    except DatabaseError as error:
+        if error.sqlstate not in (UNDEFINED_OBJECT, INVALID_PARAMETER_VALUE):
+            raise
+        connection.rollback()
+    connection.commit()
+
+
+def _stored_settings(connection: Connection) -> set[str]:
+    try:
+        rows = connection.execute(
+            "SELECT rolconfig FROM pg_catalog.pg_roles WHERE rolname = session_user UNION ALL "
+            "SELECT setconfig FROM pg_catalog.pg_db_role_setting JOIN pg_catalog.pg_database d ON d.oid = setdatabase "
+            "WHERE datname = current_database()"
+        )
+    except (NotSupportedError, ProgrammingError) as error:
+        if error.sqlstate in (FEATURE_NOT_SUPPORTED, UNDEFINED_COLUMN):
+            raise NotSupportedError("the SQLAlchemy dialect needs a newer version of the server") from error
+        raise
+    return {entry.partition("=")[0] for (entries,) in rows for entry in entries or ()}
+
+
+def url_arguments(url: URL) -> dict[str, Any]:
+    """The keyword arguments of `target_of`. Hosts in the query string follow the URL's own host."""
+    arguments = {**url.translate_connect_args(username="user"), **url.query}
+    if url.host and "host" in url.query:
+        arguments["host"] = (url.host, *url.normalized_query["host"])
+    return arguments
+
+
+def target_of(host: str | Sequence[str] = (), database: str | Path | None = None, **options: Any) -> str | Path | None:
+    """An ``exdb://`` URL, a directory, or None for the in-memory database."""
+    if not host:
+        if options:
+            raise exc.ArgumentError(f"an exdbsql URL without a host does not accept {', '.join(options)}")
+        return local_path("database", database) if database and database != ":memory:" else None
+    port = options.pop("port", None)
+    hosts = (host if isinstance(host, str) else ",".join(host)).split(",")
+    user, password = (quote(options.pop(name, None) or "", safe="") for name in ("user", "password"))
+    addresses = ",".join(_address(name, port) for name in hosts)
+    return f"exdb://{user}:{password}@{addresses}/{quote(str(database or ''), safe='')}?{urlencode(options)}"
+
+
+def _address(host: str, port: int | str | None) -> str:
+    if host.count(":") > 1 and not host.startswith("["):
+        host = f"[{host}]"
+    has_port = ":" in host.rpartition("]")[2]
+    return host if has_port or port is None else f"{host}:{port}"

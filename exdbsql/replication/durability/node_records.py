@@ -11,6 +11,10 @@ A checkpoint begins with ``["node", schema, base, is detached, has detached chan
 schema, and `base` holds the definitions at the start of the log. The replicated state (``["state", index, term,
 configuration]``, ``["piece", bytes]``) and later log entries follow, if any. An image of the node-local tables comes
 last.
+
+From feature level 3, a pending SERIALIZABLE commit also stores its node-local reads. The commit may still take effect
+after its node has restarted. Until the outcome is known, other SERIALIZABLE transactions must not change what it has
+read. A read of an index value or range is stored as a scan of the table.
 """
 
 from collections.abc import Generator, Iterable, Sequence
@@ -22,7 +26,10 @@ from exdbsql.cluster.core.message_codec import configuration_to_wire, entries_to
 from exdbsql.cluster.core.ready import Checkpoint, Save
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.log.redo import changes_to_wire, part_records, spilled_of
+from exdbsql.engine.txn.certifying.serialized_read_set import MAX_GUARDED
+from exdbsql.engine.txn.certifying.write_set import key_from_wire
 from exdbsql.engine.txn.commits import PreparedCommit
+from exdbsql.engine.txn.reading.read_set import ReadSet, TableReads
 from exdbsql.schema.types.codec import pack
 
 
@@ -83,3 +90,27 @@ def pending_records(engine: Engine, under_way: Iterable[tuple[bytes, PreparedCom
         changes = changes_to_wire(prepared.kept_changes, in_parts=bool(spilled))
         commits.append([prepared_record(position, token, prepared, changes)])
     return chain(*commits, engine.exchange.log.kept_records())
+
+
+def reads_to_wire(read_set: ReadSet) -> list[Any]:
+    """Return pairs of a table id and its keys, with None for a scan."""
+    return [
+        [store.definition.id, _keys_of(reads)] for store, reads in read_set.items() if not store.definition.is_temporary
+    ]
+
+
+def _keys_of(reads: TableReads) -> list[Any] | None:
+    is_scan = reads.whole or reads.values or reads.ranges or len(reads.keys) > MAX_GUARDED
+    return None if is_scan else list(reads.keys)
+
+
+def restore_reads(engine: Engine, prepared: PreparedCommit, stored: Sequence[Any]) -> None:
+    """Protect the reads of an in-doubt commit again."""
+    prepared.stored_reads = stored
+    with engine.commit_lock:
+        prepared.local_reads = engine.pending_reads[prepared] = {}
+        for table_id, keys in stored:
+            if (store := engine.tables_by_id.get(table_id)) is not None:
+                reads = prepared.local_reads[store] = TableReads()
+                reads.whole = keys is None
+                reads.keys.update(map(key_from_wire, keys or ()))

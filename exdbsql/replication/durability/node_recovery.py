@@ -2,16 +2,19 @@
 
 The replica replays the replicated state and log. The node-local records are replayed between its entries, in their
 original order, so rows are readable without the other nodes.
+
+`RecordQueue` holds a node's own log records from the time when recovery reads them until their turn among the entries.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from itertools import chain, islice, takewhile
 from pathlib import Path
-from typing import Any, Protocol
+from typing import Any, Final, Protocol
 
 from exdbsql.cluster.core.message_codec import configuration_from_wire
 from exdbsql.cluster.core.ready import Save, Saved, SnapshotData
+from exdbsql.cluster.core.spool import IndexedSpool
 from exdbsql.cluster.replica.disk import replay
 from exdbsql.cluster.replica.file_spool import FileSpool
 from exdbsql.engine.database import Database as Engine
@@ -30,17 +33,19 @@ from exdbsql.engine.replication.snapshot_import import SnapshotImport, is_head
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
 from exdbsql.replication.detached.local_changes import LocalChange
 from exdbsql.replication.durability.damaged_start import DamagedStart
-from exdbsql.replication.durability.in_doubt_reads import restore_reads
 from exdbsql.replication.durability.node_records import (
     read_save,
+    restore_reads,
 )
-from exdbsql.replication.durability.record_queue import RecordQueue
 from exdbsql.schema.dictionary_wire import dictionary_from_wire
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.objects.table import TableKind
 from exdbsql.schema.sqlstate import OBJECT_NOT_IN_PREREQUISITE_STATE
 from exdbsql.schema.types.codec import unpack
+
+HELD_BYTES: Final = 40 << 20
+"""Larger queues move to a temporary file."""
 
 
 class Joined(Protocol):
@@ -319,3 +324,39 @@ class NodeRecovery:
         ]
         self._former_changes.clear()
         return changes
+
+
+class RecordQueue:
+    """A queue that is filled first and emptied afterwards.
+
+    Attributes:
+        total, taken: the numbers of records.
+        position: the highest log position of a record.
+    """
+
+    def __init__(self, temporary_folder: Path) -> None:
+        self.total = self.taken = self.position = self._size = 0
+        self._folder = temporary_folder
+        self._records: IndexedSpool = []
+        self._first: Sequence[Any] | None = None
+
+    def append(self, position: int, packed: bytes) -> None:
+        """Add a record that follows the entry at `position`."""
+        self._records.append(packed)
+        self.total, self.position = self.total + 1, max(self.position, position)
+        self._size += len(packed)
+        if self._size > HELD_BYTES and isinstance(held := self._records, list):
+            self._records = FileSpool(self._folder)
+            for record in held:
+                self._records.append(record)
+
+    def take_before(self, index: int) -> Sequence[Any] | None:
+        """Return the next record, decoded, if it precedes the entry at `index`."""
+        if self.taken == self.total:
+            self._records = []
+            return None
+        record = self._first = self._first or read(self._records[self.taken])
+        if record[1] >= index:
+            return None
+        self.taken, self._first = self.taken + 1, None
+        return record

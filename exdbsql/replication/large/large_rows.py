@@ -12,7 +12,7 @@ from typing import Final
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.storage import Writes
-from exdbsql.engine.txn.altering.ddl_parts import chunks_of
+from exdbsql.engine.txn.altering.resolved_ddl import chunks_of
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import OperationalError

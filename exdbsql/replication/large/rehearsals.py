@@ -26,8 +26,14 @@ from exdbsql.engine.ddl.resolution import resolve
 from exdbsql.engine.log.redo import Redo
 from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.tables.storage import Writes
-from exdbsql.engine.txn.altering.ddl_parts import Ahead, chunks_of, with_parts, without_parts
-from exdbsql.engine.txn.altering.resolved_ddl import ResolvedDdl, TableChange
+from exdbsql.engine.txn.altering.resolved_ddl import (
+    Ahead,
+    ResolvedDdl,
+    TableChange,
+    chunks_of,
+    with_parts,
+    without_parts,
+)
 from exdbsql.engine.txn.certifying.write_set import WriteSet, write_set_of
 from exdbsql.engine.txn.commits import changes_of, split_by_kind
 from exdbsql.engine.txn.transaction import Transaction

@@ -1,6 +1,11 @@
-"""The queries and changes of routines. They take the steps of :mod:`exdbsql.session.pipeline`, up to the run."""
+"""The queries and changes of routines. They take the steps of :mod:`exdbsql.session.pipeline`, up to the run.
 
-from collections.abc import Sequence
+`_refuse_stale_records` refuses ``INSERT INTO t SELECT rec.*`` if another session has moved the columns of the table
+during the call. The statement assigns the fields by position, and a ``record`` has no row type by which they could be
+converted.
+"""
+
+from collections.abc import Iterable, Sequence
 from copy import copy
 from functools import partial
 from typing import Any, Final
@@ -15,16 +20,19 @@ from exdbsql.engine.query.prepare import Bound
 from exdbsql.engine.query.prepared import record_shape
 from exdbsql.engine.txn.routine_host import Columns, Variable, Variables
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import ConflictError, Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
 from exdbsql.schema.isolation.lock_modes import TableLocks
 from exdbsql.schema.lexer.statements import first_keywords
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.objects.routines import Routine
+from exdbsql.schema.model.objects.row_types import row_type
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.syntax.parse import parse_statement
+from exdbsql.schema.syntax.tree import walk
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.session.routines.call_stack import CallStack
 from exdbsql.session.routines.context import RoutineSession
-from exdbsql.session.routines.stale_records import refuse_stale_records
 from exdbsql.session.streams import is_small
 from exdbsql.session.transactions.statement_restart import run_routing
 
@@ -84,7 +92,7 @@ class NestedPlan:
             what = "SELECT FOR UPDATE" if planned.shape.kind == "SELECT" else planned.shape.kind
             raise NotSupportedError(f"{what} is not allowed in a non-volatile function")
         self._authorize(planned)
-        refuse_stale_records(self._session, self._stack, self.sql, planned.tables, uses)
+        _refuse_stale_records(self._session, self._stack, self.sql, planned.tables, uses)
         statement = planned.statement
         if self._bound is None or bound.statement is not self._bound.statement:
             self.record, self._only_inserts = record_shape(statement.columns or ()), planned.only_inserts
@@ -252,3 +260,41 @@ class NestedPlan:
 def _unchanged(value: Any, *_: object) -> Any:
     """Variables have stored values, which need no conversion."""
     return value
+
+
+def _refuse_stale_records(
+    session: RoutineSession, stack: CallStack, sql: str, tables: Iterable[str], uses: Iterable[Variable]
+) -> None:
+    """Raise 40001 if a statement inserts a ``record`` that may have the former columns of one of its tables."""
+    records = [one.type.attributes for one in uses if one.type.attributes and not one.type.is_composite]
+    if not records or stack.initial_dictionary is None:
+        return
+    for name in tables:
+        old, new = _columns(stack.initial_dictionary, name), _columns(session.dictionary, name)
+        is_own = any(_columns(before, name) != _columns(after, name) for before, _, after in stack.executed_ddl)
+        if is_own or _starts_with(new, old):
+            continue
+        # With locks, only a COMMIT lets DDL follow the read. A record with other names is then taken by position.
+        suspects = (one for one in records if not session.coordination.waits or _starts_with(old, one))
+        if not all(_starts_with(new, one) for one in suspects) and _inserts_by_position(sql):
+            shown = row_type(stack.initial_dictionary.tables[name])
+            message = f"table {shown} was changed during the call, and a record does not have its new columns"
+            raise ConflictError(message, hint="Run the transaction again.")
+
+
+def _columns(dictionary: Dictionary, name: str) -> Columns:
+    return row_type(dictionary.tables[name]).shape.attributes if name in dictionary.tables else ()
+
+
+def _starts_with(columns: Columns, first: Columns) -> bool:
+    return columns[: len(first)] == first
+
+
+def _inserts_by_position(sql: str) -> bool:
+    """Whether an INSERT without a column list expands a row."""
+    return any(
+        isinstance(part, syntax.Star) or (isinstance(part, syntax.Field) and part.name is None)
+        for node in walk(parse_statement(sql, in_routine=True).tree)
+        if isinstance(node, (syntax.Insert, syntax.MergeWhen)) and not node.columns
+        for part in walk(node)
+    )

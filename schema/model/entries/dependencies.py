@@ -46,8 +46,7 @@ from exdbsql.schema.model.entries.optional_parts import OPTIONAL_PARTS
 from exdbsql.schema.model.entries.stored_texts import CODE_PARTS, texts_of
 from exdbsql.schema.model.objects.access import PUBLIC, ROUTINE_KINDS, SUPERUSER, Grant
 from exdbsql.schema.model.objects.extensions import mentioned_extensions, providers
-from exdbsql.schema.model.objects.routine_types import user_type_name
-from exdbsql.schema.model.objects.routines import Routine
+from exdbsql.schema.model.objects.routines import Routine, user_type_name
 from exdbsql.schema.model.objects.row_types import relation_of
 from exdbsql.schema.model.objects.schema_objects import PARTS
 from exdbsql.schema.model.objects.table import Column, CommentKey, Table

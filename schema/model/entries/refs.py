@@ -3,8 +3,7 @@
 from dataclasses import field, replace
 from typing import NamedTuple
 
-from exdbsql.schema.model.objects.routine_types import user_type_name, user_type_text
-from exdbsql.schema.model.objects.routines import Routine
+from exdbsql.schema.model.objects.routines import Routine, user_type_name, user_type_text
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 

@@ -10,8 +10,14 @@ from exdbsql.schema.lexer.tokens import tokenize
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entries.dependencies import user_type
 from exdbsql.schema.model.objects.object_errors import undefined_column, undefined_type
-from exdbsql.schema.model.objects.routine_types import POLYMORPHIC, shown_type, user_type_name, user_type_text
-from exdbsql.schema.model.objects.routines import Routine, RoutineName
+from exdbsql.schema.model.objects.routines import (
+    POLYMORPHIC,
+    Routine,
+    RoutineName,
+    shown_type,
+    user_type_name,
+    user_type_text,
+)
 from exdbsql.schema.model.objects.row_types import system_table
 from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.sql_types import SqlType

@@ -3,7 +3,7 @@
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.model.objects.triggers import Trigger
-from exdbsql.schema.model.partitioning.partition_references import all_copies
+from exdbsql.schema.model.partitioning.partition_tree import all_copies
 from exdbsql.schema.model.text.expressions import referenced_columns
 
 

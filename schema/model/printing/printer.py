@@ -4,13 +4,15 @@ The table kind precedes TABLE and is omitted for replicated tables. Each column 
 the columns. A constraint's name is printed only if it differs from the default name.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from exdbsql.schema.lexer.identifiers import combined_name, quote_name, quote_names, quote_text
 from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.model.objects.access import PUBLIC
 from exdbsql.schema.model.objects.conflict_policy import NO_POLICY, ConflictPolicy
 from exdbsql.schema.model.objects.domains import create_domain_sql
+from exdbsql.schema.model.objects.policies import RowSecurity
 from exdbsql.schema.model.objects.sequences import SequenceOptions, made_sequence
 from exdbsql.schema.model.objects.table import (
     Check,
@@ -322,3 +324,21 @@ def timing_sql(key: UniqueKey | ForeignKey) -> str:
 
 def _named(name: str, chosen: str, constraint: str) -> str:
     return constraint if name in ("", chosen) else f"CONSTRAINT {quote_name(name)} {constraint}"
+
+
+def row_security_sql(table: str, security: RowSecurity) -> Iterator[str]:
+    """The statements for the switches and the policies of a table."""
+    for switch in ["ENABLE"] * security.is_enabled + ["FORCE"] * security.is_forced:
+        yield f"ALTER TABLE {quote_name(table)} {switch} ROW LEVEL SECURITY"
+    for policy in security.policies:
+        name = f"POLICY {quote_name(policy.name)} ON {quote_name(table)}"
+        clauses = {
+            " AS RESTRICTIVE": not policy.is_permissive,
+            f" FOR {policy.command}": policy.command != "ALL",
+            f" TO {quote_names(policy.roles)}": policy.roles != (PUBLIC,),
+            f" USING ({policy.using})": policy.using,
+            f" WITH CHECK ({policy.check})": policy.check,
+        }
+        yield f"CREATE {name}{''.join(clause for clause, is_present in clauses.items() if is_present)}"
+        if policy.comment is not None:
+            yield f"COMMENT ON {name} IS {quote_text(policy.comment)}"

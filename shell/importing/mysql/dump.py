@@ -6,11 +6,10 @@ from textwrap import shorten
 from typing import IO, Final, NamedTuple, TypeAlias
 
 from exdbsql.shell.importing.mysql.clauses import TOKEN, Clauses
-from exdbsql.shell.importing.mysql.constants import decode
+from exdbsql.shell.importing.mysql.constants import CODECS, decode
 from exdbsql.shell.importing.mysql.definitions import Key, SourceTable
 from exdbsql.shell.importing.mysql.rows import Reading, Rows
 from exdbsql.shell.importing.mysql.script import DumpError, Script
-from exdbsql.shell.importing.mysql.variables import SAVED_FOR_DEFINITION, SAVED_FOR_DUMP, Variables
 from exdbsql.shell.importing.steps import Omission
 
 SourceName: TypeAlias = tuple[str, str]  # the database and the object
@@ -28,6 +27,10 @@ _UNCHECKED: Final = Omission(
     "completeness", "the dump has no end marker, so missing rows or tables at its end cannot be detected"
 )
 _SYSTEM_DATABASES: Final = frozenset({"mysql", "sys", "performance_schema", "information_schema"})
+
+# A dump saves settings in these variables and restores them: around the whole dump, and around each definition.
+SAVED_FOR_DUMP: Final = frozenset({"@old_sql_mode", "@old_character_set_client"})
+SAVED_FOR_DEFINITION: Final = "@saved_cs_client"
 
 
 class SourceView(NamedTuple):
@@ -240,3 +243,48 @@ def _sequence_options(clauses: Clauses) -> str:
         elif clauses.take().upper() == "CYCLE":
             options += " CYCLE"
     return options
+
+
+class Variables:
+    """The variables of the session that would load the dump."""
+
+    def __init__(self) -> None:
+        self._values: dict[str, str] = {}
+        self.unrestored: set[str] = set()
+
+    def assign(self, clauses: Clauses) -> None:
+        """Reads what follows SET."""
+        for item in clauses.split():
+            name = "character_set_client" if item.accept("NAMES", "CHARACTER SET") else _variable(item)
+            item.accept("=", ": =")
+            value = Clauses(item.group()) if item.accept("IFNULL") else item
+            if value.peek().startswith("@"):
+                source = _variable(value)
+                self.unrestored.discard(source)
+                self._values[name] = self._values.get(source, "")
+            else:
+                self._values[name] = value.value()
+            self.unrestored |= {*SAVED_FOR_DUMP, SAVED_FOR_DEFINITION} & {name}
+
+    def has_mode(self, mode: str) -> bool:
+        """Whether a part of sql_mode contains `mode`."""
+        return mode in self._values.get("sql_mode", "").upper()
+
+    @property
+    def encoding(self) -> str:
+        """The codec of the statements."""
+        name = self._values.get("character_set_client", "").lower()
+        if name not in CODECS:
+            raise DumpError(f'character set "{name}" is not supported; dump with --default-character-set=utf8mb4')
+        return CODECS[name]
+
+    @property
+    def zone(self) -> str:
+        """The time zone of timestamps, or "" if the dump names none."""
+        zone = self._values.get("time_zone", "")
+        return "" if zone.upper() == "SYSTEM" else zone
+
+
+def _variable(clauses: Clauses) -> str:
+    clauses.accept("SESSION", "@@SESSION .")
+    return clauses.take().lower().removeprefix("@@")

@@ -1,8 +1,12 @@
-"""Gives MySQL's expressions their meaning in the target. A construct without a rule is refused."""
+"""Gives MySQL's expressions their meaning in the target. A construct without a rule is refused.
+
+`_add_dependent_keys` completes GROUP BY. MySQL follows functional dependencies across joins, and the target only within
+one table.
+"""
 
 import re
-from collections.abc import Callable
-from typing import Final
+from collections.abc import Callable, Iterator, Mapping
+from typing import Final, TypeAlias
 
 from sqlglot import ErrorLevel, exp
 
@@ -10,7 +14,6 @@ from exdbsql.shell.importing.mysql.clauses import TOKEN
 from exdbsql.shell.importing.mysql.constants import TEXT_TYPES
 from exdbsql.shell.importing.mysql.differences import COMPARISONS, find_differences
 from exdbsql.shell.importing.mysql.functions import CALLS, RULES, rounded
-from exdbsql.shell.importing.mysql.grouping import add_dependent_keys
 from exdbsql.shell.importing.mysql.operands import (
     EXACT_TEXT,
     as_condition,
@@ -52,6 +55,8 @@ _CONDITIONS: Final = {
     **dict.fromkeys(["not", "where", "having"], ("this",)),
     "join": ("on",),
 }
+
+_Column: TypeAlias = tuple[str, str]  # the alias of the table, and the name
 
 
 class MySQLTranslator(Translator):
@@ -100,7 +105,7 @@ class MySQLTranslator(Translator):
     def _rewrite(self, node: Node) -> Node:
         self.differences.update(find_differences(node, only_utf8=self._only_utf8))
         if node.key == "select":
-            add_dependent_keys(node, self.primary_keys)
+            _add_dependent_keys(node, self.primary_keys)
         if node.key in _UNCHANGED:
             return node
         rule = _RULES.get(node.key)
@@ -321,3 +326,35 @@ _RULES: Final[dict[str, Callable[[Node], Node]]] = {
     "nullif": _nullif,
     "ordered": _ordered,
 }
+
+
+def _add_dependent_keys(select: Node, primary_keys: Mapping[Name, list[str]]) -> None:
+    """Adds the primary key of each table that has one row per group, so the groups stay the same."""
+    group, joins = select.args.get("group"), select.args.get("joins")
+    if not (group and joins) or any(join.side == "RIGHT" for join in joins):
+        return
+    keys = {
+        table.alias: {(table.alias, column) for column in key}
+        for table in (each.this for each in (select.args["from_"], *joins))
+        if isinstance(table, exp.Table) and (key := primary_keys.get(Name(table.db or None, table.name)))
+    }
+    grouped = {(each.table, each.name) for each in group.expressions if isinstance(each, exp.Column)}
+    known, dependencies = set(grouped), list(_dependencies(select))
+    while found := {b for a, b in dependencies if a in known or keys.get(a[0], {a}) <= known} - known:
+        known |= found
+    for table, name in sorted(column for key in keys.values() if key <= known for column in key - grouped):
+        group.append("expressions", exp.column(name, table))
+
+
+def _dependencies(select: Node) -> Iterator[tuple[_Column, _Column]]:
+    """Yields the pairs of equated columns in which the first determines the second."""
+    conditions = [(join.args.get("on"), join.this if join.side else None) for join in select.args["joins"]]
+    if where := select.args.get("where"):
+        conditions.append((where.this, None))
+    while conditions:
+        condition, nullable = conditions.pop()  # `nullable` is the right side of a LEFT JOIN.
+        if isinstance(condition, exp.Paren) or (isinstance(condition, exp.And) and not nullable):
+            conditions += [(each, nullable) for each in condition.iter_expressions()]
+        elif isinstance(condition, exp.EQ) and all(each.key == "column" for each in condition.iter_expressions()):
+            a, b = ((each.table, each.name) for each in (condition.this, condition.expression))
+            yield from ((x, y) for x, y in ((a, b), (b, a)) if not nullable or y[0] == nullable.alias)

@@ -4,11 +4,14 @@ Only the kinds of statement that build a database run. Transaction control and t
 because the loader decides both. Backslash commands and all other statements become omissions.
 """
 
+import os
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import islice, takewhile
-from typing import IO, Final
+from typing import IO, Any, Final
+
+import msgpack
 
 from exdbsql.schema.errors import DataError, ProgrammingError
 from exdbsql.schema.files.encodings import python_encoding
@@ -18,7 +21,6 @@ from exdbsql.shell.commands.scripts import inputs
 from exdbsql.shell.execution.script_lines import Lines, ScriptEncodingError
 from exdbsql.shell.importing.copy_text import encode_lines
 from exdbsql.shell.importing.objects import RELATIONS, created_object, read_name
-from exdbsql.shell.importing.postgresql.spool import Records
 from exdbsql.shell.importing.steps import Chunk, Definition, Name, Omission, Plan, Step, Table, Writes
 from exdbsql.shell.importing.translation.names import qualified, quote
 from exdbsql.shell.render.progress import progress_bar
@@ -265,3 +267,22 @@ def _subject(sql: str) -> str:
     whole = " ".join(sql.split())
     start = whole.partition("'")[0][:_SUBJECT_LENGTH]
     return whole if start == whole else f"{start.rstrip()} ..."
+
+
+class Records:
+    """Consecutive records at the end of a shared file. Only the newest instance may append."""
+
+    def __init__(self, file: IO[bytes]) -> None:
+        self._file = file
+        self._start = file.seek(0, os.SEEK_END)
+        self._count = 0
+
+    def append(self, *values: object) -> None:
+        """Writes one record."""
+        self._file.write(msgpack.packb(values))
+        self._count += 1
+
+    def __iter__(self) -> Iterator[Any]:
+        self._file.seek(self._start)
+        unpacker = msgpack.Unpacker(self._file, max_buffer_size=0)
+        return (unpacker.unpack() for _ in range(self._count))

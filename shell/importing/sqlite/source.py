@@ -1,13 +1,17 @@
 """Plans the import of a SQLite database file or dump."""
 
 import sqlite3
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager
+from datetime import UTC, datetime, timedelta
 from functools import partial
+from operator import call, getitem
 from pathlib import Path
-from typing import Final
+from types import NoneType
+from typing import Any, Final
 
 from exdbsql.schema.errors import DataError
+from exdbsql.shell.importing.copy_text import encode_lines, escape, field
 from exdbsql.shell.importing.sqlite.column_types import define_conditions
 from exdbsql.shell.importing.sqlite.comparisons import mark_untyped
 from exdbsql.shell.importing.sqlite.database import Database, open_file, reporting
@@ -15,17 +19,21 @@ from exdbsql.shell.importing.sqlite.definitions import TableWriter
 from exdbsql.shell.importing.sqlite.dump import restore
 from exdbsql.shell.importing.sqlite.queries import prepared
 from exdbsql.shell.importing.sqlite.rewrites import rewrite
-from exdbsql.shell.importing.sqlite.rows import read_rows
 from exdbsql.shell.importing.sqlite.syntax import fold, normalized, quoted, split_at
 from exdbsql.shell.importing.sqlite.tables import SourceTable, describe_tables, next_rowid
-from exdbsql.shell.importing.steps import Definition, Name, Omission, Options, Plan, Table
+from exdbsql.shell.importing.steps import Chunk, Definition, Name, Omission, Options, Plan, Table
 from exdbsql.shell.importing.translation.expressions import Translator, UntranslatableError
 from exdbsql.shell.importing.translation.names import Namespace
-from exdbsql.shell.importing.translation.values import noting_losses
+from exdbsql.shell.importing.translation.values import duration, integer, noting_losses
 from exdbsql.shell.importing.translation.views import View, omitted_view, translate_views
 
 _MAGIC: Final = b"SQLite format 3\0"
 _CITEXT: Final = Definition('extension "citext"', "CREATE EXTENSION IF NOT EXISTS citext", required=True)
+
+_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
+_EPOCH_JULIAN_DAY: Final = 2440587.5
+_FIRST_JULIAN_DAY, _LAST_JULIAN_DAY = 1721425.5, 5373484.5  # the years 1 to 9999
+_LEAST_MILLISECONDS: Final = 10**11  # the year 1973, or 5138 if it were seconds
 
 
 @contextmanager
@@ -126,3 +134,44 @@ def _unsupported(database: Database) -> Iterator[Omission]:
         yield Omission(f'trigger "{name}"', "triggers are not translated")
     if version := database.value("PRAGMA user_version"):
         yield Omission(f"PRAGMA user_version = {version}", "the target has no such setting; keep it in a table")
+
+
+def read_rows(database: Database, table: str, columns: Sequence[str], types: Sequence[str]) -> Iterator[Chunk]:
+    """Yields the rows in the order of their storage."""
+    encoders = [_encoders(name) for name in types]
+    with reporting(f'{database.path}, table "{table}"'):
+        rows = database.connection.execute(f"SELECT {', '.join(map(quoted, columns))} FROM {quoted(table)} NOT INDEXED")
+        yield from encode_lines("\t".join(map(call, map(getitem, encoders, map(type, row)), row)) for row in rows)
+
+
+def _encoders(type_name: str) -> dict[type, Callable[[Any], str]]:
+    """Returns the encoder of each storage class for a column of this type."""
+    encoders: dict[type, Callable[[Any], str]] = {NoneType: field, int: repr, float: repr, str: escape, bytes: _text}
+    if type_name.startswith("timestamp") or type_name == "date":
+        encoders.update({int: _moment, float: _moment})
+    elif type_name in ("smallint", "integer", "bigint", "boolean"):
+        encoders.update({float: integer, bytes: field})
+    elif type_name == "bytea":
+        encoders.update({int: _bytes, float: _bytes, str: _bytes, bytes: field})
+    elif type_name.startswith("interval"):
+        encoders[int] = duration
+    return encoders
+
+
+def _text(value: bytes) -> str:
+    return escape(value.decode(errors="surrogateescape"))
+
+
+def _bytes(value: str | float) -> str:
+    return field(str(value).encode(errors="surrogateescape"))
+
+
+def _moment(value: float) -> str:
+    """A number is a Julian day, or Unix time in seconds or milliseconds. SQLite can store noon as an integer."""
+    if _FIRST_JULIAN_DAY <= value < _LAST_JULIAN_DAY:
+        return str(_EPOCH + timedelta(milliseconds=round((value - _EPOCH_JULIAN_DAY) * 86_400_000)))
+    try:
+        elapsed = timedelta(seconds=value) if abs(value) < _LEAST_MILLISECONDS else timedelta(milliseconds=value)
+        return str(_EPOCH + elapsed)
+    except OverflowError:
+        return f"{value} (Unix time)"  # The target refuses this, and names the row and the column.

@@ -8,7 +8,7 @@ import pytest
 
 import exdbsql
 from exdbsql.cluster.parameters import split_address
-from exdbsql.cluster.transport.tls_acceptor import MAX_HANDSHAKES
+from exdbsql.cluster.transport.sockets import MAX_HANDSHAKES
 from exdbsql.daemon.certificates import Authority, new_key
 from waiting import DEADLINE_S, eventually
 

@@ -6,7 +6,7 @@ import pytest
 
 import exdbsql
 from exdbsql.commands.exchange_tables import ExchangeTables
-from exdbsql.engine.distributed import clearances, pieces
+from exdbsql.engine.distributed import pieces, tombstones
 from exdbsql.schema.distribution import knowledge
 from exdbsql.schema.threads.steps import run_steps
 from tests.exchange_network import Network
@@ -18,7 +18,7 @@ GRACE = 3
 def start(request, monkeypatch):
     storage, piece_rows = request.param
     monkeypatch.setattr(pieces, "PIECE_ROWS", piece_rows)
-    monkeypatch.setattr(clearances, "GRACE_ANSWERS", GRACE)
+    monkeypatch.setattr(tombstones, "GRACE_ANSWERS", GRACE)
     monkeypatch.setattr(knowledge, "MAX_RANGES", 4)
     monkeypatch.setattr(knowledge, "MAX_FILTERS", 4)
     network = Network()

@@ -3,7 +3,7 @@
 import pytest
 from psycopg import pq
 
-from exdbsql.client.password_file import stored_password
+from exdbsql.client.login import stored_password
 from exdbsql.common.address import Address
 
 

@@ -7,12 +7,11 @@ from click.testing import CliRunner
 
 from exdbsql.cluster.core.configuration import Member
 from exdbsql.common.address import Address
-from exdbsql.daemon import own_address as addresses
+from exdbsql.daemon import join as addresses
 from exdbsql.daemon.certificates import names_of
 from exdbsql.daemon.folder_options import FolderOptions
 from exdbsql.daemon.identity import Identity
-from exdbsql.daemon.join import JoiningNode, JoinOptions
-from exdbsql.daemon.own_address import UnresolvedError, cluster_address, founders_in, own_address
+from exdbsql.daemon.join import JoiningNode, JoinOptions, UnresolvedError, cluster_address, founders_in, own_address
 from exdbsql.shell.cli import main
 
 HOSTS = {"db1": "192.0.2.1", "db2": "192.0.2.2", "db3": "192.0.2.3", "db4": "192.0.2.4", "v6": "2001:db8::1"}

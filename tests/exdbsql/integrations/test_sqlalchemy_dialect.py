@@ -17,7 +17,7 @@ from sqlalchemy.ext.asyncio import create_async_engine
 
 import exdbsql
 from exdbsql.common.address import parse_target
-from exdbsql.integrations.sqlalchemy.targets import target_of, url_arguments
+from exdbsql.integrations.sqlalchemy.dialect import target_of, url_arguments
 
 Mood = enum.Enum("Mood", "sad glad")
 

@@ -7,8 +7,7 @@ import pytest
 
 from exdbsql.cluster.core.configuration import Configuration, Member
 from exdbsql.cluster.core.quorum import QuorumRule
-from exdbsql.monitoring.status import database_status
-from exdbsql.monitoring.voters import available_nodes, tolerated_failures
+from exdbsql.monitoring.status import available_nodes, database_status, tolerated_failures
 from tests.exdbsql.real_nodes import nodes
 from waiting import eventually
 

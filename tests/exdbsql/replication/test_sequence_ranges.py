@@ -7,10 +7,9 @@ import pytest
 
 import exdbsql
 from exdbsql.cluster.replica.replica import Replica
-from exdbsql.replication.ranges.own_ranges import OwnRanges
+from exdbsql.replication.ranges.own_ranges import OwnRanges, stock_from_wire
 from exdbsql.replication.ranges.range_file import NAME, RangeFile
 from exdbsql.replication.ranges.sizes import FIRST_RANGE, LARGEST_RANGE, ranged_sequences
-from exdbsql.replication.ranges.stock import stock_from_wire
 from waiting import eventually
 
 from ..real_nodes import nodes

@@ -6,7 +6,7 @@ import pytest
 
 import exdbsql
 from exdbsql.schema.lexer.tokens import TokenKind, tokenize
-from exdbsql.schema.syntax.outline import MisplacedClause, arrange
+from exdbsql.schema.syntax.clauses import MisplacedClause, arrange
 from exdbsql.schema.syntax.parse import parse_expression, parse_statement
 from exdbsql.schema.syntax.tree import same
 

@@ -4,7 +4,7 @@ import pytest
 
 from exdbsql.schema.errors import InterfaceError
 from exdbsql.shell.connection.targets import link_to
-from exdbsql.shell.editor.prompt import continuation_text, prompt_text
+from exdbsql.shell.editor.interactive import continuation_text, prompt_text
 
 
 @pytest.mark.parametrize(

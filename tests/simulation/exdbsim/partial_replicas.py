@@ -24,7 +24,7 @@ from exdbsim.replica_network import ReplicaNetwork
 from exdbsim.scenario import Scenario
 from exdbsql.cluster.exchange import tasks
 from exdbsql.commands.exchange_tables import ExchangeTables
-from exdbsql.engine.distributed import clearances, eviction, pieces
+from exdbsql.engine.distributed import eviction, pieces, tombstones
 from exdbsql.engine.distributed.resolution import Resolver
 from exdbsql.engine.mvcc.dots.version_vectors import covers, node_of
 from exdbsql.schema.errors import ConflictError
@@ -63,7 +63,7 @@ class PartialReplicas(Scenario):
             closing(ReplicaNetwork(self, Path(root), NODES, is_star=self.is_star)) as self.network,
             patch.object(pieces, "PIECE_ROWS", self.rng.choice((2, 1000))),
             patch.object(tasks, "TURN_ROWS", 2),
-            patch.object(clearances, "GRACE_ANSWERS", 1),
+            patch.object(tombstones, "GRACE_ANSWERS", 1),
             patch.object(Resolver, "resolve", self._watched_conflicts(Resolver.resolve)),
             patch.object(eviction, "evict_keys", self._watched_eviction(eviction.evict_keys)),
         ):

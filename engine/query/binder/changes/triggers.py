@@ -20,8 +20,7 @@ from exdbsql.schema.model.objects import table as model
 from exdbsql.schema.model.objects.row_types import row_type
 from exdbsql.schema.model.objects.table import ONLY_CHECKS, ReferentialAction, Table, TableKind, View
 from exdbsql.schema.model.objects.triggers import Event
-from exdbsql.schema.model.partitioning.partition_references import keys_to_rows
-from exdbsql.schema.model.partitioning.partition_tree import subtree_of
+from exdbsql.schema.model.partitioning.partition_tree import keys_to_rows, subtree_of
 from exdbsql.schema.syntax.parse import parse_statement
 
 _OF_MOVED_ROW: Final[tuple[Event, ...]] = ("UPDATE", "DELETE", "INSERT")

@@ -17,8 +17,7 @@ from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import SYSTEM_SCHEMAS, bare_name
 from exdbsql.schema.model.names.search_path import Names
 from exdbsql.schema.model.objects.extensions import providers
-from exdbsql.schema.model.objects.routine_types import user_type_name
-from exdbsql.schema.model.objects.routines import Routine
+from exdbsql.schema.model.objects.routines import Routine, user_type_name
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.domain_types import Domain

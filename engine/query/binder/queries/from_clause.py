@@ -1,28 +1,39 @@
-"""Binds FROM: tables, views, subqueries, common table expressions and functions. `joins` binds the joins between them."""
+"""Binds FROM: tables, views, subqueries, common table expressions and functions. `joins` binds the joins between them.
+
+`sampled` binds TABLESAMPLE as a filter of the scan. There are no pages, so SYSTEM chooses single rows as BERNOULLI
+does.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
 
+from exdbsql.engine.query.binder.clause import SubqueryBinder
+from exdbsql.engine.query.binder.expressions import NodeBinder
 from exdbsql.engine.query.binder.functions.table_functions import FunctionsInFrom
 from exdbsql.engine.query.binder.queries.joins import JoinBinder
 from exdbsql.engine.query.binder.queries.locking_clauses import InheritedClause, Locking, locked_tables
 from exdbsql.engine.query.binder.queries.policies import secured_scan
-from exdbsql.engine.query.binder.queries.table_sample import sampled
 from exdbsql.engine.query.binder.routines.variables import transition_table
 from exdbsql.engine.query.binder.row_types import type_of_view
-from exdbsql.engine.query.binder.system.system_columns import needs_row_ids, scan_of
+from exdbsql.engine.query.binder.system.system_columns import key_of, needs_row_ids, scan_of
 from exdbsql.engine.query.binder.system.system_relations import system_relation
+from exdbsql.engine.query.ir.expressions import Call, Expr, ScalarSubquery, python_call
 from exdbsql.engine.query.ir.plan import (
     Derived,
+    Filter,
     Join,
     OneRow,
     OutputColumn,
     Plan,
+    Project,
     output_columns,
     used_rels,
 )
+from exdbsql.engine.query.library.sampling import is_sampled, sample_fraction, sample_seed
+from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.outputs import settle
 from exdbsql.engine.query.semantics.scope import Scope, alias_of, renamed, schemas_of, table_source
 from exdbsql.schema import sqlstate
@@ -32,6 +43,7 @@ from exdbsql.schema.model.objects.access import ObjectKey
 from exdbsql.schema.model.objects.table import View
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.threads.recursion import recursive
+from exdbsql.schema.types.sql_types import BOOLEAN, DOUBLE, SqlType
 from exdbsql.schema.versioning.overrides import bind_stored
 
 if TYPE_CHECKING:
@@ -164,3 +176,34 @@ class FromBinder:
         if self._locking is not None and inherited is not None:
             self._locking.add_query(rel, inherited)
         return output_columns(plan)
+
+
+def sampled(queries: SubqueryBinder, scope: Scope, scan: Plan, node: syntax.TableSample) -> Plan:
+    """A sample of the relation that was added to the scope last."""
+    context, source, method = scope.context, scope.relations[-1], ".".join(node.method)
+    if source.table is None or source.system is None:
+        raise context.unsupported(node, "TABLESAMPLE on a relation other than a stored table or materialized view")
+    if method.removeprefix("pg_catalog.") not in ("system", "bernoulli"):
+        raise context.error(node, f"tablesample method {method} does not exist", sqlstate.UNDEFINED_OBJECT)
+    if len(node.args) != 1:
+        raise context.error(node, f"tablesample method {method} requires 1 argument, not {len(node.args)}", "2202H")
+    binder = NodeBinder(context, Scope(context, scope.parent), queries, "TABLESAMPLE")
+    percentage, *repeatable = (
+        operators.assigned(context, one, binder.bind(one), DOUBLE, "TABLESAMPLE")
+        for one in (node.args[0], node.seed)
+        if one is not None
+    )
+    fraction = _once(_call(DOUBLE, sample_fraction, percentage))
+    seed = _once(_call(DOUBLE, sample_seed, *repeatable, volatility="immutable" if repeatable else "volatile"))
+    return Filter(
+        scan, (_call(BOOLEAN, is_sampled, fraction, seed, *key_of(source), *filter(None, [source.system.leaf])),)
+    )
+
+
+def _call(result: SqlType, function: Callable[..., Any], *args: Expr, volatility: str = "immutable") -> Call:
+    return replace(python_call(function, result, False, function.__name__, *args, strict=False), volatility=volatility)
+
+
+def _once(value: Call) -> Expr:
+    """A subquery is not evaluated again for each row."""
+    return ScalarSubquery(DOUBLE, True, Project(OneRow(), (value,), (OutputColumn(value.name, DOUBLE, False),), 1))

@@ -2,6 +2,11 @@
 
 The plan has the logical order of the clauses: FROM, WHERE, GROUP BY and aggregates, HAVING, windows, set-returning
 functions, the select list, DISTINCT, ORDER BY, row locks and LIMIT. `late_outputs` describes an exception.
+
+`SortInput` computes the volatile and set-returning functions of a select list after ORDER BY, as PostgreSQL does.
+``nextval`` then numbers the rows in their order, and no such function runs for a row beyond LIMIT. The sort carries
+its keys and the columns that the other outputs read. A function in a sort key must still run first. If that function
+returns a set, so must all others that do, because they advance side by side.
 """
 
 from __future__ import annotations
@@ -15,13 +20,26 @@ from exdbsql.engine.query.binder.functions.windows import WindowCalls
 from exdbsql.engine.query.binder.queries import locking_clauses
 from exdbsql.engine.query.binder.queries.from_clause import FromBinder
 from exdbsql.engine.query.binder.queries.group_by import GroupKeys
-from exdbsql.engine.query.binder.queries.late_outputs import SortInput, has_late_outputs
 from exdbsql.engine.query.binder.queries.limits import Limits
 from exdbsql.engine.query.binder.queries.locking_clauses import InheritedClause, Locking
 from exdbsql.engine.query.binder.queries.order_by import OrderBinder
 from exdbsql.engine.query.binder.queries.select_list import bind_targets
-from exdbsql.engine.query.ir.expressions import Expr
-from exdbsql.engine.query.ir.plan import Cut, Distinct, Filter, OrderColumn, OutputColumn, Plan, Project, Sort, Window
+from exdbsql.engine.query.ir.expressions import Column, Expr
+from exdbsql.engine.query.ir.plan import (
+    Cut,
+    Derived,
+    Distinct,
+    Filter,
+    OrderColumn,
+    OutputColumn,
+    Plan,
+    Project,
+    Sort,
+    Window,
+    provided_rels,
+    rewrite,
+)
+from exdbsql.engine.query.ir.volatility import has_effects
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.grouping import Grouping
 from exdbsql.engine.query.semantics.outputs import Output
@@ -150,7 +168,7 @@ class SelectBinder:
         operators.check_keys(self._context, self._node, (outputs[at].expr.type for at in keys))
         if sets.used_in([outputs[at].expr for at in keys]):
             plan = _expanded(plan, [o for at, o in enumerate(outputs) if at in keys or sets.used_in([o.expr])], sets)
-        if not order or not has_late_outputs(outputs, keys, sets):
+        if not order or not _has_late_outputs(outputs, keys, sets):
             return _in_order(_project(plan, outputs, sets), order, distinct_on)
         for output in (outputs[at] for at in keys if outputs[at].expr.type is None):
             output.expr = operators.resolved(self._context, output.node, output.expr, TEXT)
@@ -188,3 +206,48 @@ def _in_order(plan: Plan, order: Sequence[OrderColumn], distinct_on: Sequence[in
 def _compares_expressions(node: syntax.Select) -> bool:
     """Whether literals decide which expressions are the same: then they stay part of the plan."""
     return bool(node.is_distinct or node.distinct_on) or any(not isinstance(e, syntax.ColumnRef) for e in node.group)
+
+
+def _has_late_outputs(outputs: Sequence[Output], keys: Sequence[int], sets: SetCalls) -> bool:
+    """Whether the outputs other than those at the positions `keys` call such a function."""
+    others = tuple(output.expr for at, output in enumerate(outputs) if at not in keys)
+    return bool(sets.used_in(others)) or has_effects(others)
+
+
+class SortInput:
+    """The rows to be sorted. Creating it restates `outputs` and the calls of `sets` over the sorted rows.
+
+    Attributes:
+        project: the rows. Their first columns are the outputs at the positions `keys`.
+    """
+
+    def __init__(self, plan: Plan, outputs: Sequence[Output], keys: Sequence[int], sets: SetCalls) -> None:
+        self._rel = sets.context.new_rel()
+        self._own = provided_rels(plan)
+        self._exprs = [outputs[at].expr for at in keys]
+        later = sets.used_in([output.expr for output in outputs])
+        for at, output in enumerate(outputs):
+            output.expr = self._column(keys.index(at)) if at in keys else rewrite(output.expr, self._carried)
+        for at in later:
+            sets.calls[at] = rewrite(sets.calls[at], self._carried)
+        columns = tuple(OutputColumn(_name(expr), expr.type, expr.nullable) for expr in self._exprs)
+        self.project = Project(plan, tuple(self._exprs), columns, len(columns))
+
+    def stream(self, sorted_rows: Plan) -> Plan:
+        """The input of the outputs."""
+        return Derived(self._rel, sorted_rows, "sorted", len(self._exprs))
+
+    def _column(self, at: int) -> Column:
+        expr = self._exprs[at]
+        return Column(expr.type, expr.nullable, self._rel, at, _name(expr))
+
+    def _carried(self, expr: Expr) -> Expr | None:
+        if not (isinstance(expr, Column) and expr.rel in self._own):
+            return None
+        if expr not in self._exprs:
+            self._exprs.append(expr)
+        return replace(expr, rel=self._rel, index=self._exprs.index(expr))
+
+
+def _name(expr: Expr) -> str:
+    return expr.name if isinstance(expr, Column) else "key"

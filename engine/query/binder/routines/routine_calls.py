@@ -23,8 +23,7 @@ from exdbsql.schema.errors import DatabaseError, NotSupportedError
 from exdbsql.schema.lexer.stored_names import bare_name, split_name
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.objects.access import Requirement, schema_key
-from exdbsql.schema.model.objects.routine_types import user_type_name
-from exdbsql.schema.model.objects.routines import Routine
+from exdbsql.schema.model.objects.routines import Routine, user_type_name
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import parse_expression
 from exdbsql.schema.types.domain_types import base_and_domain
