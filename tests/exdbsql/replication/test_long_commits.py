@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from exdbsql.cluster.core.health import Health
-from exdbsql.cluster.threads.strand import PULSE_S
+from exdbsql.cluster.threads.strand import WATCHDOG_TICK_S
 from exdbsql.engine.txn.large import publication
 from waiting import DEADLINE_S
 
@@ -18,15 +18,15 @@ pytestmark = [pytest.mark.slow, pytest.mark.memory_store]
 def prolong_next_commit(made, node_id, table):
     """Let it compute until the node has sent heartbeats for longer than its stall timeout. Return an event for its start."""
     engine, strand = made.databases[node_id].engine, made.node(node_id)._machine.strand
-    publish, pulse, begun, pulses = engine.publish, strand.pulse, threading.Event(), threading.Semaphore(0)
-    stall_ms = pulse.__self__._ready_loop.replica.core.config.stall_ms
+    publish, tick, begun, ticks = engine.publish, strand.watchdog_tick, threading.Event(), threading.Semaphore(0)
+    stall_ms = tick.__self__._ready_loop.replica.core.config.stall_ms
 
     def prolonged(changes, *arguments, **options):
         if any(store.name == table and type(writes) is dict for store, writes in changes):
-            strand.pulse = lambda: pulse() or pulses.release()
+            strand.watchdog_tick = lambda: tick() or ticks.release()
             begun.set()
-            for _ in range(int(1.1 * stall_ms / 1000 / PULSE_S)):
-                assert pulses.acquire(timeout=DEADLINE_S), "the node is silent"
+            for _ in range(int(1.1 * stall_ms / 1000 / WATCHDOG_TICK_S)):
+                assert ticks.acquire(timeout=DEADLINE_S), "the node is silent"
                 sum(range(500_000))
         publish(changes, *arguments, **options)
 
