@@ -8,11 +8,12 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from typing import Any
 
+from exdbsql.engine.bulk.costs import spill_for_commit
+from exdbsql.engine.bulk.publication import long_commit, rehearsed_locally
 from exdbsql.engine.ddl.ddl_commits import apply_with_ddl, commit_with_ddl, note_index_keys, prepare_with_ddl
 from exdbsql.engine.ddl.definitions import adopt
 from exdbsql.engine.ddl.index_problems import review_table
 from exdbsql.engine.ddl.node_local_rows import node_local_writes
-from exdbsql.engine.ddl.rehearsal import rehearsed_locally
 from exdbsql.engine.ddl.remote_ddl import follow_remote_ddl, must_follow
 from exdbsql.engine.ddl.transactional import drop_temporary, execute_in_transaction
 from exdbsql.engine.distributed.exchange import Exchange
@@ -31,7 +32,6 @@ from exdbsql.engine.txn.certifying.serialized_read_set import serialize_reads
 from exdbsql.engine.txn.certifying.write_set import WriteSet, write_set_of
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
 from exdbsql.engine.txn.integrity import constraints
-from exdbsql.engine.txn.large.publication import long_commit, spill_for_commit
 from exdbsql.engine.txn.reading.read_set import ReadSet
 from exdbsql.engine.txn.serializable import (
     SerializableTransaction,

@@ -1,8 +1,9 @@
 """Lets statements of a few rows cross the borders of batches. As a program, it is the command line with these sizes."""
 
+from exdbsql.engine.bulk import costs
 from exdbsql.engine.mvcc.disk import index_reads
 from exdbsql.engine.placement import settings
-from exdbsql.engine.txn.large import backlog, pending_rows, publication
+from exdbsql.engine.txn.large import backlog, pending_rows
 
 
 def use(assign=setattr):
@@ -14,8 +15,8 @@ def use(assign=setattr):
 
 def stage_above(monkeypatch, entries):
     """Prepare the commits with more rows and index entries on disk, or with twelve times that cost in memory."""
-    monkeypatch.setattr(publication, "MOST_ON_DISK", entries)
-    monkeypatch.setattr(publication, "MOST_IN_MEMORY", 12 * entries)
+    monkeypatch.setattr(costs, "MOST_ON_DISK", entries)
+    monkeypatch.setattr(costs, "MOST_IN_MEMORY", 12 * entries)
 
 
 if __name__ == "__main__":

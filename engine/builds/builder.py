@@ -260,8 +260,12 @@ class Rehearsal(Builder):
     def run(self, subject: str, total: int, steps: Iterable[int]) -> None:
         """Take the steps of work other than a build. Each yields its number of rows."""
         for done in accumulate(steps):
-            self._check_open()
-            self._after_step(subject, min(done, total), total, True)
+            self.end_step(subject, done, total)
+
+    def end_step(self, subject: str, done: int, total: int) -> None:
+        """Report the progress of such work, and let the scheduler pause it."""
+        self._check_open()
+        self._after_step(subject, min(done, total), total, True)
 
     def _after_step(self, subject: str, done: int, total: int, pauses: bool) -> None:
         """Only a first pass pauses. Later ones must outrun the writers."""

@@ -39,10 +39,10 @@ from exdbsql.engine.ddl.new_columns import (
     volatile_column,
     without_value,
 )
+from exdbsql.engine.ddl.online_builds import FEW_ROWS, finish_conversion
 from exdbsql.engine.ddl.own_writes import move_writes, rewrite_rows
 from exdbsql.engine.ddl.partition_checks import bound_check, refuse_narrowing
 from exdbsql.engine.ddl.progress import in_slices
-from exdbsql.engine.ddl.rehearsal import FEW_ROWS, finish_conversion
 from exdbsql.engine.ddl.widening import becomes_numeric, only_widens
 from exdbsql.engine.mvcc.base.derived_rows import Rows, derived, omitting
 from exdbsql.engine.mvcc.base.row_sizes import refuse_growth

@@ -22,10 +22,10 @@ from exdbsql.engine.ddl.definitions import (
     with_new_triggers,
 )
 from exdbsql.engine.ddl.index_problems import review_table
+from exdbsql.engine.ddl.online_builds import completing, verify_index_keys
 from exdbsql.engine.ddl.own_writes import has_client_writes
 from exdbsql.engine.ddl.recorded_ddl import recorded_ddl
 from exdbsql.engine.ddl.reference_checks import check_references, may_remove_parents
-from exdbsql.engine.ddl.rehearsal import completing, verify_index_keys
 from exdbsql.engine.ddl.resolution import catch_up, resolve
 from exdbsql.engine.ddl.schema_change import prepare_schema_change
 from exdbsql.engine.ddl.stores import as_unlogged, has_new_index_keys

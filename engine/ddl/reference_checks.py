@@ -12,7 +12,6 @@ from exdbsql.engine.ddl.referenced_partitions import shrunk_references
 from exdbsql.engine.mvcc.base.batches import batches_of
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.storage import Writes
-from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.altering.resolved_ddl import ResolvedDdl, TableChange
 from exdbsql.engine.txn.integrity import constraints
 from exdbsql.engine.txn.integrity.foreign_key_checks import (
@@ -24,8 +23,7 @@ from exdbsql.engine.txn.integrity.foreign_key_checks import (
     violation_except,
 )
 from exdbsql.engine.txn.integrity.foreign_keys import Reference, Waivers
-from exdbsql.engine.txn.large.proofs import Check, Known
-from exdbsql.engine.txn.large.removals import Removal, all_rows
+from exdbsql.engine.txn.integrity.removals import Removal
 from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.schema.changes.relabelling import former_keys
 
@@ -121,9 +119,8 @@ def _leaves_no_orphan(removal: Removal) -> bool:
     reference, children = removal.reference, removal.children
     if not may_remove_parents(reference, removal.parents) or is_proven(removal.subject, removal.parents, children):
         return True
-    has_index = (reference.children or reference.by_prefix) and not removal.needs_scan
     return all(
-        has_index and all(key in children for _, key in reference.newest_children(lost))
+        removal.has_index and all(key in children for _, key in reference.newest_children(lost))
         for lost in filter(None, map(removal.lost, batches_of(removal.parents)))
     )
 
@@ -162,10 +159,10 @@ def _copied_from(change: TableChange, positions: tuple[int, ...]) -> tuple[int |
     return tuple(one.position if one.is_plain else None for one in map(change.mapping.sources.__getitem__, positions))
 
 
-def early_reference_checks(
-    database: EngineState, schema_change: SchemaChange, resolved: ResolvedDdl, written: Written, known: Known
-) -> Iterator[tuple[SpilledWrites, Check]]:
-    """Yield the checks that keep `check_references` short, each with the writes that get its proof."""
+def hidden_removals(
+    database: EngineState, schema_change: SchemaChange, resolved: ResolvedDdl, written: Written
+) -> Iterator[Removal]:
+    """Yield the removals from altered tables. Their proofs keep `check_references` short."""
     for change in resolved.tables:
         if (writes := written.get(change.table_id)) and change.table_id in database.tables_by_id and not change.is_kept:
             for one in schema_change.links.incoming.get(schema_change.stores[change.table_id], ()):
@@ -173,30 +170,10 @@ def early_reference_checks(
                 if replaced is not None and not may_remove_parents(one, writes):
                     continue
                 if replaced is not None and not replaced.needs_scan:
-                    yield from replaced.checks(database, known)
-                elif type(writes) is SpilledWrites and one.key.is_valid:
-                    yield writes, _scan_check(one, written)
+                    yield replaced
+                elif one.key.is_valid:
+                    yield Removal(_scan_of(one), one, one, writes, {}, needs_scan=True)
 
 
 def _scan_of(reference: Reference) -> tuple[object, ...]:
     return "scan", *removal_of(reference)
-
-
-def _scan_check(reference: Reference, written: Written) -> Check:
-    """`validate_rows` finds nothing."""
-
-    def tolerates(parents: SpilledWrites, table: StoredTable, former: Writes) -> bool:
-        newest = {key: table.newest(key) for key in former}
-        if table not in reference.parent_stores:
-            return violation_except(reference, {reference.parent.definition.id: parents}, (), newest) is None
-        read = reference.to_leaf(table).parent_value  # The altered partition has no journal, and must not change.
-        keeps_values = (not old or ((new := newest[key]) and read(new) == read(old)) for key, old in former.items())
-        return table is not reference.child and all(keeps_values)
-
-    return Check(
-        _scan_of(reference),
-        (reference.child, *reference.parent_stores),
-        lambda batch: violation_except(reference, written, (), batch) is None,
-        tolerates,
-        batches=all_rows(reference.child),
-    )

@@ -20,7 +20,7 @@ from exdbsql.engine.ddl.index_problems import review_table
 from exdbsql.engine.disk.spilled_map import SpilledMap
 from exdbsql.engine.distributed import quarantine, shipments, tombstones
 from exdbsql.engine.distributed.eviction import Counts, Eviction, LockFreeRows, Receipts
-from exdbsql.engine.distributed.exchange_checks import check_constraints
+from exdbsql.engine.distributed.exchange_checks import ExchangeValidation
 from exdbsql.engine.distributed.exchange_log import ExchangeLog
 from exdbsql.engine.distributed.filter_cache import FilterCache
 from exdbsql.engine.distributed.installation import Installation, overflowing_tables
@@ -357,7 +357,7 @@ class Exchange:
         for incoming in pending.live():
             quarantine.leave_gaps(incoming, pending.rejections)
         yield from quarantine.reject_cascades(pending, self._database.links)
-        yield from check_constraints(pending, self._database.links)
+        yield from ExchangeValidation(pending, self._database.links).steps()
         yield from quarantine.reject_dependents(pending, self._database.links)
         self._review_indexes(pending)
 

@@ -10,7 +10,7 @@ from functools import partial
 from itertools import chain, starmap
 from typing import TYPE_CHECKING, Any
 
-from exdbsql.engine.distributed.exchange_checks import reserve_replaced
+from exdbsql.engine.distributed.exchange_checks import ExchangeValidation
 from exdbsql.engine.distributed.installation import Installation, overflowing_tables
 from exdbsql.engine.distributed.pieces import cost_of
 from exdbsql.engine.distributed.prepared_exchange import SETTLED_HERE, Incoming, PreparedExchange, piece_from_wire
@@ -117,7 +117,7 @@ class ExchangeLog:
                     pending.reservations_in(store)
                 for piece in one.pieces():
                     reserve([(one.store, piece.writes())], pending, database.links)
-            run_steps(reserve_replaced(pending, database.links))
+            run_steps(ExchangeValidation(pending, database.links).reserve())
             self._pending[operation] = pending
 
     def stage_again(self, operation: str, number: int, piece: Sequence[Any]) -> None:

@@ -24,7 +24,6 @@ from exdbsql.engine.txn.integrity import constraints
 from exdbsql.engine.txn.integrity.foreign_key_checks import reference_violation, relied_on
 from exdbsql.engine.txn.integrity.foreign_keys import NO_WAIVERS, ForeignKeyGraph, Waivers
 from exdbsql.engine.txn.integrity.table_code import SchemaCode
-from exdbsql.engine.txn.large.early_checks import reserved_ahead
 from exdbsql.engine.txn.reading.read_set import ReadSet, TableReads
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.waivers import refuse_distributed_orphans, waivers_of
@@ -283,7 +282,11 @@ def reserve(changes: Changes, holder: object, links: ForeignKeyGraph) -> list[St
     stores = [store for store, _ in changes]
     stores += [end for store, _ in changes for one in links.outgoing.get(store, ()) for end in one.parent_stores]
     try:
-        ready = {store: found for store, writes in changes if (found := reserved_ahead(store, writes))}
+        ready = {
+            store: writes.reserved
+            for store, writes in changes
+            if type(writes) is SpilledWrites and writes.is_proven(store.reserved)
+        }
         for found in ready.values():
             for reserved in found.keys() & {store.reserved for store in stores}:
                 reserved.spilled[holder] = found[reserved]

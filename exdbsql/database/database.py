@@ -24,11 +24,11 @@ from exdbsql.common.forking import close_in_children, hint_after_fork
 from exdbsql.common.notifications import NotificationBroker, Sent
 from exdbsql.database.reclaimer import Reclaimer
 from exdbsql.dbapi.connection import Connection
+from exdbsql.engine.bulk.costs import spill_for_commit
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.storage import Storage
 from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.engine.txn.integrity.constraints import unique_conflict, was_looked_for
-from exdbsql.engine.txn.large.publication import spill_for_commit
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.monitoring.certificates import CertificateWatch
 from exdbsql.monitoring.statistics import Statistics

@@ -44,14 +44,15 @@ from exdbsql.cluster.threads.fibers import Fibers, holding, within_statement
 from exdbsql.cluster.threads.waits import Wait
 from exdbsql.common.forking import let_go
 from exdbsql.common.notifications import Sent
+from exdbsql.engine.bulk.costs import run_cancellable, spill_for_commit
+from exdbsql.engine.bulk.preparation import rehearse_transaction
+from exdbsql.engine.bulk.publication import large_commit, long_commit
 from exdbsql.engine.compat.level_3 import level_4_forms
 from exdbsql.engine.compat.level_4 import level_5_forms
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.index_problems import review_tables
-from exdbsql.engine.ddl.rehearsal import large_commit, rehearse_transaction
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.txn.commits import PreparedCommit
-from exdbsql.engine.txn.large.publication import long_commit, run_cancellable, spill_for_commit
 from exdbsql.engine.txn.serializable import SerializableTransaction
 from exdbsql.engine.txn.shared.faults import needs_room
 from exdbsql.engine.txn.transaction import Transaction, goes_through_log

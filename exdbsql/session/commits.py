@@ -8,6 +8,7 @@ from exdbsql.cluster.replica.lock_epochs import locks_lost
 from exdbsql.cluster.threads import callbacks
 from exdbsql.commands.configuration.settings import Settings
 from exdbsql.common.cancellation import BUSY
+from exdbsql.engine.bulk.publication import late_run_to_await
 from exdbsql.engine.ddl.ddl_commits import is_repeatable
 from exdbsql.engine.ddl.rebase import rebase
 from exdbsql.engine.ddl.resolution import catch_up
@@ -15,7 +16,6 @@ from exdbsql.engine.ddl.table_locks import implied_locks, indexed_tables, is_con
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.txn.certifying.certification import WINDOW
 from exdbsql.engine.txn.integrity.constraints import unique_conflict, was_looked_for
-from exdbsql.engine.txn.large.publication import late_run_to_await
 from exdbsql.engine.txn.system.transaction_ids import lost_id, write_outcome
 from exdbsql.engine.txn.transaction import Transaction, goes_through_log
 from exdbsql.engine.txn.triggers.deferred import fire_deferred

@@ -7,7 +7,7 @@ from contextlib import closing, contextmanager
 import pytest
 
 import exdbsql
-from exdbsql.engine.ddl import rehearsal
+from exdbsql.engine.ddl import online_builds
 from exdbsql.engine.placement import settings
 from exdbsql.engine.placement.settings import StorageSettings
 
@@ -117,7 +117,7 @@ def test_results_are_those_of_a_table_in_memory(monkeypatch, tmp_path, begins):
     ],
 )
 def test_nodes_agree_although_only_one_has_the_table_on_disk(monkeypatch, tmp_path, origin, in_transaction):
-    monkeypatch.setattr(rehearsal, "FEW_ROWS", 10)
+    monkeypatch.setattr(online_builds, "FEW_ROWS", 10)
     with connected(monkeypatch, "auto") as sql:
         create(sql, 600)
         expected = [sqlstate_of(sql, text, False) for text in STATEMENTS], contents(sql)

@@ -16,10 +16,10 @@ from exdbsim.runs import first_failure, run_seed
 from exdbsim.world import World
 from exdbsql.cluster.core.phases import NORMAL
 from exdbsql.engine.builds.builder import AbandonedError, Builds, Rehearsal
-from exdbsql.engine.ddl import reference_checks
+from exdbsql.engine.bulk import prevalidation
+from exdbsql.engine.bulk.prevalidation import Proof
 from exdbsql.engine.ddl.resolution import resolve
-from exdbsql.engine.txn.large.proofs import Proof
-from exdbsql.engine.txn.large.removals import Removal
+from exdbsql.engine.txn.integrity.removals import Removal
 from exdbsql.replication.large import rehearsals
 from exdbsql.replication.large.large_rows import ROW_PIECES
 from exdbsql.replication.large.rehearsals import staged_plan_of
@@ -270,9 +270,9 @@ def test_a_proof_that_ignores_ddl_is_found(monkeypatch, forgotten):
 @pytest.mark.soak
 @pytest.mark.timeout(900)
 def test_a_proof_that_ignores_new_children_of_replaced_parents_is_found(monkeypatch):
-    tolerates = Removal._tolerates
+    tolerates = Removal.tolerates
     monkeypatch.setattr(
-        Removal, "_tolerates", lambda own, *given: own.former is not own.reference or tolerates(own, *given)
+        Removal, "tolerates", lambda own, *given: own.former is not own.reference or tolerates(own, *given)
     )
     assert first_failure(range(100), lambda replica: None, **options()) is not None
 
@@ -281,10 +281,8 @@ def test_a_proof_that_ignores_new_children_of_replaced_parents_is_found(monkeypa
 @pytest.mark.timeout(900)
 def test_a_scan_that_ignores_new_children_is_found(monkeypatch):
     monkeypatch.setitem(globals(), "RIVALS", [SCANNING] * 2)
-    check = reference_checks._scan_check
-    monkeypatch.setattr(
-        reference_checks, "_scan_check", lambda *given: check(*given)._replace(tolerates=lambda *_: True)
-    )
+    check = prevalidation._scan_check
+    monkeypatch.setattr(prevalidation, "_scan_check", lambda *given: check(*given)._replace(tolerates=lambda *_: True))
     assert first_failure(range(100), lambda replica: None, **options()) is not None
 
 

@@ -17,7 +17,8 @@ from exdbsim.engine_machine import SCHEMA, EngineMachine
 from exdbsim.runs import first_failure, run_seed
 from exdbsim.world import World
 from exdbsql.cluster.core.phases import NORMAL
-from exdbsql.engine.ddl.rehearsal import large_commit, rehearse_transaction
+from exdbsql.engine.bulk.preparation import rehearse_transaction
+from exdbsql.engine.bulk.publication import large_commit
 from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.txn.large.spilling import spill_table
 from exdbsql.replication.large.large_rows import ROW_PIECES

@@ -14,7 +14,7 @@ from exdbsim.world import World
 from exdbsql.cluster.core.phases import NORMAL
 from exdbsql.cluster.features import STAGED_COMMITS
 from exdbsql.engine.builds.builder import Builds, Rehearsal
-from exdbsql.engine.ddl.rehearsal import rehearse_transaction
+from exdbsql.engine.bulk.preparation import rehearse_transaction
 from exdbsql.engine.ddl.resolution import resolve
 from exdbsql.engine.disk.key_space import KeySpace
 from exdbsql.engine.mvcc import staged_batch
@@ -336,11 +336,11 @@ def test_rehearsals_change_no_outcome(monkeypatch, seeds):
 @pytest.mark.parametrize(
     ("target", "broken"),
     [
-        ("txn.large.early_checks._keeps_apart", lambda *_: True),
-        ("txn.large.early_checks._Children.tolerates", lambda *_: True),
-        ("txn.large.removals.Removal._accepts", lambda *_: True),
-        ("txn.large.removals.Removal._tolerates", lambda *_: True),
-        ("txn.large.removals.in_steps", lambda _: ()),
+        ("bulk.prevalidation._keeps_apart", lambda *_: True),
+        ("bulk.prevalidation._Children.tolerates", lambda *_: True),
+        ("txn.integrity.removals.Removal.accepts", lambda *_: True),
+        ("txn.integrity.removals.Removal.tolerates", lambda *_: True),
+        ("bulk.prevalidation.CommitValidation._candidates", lambda *_: (batch for batch in ())),
         ("mvcc.spill.spilled_entries.SpilledEntries.write_difference", lambda *_: None),
     ],
 )

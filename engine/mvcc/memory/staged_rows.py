@@ -128,11 +128,11 @@ class StagedRows:
             yield 0
 
     def keys_behind(self) -> int:
-        """See `Proof`."""
+        """See `Follower`."""
         return 0 if (journal := self._journal) is None else len(journal.former)
 
     def close(self) -> None:
-        """See `Proof`."""
+        """See `Follower`."""
         self._journal = None
 
     def holds(self, writes: SpilledWrites, most: int | None = None) -> bool:

@@ -23,6 +23,7 @@ from weakref import WeakKeyDictionary
 
 from exdbsql.engine.disk.key_space import BATCH_KEYS, KeySpace, Spaces
 from exdbsql.engine.mvcc.base.keys import value_reader
+from exdbsql.engine.mvcc.base.reservations import Reservations, SpilledReservations
 from exdbsql.engine.mvcc.base.row_sizes import ROW_BYTES
 from exdbsql.engine.mvcc.base.sorted_set import Bound
 from exdbsql.engine.mvcc.base.versions import Key, Row
@@ -54,8 +55,8 @@ _COUNTED: Final = 32
 _payload: Final = itemgetter(slice(len(FIRST_TAG), None))
 
 
-class Proof(Protocol):
-    """Work for the commit that stays right beside others (:mod:`exdbsql.engine.txn.large.proofs`)."""
+class Follower(Protocol):
+    """Work for the commit that stays right beside others (:mod:`exdbsql.engine.bulk.prevalidation`)."""
 
     def keys_behind(self) -> int:
         """Return the most keys that others have changed in one table, and that `holds` has yet to examine."""
@@ -82,6 +83,7 @@ class SpilledWrites(LargeWrites):
         staged: the `StagedBatch` that a rehearsal has prepared for the commit, or None.
         proofs: the checks of the commit that it has made, by subject, and the batch for a table in memory.
         edits: `DotRun.edits`, valid while ``is_proven(Counters)``.
+        reserved: the commit's reservations by `StoredTable.reserved`, valid while that of this table ``is_proven``.
         claim_hashes: by the name of an index; see :mod:`exdbsql.engine.txn.certifying.claims`.
         rejected: for each check that has failed on the origin, the rows that the origin examines first.
         open_generation: the first step of their application, once their commit has decided on it.
@@ -100,8 +102,9 @@ class SpilledWrites(LargeWrites):
         self._highest = b""  # No key above it was ever written, which saves a load in key order all lookups.
         self._form: tuple[bytes, tuple[int, ...]] | None = None
         self._entries: list[SpilledEntries] = []
-        self.proofs: dict[object, Proof | None] = {}
+        self.proofs: dict[object, Follower | None] = {}
         self.edits = bytearray()
+        self.reserved: Mapping[Reservations, SpilledReservations] = {}
         self.claim_hashes: Mapping[str, Any] = {}
         self.rejected: dict[object, Writes] = {}
         self._read_by: WeakKeyDictionary[Index, None] = WeakKeyDictionary()  # shared with the copies
@@ -400,7 +403,7 @@ class SpilledWrites(LargeWrites):
 
     def forget_proofs(self) -> None:
         """Stop following other commits, and free the proofs. Their subjects still tell which checks were made."""
-        proofs, self.proofs = self.proofs, dict.fromkeys(self.proofs)
+        proofs, self.proofs, self.reserved = self.proofs, dict.fromkeys(self.proofs), {}
         for proof in filter(None, list(proofs.values())):
             proof.close()
 

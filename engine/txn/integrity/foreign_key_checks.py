@@ -61,10 +61,7 @@ def reference_violation(
     if not links:
         return None
     written = dict(changes)
-    touched = dict.fromkeys(
-        one for store in written for one in (*links.outgoing.get(store, ()), *links.incoming.get(store, ()))
-    )
-    for reference in touched:
+    for reference in references_of(links, written):
         newest = max(reference.child.changed_at, reference.parent.changed_at)
         if snapshot is not None and newest <= snapshot and not reference.key.deferrable and reference.tree is None:
             continue
@@ -72,6 +69,13 @@ def reference_violation(
         if violation is not None:
             return violation
     return None
+
+
+def references_of(links: ForeignKeyGraph, stores: Iterable[StoredTable]) -> Collection[Reference]:
+    """The foreign keys from and to some tables, in the order of their checks."""
+    return dict.fromkeys(
+        one for store in stores for one in (*links.outgoing.get(store, ()), *links.incoming.get(store, ()))
+    )
 
 
 def links_to_recheck(

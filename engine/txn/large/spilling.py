@@ -21,7 +21,7 @@ from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.overlay import Overlay
 from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.placement.sizes import bytes_in_memory
+from exdbsql.engine.placement.sizes import added_bytes, bytes_in_memory
 from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.threads.preemption import yielding
 
@@ -141,3 +141,12 @@ def review(txn: "Transaction") -> None:
         if spilled >= BULK_BYTES:
             txn.is_bulk, txn.log = True, None
             txn.limit_reads(MOST_KEYS)
+
+
+def must_move(database: "EngineState", store: StoredTable, writes: SpilledWrites, freed: int = 0) -> bool:
+    """Whether a table must move to disk before it takes the writes. The commit's DDL has `freed` some bytes."""
+    if store.is_on_disk:
+        return False
+    sampled = added_bytes(store, writes) if writes.has_types_of(store) else 0  # DDL may have changed the columns.
+    least = writes.size + writes.row_count * ROW_BYTES - bytes_in_memory(store)  # A sample can miss the long rows.
+    return database.placement.wants_disk(store.definition, max(sampled, least) - freed)

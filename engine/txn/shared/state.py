@@ -43,7 +43,7 @@ from exdbsql.engine.txn.commits import Changes, PreparedCommit
 from exdbsql.engine.txn.integrity.foreign_keys import NO_LINKS, ForeignKeyGraph
 from exdbsql.engine.txn.integrity.table_code import SchemaCode
 from exdbsql.engine.txn.large.late_dots import LateDots
-from exdbsql.engine.txn.large.publication import must_move
+from exdbsql.engine.txn.large.spilling import must_move
 from exdbsql.engine.txn.reading.read_set import ReadSet
 from exdbsql.engine.txn.sequences import Detached, SequenceLog, SequenceValues
 from exdbsql.engine.txn.serializable import RecentChanges, SerializableTransaction

@@ -20,8 +20,9 @@ from time import monotonic, sleep
 from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.builds.builder import Builds, Rehearsal
+from exdbsql.engine.bulk.preparation import rehearse, written_by
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.ddl.rehearsal import needs_rehearsal, rehearse, written_by
+from exdbsql.engine.ddl.online_builds import needs_rehearsal
 from exdbsql.engine.ddl.resolution import resolve
 from exdbsql.engine.log.redo import Redo
 from exdbsql.engine.mvcc.base.versions import Key

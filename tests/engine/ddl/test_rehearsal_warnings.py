@@ -3,8 +3,8 @@
 import pytest
 
 from exdbsql.engine.builds.builder import Builds, Rehearsal
+from exdbsql.engine.bulk.preparation import rehearse
 from exdbsql.engine.database import Database
-from exdbsql.engine.ddl.rehearsal import rehearse
 from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.engine.txn.certifying.write_set import write_set_of
 from logged_ddl import apply_ddl, apply_prepared, execute_ddl

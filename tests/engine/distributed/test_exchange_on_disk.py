@@ -10,7 +10,7 @@ import pytest
 import exdbsql
 from crash_images import copy_at_one_moment
 from exdbsql.cluster.exchange import frames
-from exdbsql.engine.ddl.rehearsal import rehearse_transaction
+from exdbsql.engine.bulk.preparation import rehearse_transaction
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.disk.sorted_files import SortedFiles

@@ -7,7 +7,8 @@ import pytest
 from tiny_batches import stage_above
 
 import exdbsql
-from exdbsql.engine.ddl import rehearsal
+from exdbsql.engine.bulk import preparation
+from exdbsql.engine.ddl import online_builds
 from exdbsql.engine.mvcc.spill.memory_spaces import MEMORY
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.placement import settings
@@ -51,7 +52,7 @@ DDL = [
     f"ALTER TABLE c RENAME TO former; {CHILD}",
 ]
 ALWAYS = (0, 1, 2, 144, 708, 1537)
-STEPS = ["move_tables", "stage", "stage_in_memory", "check_ahead", "rehearse_transaction"]
+STEPS = ["move_tables", "stage", "stage_in_memory", "prevalidate", "rehearse_transaction"]
 
 
 def outcome(con, script):
@@ -75,15 +76,15 @@ def results(seed, folder, patch, *, prepares, in_memory):
         patch.setattr(spilling, "SpilledWrites", lambda _, store: SpilledWrites(MEMORY, store))
     stage_above(patch, 5)
     patch.setattr("exdbsql.engine.mvcc.memory.staged_rows.MOST_IN_PLACE", rng.choice((0, 1000)))
-    patch.setattr(rehearsal, "FEW_ROWS", rng.choice((20, 1000)))
+    patch.setattr(online_builds, "FEW_ROWS", rng.choice((20, 1000)))
     if not prepares:
         for name in ("stage", "stage_in_memory"):
-            patch.setattr(rehearsal, name, lambda *_: ())
-        patch.setattr(rehearsal, "check_ahead", lambda *_: lambda: True)
+            patch.setattr(preparation, name, lambda *_: ())
+        patch.setattr(preparation, "prevalidate", lambda *_: lambda: True)
     with closing(exdbsql.connect(folder)) as con, closing(exdbsql.connect(folder)) as other:
         con.autocommit = other.autocommit = True
         assert outcome(other, f"{SETUP}; SET lock_timeout = 1") is None
-        step = getattr(rehearsal, name := rng.choice(STEPS))
+        step = getattr(preparation, name := rng.choice(STEPS))
 
         def interleaved(*arguments):
             scripts, others[:] = others[:], []
@@ -91,7 +92,7 @@ def results(seed, folder, patch, *, prepares, in_memory):
             found.extend((script, outcome(other, script)) for script in scripts)
             return result
 
-        patch.setattr(rehearsal, name, interleaved)
+        patch.setattr(preparation, name, interleaved)
         found.append((own, outcome(con, ";".join(("BEGIN ISOLATION LEVEL REPEATABLE READ", *own, "COMMIT")))))
         for store in con.session.engine.tables.values():
             store.check()

@@ -7,7 +7,9 @@ import pytest
 from tiny_batches import stage_above
 
 import exdbsql
-from exdbsql.engine.ddl import ddl_commits, rehearsal
+from exdbsql.engine.bulk import preparation
+from exdbsql.engine.bulk.costs import spill_for_commit
+from exdbsql.engine.ddl import ddl_commits
 from exdbsql.engine.disk.key_space import KeySpace
 from exdbsql.engine.disk.rocks import Rocks
 from exdbsql.engine.mvcc import staged_batch
@@ -19,7 +21,6 @@ from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.placement import settings
 from exdbsql.engine.txn.integrity.foreign_keys import Reference
-from exdbsql.engine.txn.large.publication import spill_for_commit
 from tests.executed_lines import counting_lines
 
 pytestmark = pytest.mark.rocksdb
@@ -54,7 +55,7 @@ def sessions(request, tmp_path, monkeypatch):
     small = settings.StorageSettings("disk", spill=4000)
     resident = settings.StorageSettings("memory" if request.param == "no files" else "auto")
     monkeypatch.setattr(settings, "DEFAULT", small if request.param == "disk" else resident)
-    for module in ("txn.large.publication", "placement.placement"):  # Its sample would count as a pass.
+    for module in ("txn.large.spilling", "placement.placement"):  # Its sample would count as a pass.
         monkeypatch.setattr(f"exdbsql.engine.{module}.added_bytes", lambda *_: 0)
     if request.param == "rebuilt":
         monkeypatch.setattr(staged_rows, "MOST_IN_PLACE", 0)
@@ -74,7 +75,7 @@ def sessions(request, tmp_path, monkeypatch):
 @pytest.fixture
 def commit(sessions, monkeypatch):
     """Commit a script, and another one after its rehearsal. Return the number of passes over key spaces that follow."""
-    (con, other), passes, rehearse, batches = sessions, [], rehearsal.rehearse_transaction, KeySpace.batches
+    (con, other), passes, rehearse, batches = sessions, [], preparation.rehearse_transaction, KeySpace.batches
 
     def commit(script, meanwhile=""):
         def interleaved(*arguments):
@@ -83,7 +84,7 @@ def commit(sessions, monkeypatch):
             passes.append(0)
             monkeypatch.setattr(KeySpace, "batches", lambda *a, **k: (passes.append(1) or b for b in batches(*a, **k)))
 
-        monkeypatch.setattr(rehearsal, "rehearse_transaction", interleaved)
+        monkeypatch.setattr(preparation, "rehearse_transaction", interleaved)
         run(con, f"BEGIN ISOLATION LEVEL REPEATABLE READ; {script}; COMMIT")
         assert passes, "nothing was rehearsed"
         return sum(passes)
@@ -152,16 +153,16 @@ def after_first_call(monkeypatch, owner, name, action):
 @pytest.mark.sampled
 @pytest.mark.parametrize("change", ["DELETE FROM p WHERE id = 110", "DELETE FROM c", "CREATE INDEX ON c (p)"])
 def test_an_outdated_preparation_is_made_again(sessions, commit, monkeypatch, change):
-    after_first_call(monkeypatch, rehearsal, "check_ahead", lambda: run(sessions[1], change))
+    after_first_call(monkeypatch, preparation, "prevalidate", lambda: run(sessions[1], change))
     assert commit(LOAD) == 0
 
 
 @pytest.mark.sampled
 @on_disk
 @pytest.mark.parametrize("change", ["CREATE TABLE z (n int)", "CREATE UNIQUE INDEX ON p (n)", "DELETE FROM c"])
-@pytest.mark.parametrize("step", ["_alter_tables", "check_ahead"])
+@pytest.mark.parametrize("step", ["alter_tables", "prevalidate"])
 def test_the_preparation_of_ddl_follows_other_commits(sessions, commit, monkeypatch, change, step):
-    after_first_call(monkeypatch, rehearsal, step, lambda: run(sessions[1], change))
+    after_first_call(monkeypatch, preparation, step, lambda: run(sessions[1], change))
     assert commit(f"{LOAD}; ALTER TABLE c ADD m int") == 0
 
 
@@ -173,7 +174,7 @@ def test_children_that_no_snapshot_finds_by_index_are_scanned_ahead(sessions, co
     run(sessions[0], f"CREATE {kind} TABLE q (id {key} PRIMARY KEY); INSERT INTO q VALUES (1), (2)")
     run(sessions[0], f"CREATE {kind} TABLE d (id int PRIMARY KEY, q int REFERENCES q ON DELETE CASCADE)")
     run(sessions[0], "INSERT INTO d SELECT generate_series(1, 200), 2")
-    after_first_call(monkeypatch, rehearsal, "stage", lambda: run(sessions[1], "INSERT INTO d VALUES (0, 1)"))
+    after_first_call(monkeypatch, preparation, "stage", lambda: run(sessions[1], "INSERT INTO d VALUES (0, 1)"))
     monkeypatch.delattr(Reference, "newest_children")
     commit(f"DELETE FROM q WHERE id = 2;{ddl}")
     assert sessions[1].execute("TABLE d").fetchall() == [(0, 1)]
@@ -184,7 +185,7 @@ def test_children_that_no_snapshot_finds_by_index_are_scanned_ahead(sessions, co
 def test_a_commit_that_breaks_a_key_without_an_index_makes_no_pass(sessions, monkeypatch, change):
     run(sessions[0], f"{DEFERRED}; BEGIN; {change}")
     with monkeypatch.context() as patch, pytest.raises(exdbsql.IntegrityError, match='"k"'):
-        after_first_call(patch, rehearsal, "rehearse_transaction", lambda: patch.delattr(KeySpace, "batches"))
+        after_first_call(patch, preparation, "rehearse_transaction", lambda: patch.delattr(KeySpace, "batches"))
         sessions[0].execute("COMMIT")
 
 
@@ -195,7 +196,7 @@ def test_a_parent_that_exists_only_during_the_check_is_missed(sessions, commit, 
         run(other, delete)
         after_first_call(monkeypatch, SpilledWrites, "batches", lambda: run(other, "INSERT INTO p VALUES (50)"))
 
-    after_first_call(monkeypatch, rehearsal, "stage", before_check)
+    after_first_call(monkeypatch, preparation, "stage", before_check)
     with pytest.raises(exdbsql.IntegrityError, match="c_p_fkey"):
         commit(LOAD, delete)
 
@@ -276,7 +277,7 @@ def test_dots_count_towards_staging(sessions, kind, is_staged):
 @pytest.mark.parametrize("is_early", [True, False])
 def test_a_build_gets_the_replaced_rows(sessions, commit, monkeypatch, is_early):
     """If the build begins before the staging, the commit reads no row for it."""
-    table, journals, stage = sessions[0].session.engine.table("p"), [], rehearsal.stage
+    table, journals, stage = sessions[0].session.engine.table("p"), [], preparation.stage
     before = dict(table.rows_at())
 
     def beside_a_build(*arguments):
@@ -287,7 +288,7 @@ def test_a_build_gets_the_replaced_rows(sessions, commit, monkeypatch, is_early)
             sessions[1].execute("UPDATE p SET n = 0 WHERE id = 110")
             yield from stage(*arguments)
 
-    monkeypatch.setattr(rehearsal, "stage", beside_a_build)
+    monkeypatch.setattr(preparation, "stage", beside_a_build)
     passes = commit(f"{RENAME}; DELETE FROM p WHERE id = 120; INSERT INTO p VALUES (0)")
     assert journals[0].take() == {key: before.get(key) for key in (*range(101), 120, *[110] * is_early)}
     assert (passes == 0) == is_early
@@ -352,7 +353,7 @@ def test_the_children_of_a_cascade_are_listed_ahead(sessions, commit, monkeypatc
     monkeypatch.setattr(Reference, "newest_children", lambda *a: listed.extend(found := children(*a)) or found)
     insert = f"INSERT INTO d VALUES (0, {parent}), (-1, NULL)"
     if is_early:
-        after_first_call(monkeypatch, rehearsal, "stage", lambda: run(other, insert))
+        after_first_call(monkeypatch, preparation, "stage", lambda: run(other, insert))
     with pytest.raises(exdbsql.Error) if sqlstate else nullcontext() as raised:
         commit("DELETE FROM p WHERE id = 2", "" if is_early else insert)
     assert (raised and raised.value.sqlstate) == sqlstate
@@ -366,7 +367,7 @@ def test_a_new_index_of_the_same_commit_hides_no_child(sessions, commit, monkeyp
     run(con, "CREATE TABLE d (id int PRIMARY KEY, p int REFERENCES p ON DELETE CASCADE)")
     run(con, f"INSERT INTO d SELECT generate_series(1, {children}), 50")
     insert = "INSERT INTO d VALUES (0, 50)"
-    after_first_call(monkeypatch, rehearsal, "stage", lambda: run(other, insert))
+    after_first_call(monkeypatch, preparation, "stage", lambda: run(other, insert))
     with pytest.raises(exdbsql.Error) as raised:
         commit(f"CREATE INDEX ON d (p); DELETE FROM p WHERE {parents}")
     assert raised.value.sqlstate == "40001"
@@ -391,7 +392,7 @@ def test_a_proof_does_not_pass_to_another_table_of_the_same_name(sessions, commi
     other, create = sessions[1], "CREATE TABLE d (p int CONSTRAINT k REFERENCES p)"
     run(other, create)
     after_first_call(
-        monkeypatch, rehearsal, "stage", lambda: run(other, f"{removal}; {create}; INSERT INTO d VALUES (50)")
+        monkeypatch, preparation, "stage", lambda: run(other, f"{removal}; {create}; INSERT INTO d VALUES (50)")
     )
     with pytest.raises(exdbsql.IntegrityError, match='"k"'):
         commit(PURGE)

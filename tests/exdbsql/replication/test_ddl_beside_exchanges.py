@@ -8,7 +8,7 @@ import pytest
 
 import exdbsql as exdb
 from exdbsql.engine.builds.builder import Builder
-from exdbsql.engine.ddl import exchange_waits
+from exdbsql.engine.bulk import exchange_waits
 from exdbsql.engine.distributed import pieces
 from exdbsql.engine.distributed.exchange import Exchange
 from exdbsql.engine.distributed.installation import Installation

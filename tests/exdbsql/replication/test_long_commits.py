@@ -7,7 +7,7 @@ import pytest
 
 from exdbsql.cluster.core.health import Health
 from exdbsql.cluster.threads.strand import WATCHDOG_TICK_S
-from exdbsql.engine.txn.large import publication
+from exdbsql.engine.bulk import costs
 from waiting import DEADLINE_S
 
 from ..real_nodes import nodes
@@ -37,8 +37,8 @@ def prolong_next_commit(made, node_id, table):
 @pytest.mark.parametrize(("table", "origin", "slow"), [("t", 1, 0), ("t", 0, 1), ("l", 0, 0)])
 def test_no_node_falls_sick_and_the_leader_stays(tmp_path, monkeypatch, table, origin, slow):
     """`origin` and `slow` count from the leader."""
-    monkeypatch.setattr(publication, "MOST_ON_DISK", 100)
-    monkeypatch.setattr(publication, "LONG_COMMIT", 100)
+    monkeypatch.setattr(costs, "MOST_ON_DISK", 100)
+    monkeypatch.setattr(costs, "LONG_COMMIT", 100)
     with nodes(tmp_path, ranks=(1, 1, 1)) as made, ThreadPoolExecutor() as threads:
         made.databases[0].replication.prefer_level(4)
         made.connect(0).execute("CREATE TABLE other (n int)")

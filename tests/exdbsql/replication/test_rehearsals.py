@@ -11,7 +11,7 @@ import exdbsql
 from exdbsql import api
 from exdbsql.common.address import Address
 from exdbsql.engine.builds import builder
-from exdbsql.engine.ddl import altered_rows, rehearsal
+from exdbsql.engine.ddl import altered_rows, online_builds
 from exdbsql.engine.mvcc.builds.build import Build
 from exdbsql.replication.large import peer_builds, rehearsals
 from exdbsql.schema.errors import Error
@@ -87,7 +87,7 @@ class Gate:
 
 @pytest.fixture
 def gate(monkeypatch):
-    for module in (rehearsal, altered_rows):
+    for module in (online_builds, altered_rows):
         monkeypatch.setattr(module, "FEW_ROWS", 10)
     monkeypatch.setattr(rehearsals, "ENTRY_BYTES", 0)
     monkeypatch.setattr(peer_builds, "SILENCE_S", DEADLINE_S)

@@ -15,27 +15,18 @@ Other commits wait only for the last step of a prepared commit. That step takes 
 - In a cluster, the commit fails on a constraint after it has entered the log.
 """
 
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Callable
 from functools import partial
-from itertools import islice
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
-from exdbsql.engine.builds.builder import BULK_CHANGE
 from exdbsql.engine.mvcc.base.row_sizes import COLUMN_BYTES, KEY_ENTRY_BYTES, ROW_BYTES
-from exdbsql.engine.mvcc.dots.version_vectors import DotRun
-from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.overlay import Overlay
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.placement.placement import STAGED_COPIES
 from exdbsql.engine.placement.sizes import added_bytes, bytes_in_memory
-from exdbsql.engine.txn.large.late_dots import STEP_DOTS
 from exdbsql.engine.txn.large.spilling import spill_table
-
-if TYPE_CHECKING:
-    from exdbsql.engine.txn.shared.state import EngineState
-    from exdbsql.engine.txn.transaction import Transaction
-
+from exdbsql.engine.txn.shared.state import EngineState
+from exdbsql.engine.txn.transaction import Transaction
 
 MOST_ON_DISK: Final = 10_000
 """A commit writes at most so many rows and index entries on disk under the commit lock."""
@@ -54,7 +45,7 @@ _ALTERED_COST: Final = 3
 """A write to an altered table costs so many times as much, because the commit first removes the old row."""
 
 
-def spill_for_commit(transaction: "Transaction") -> bool:
+def spill_for_commit(transaction: Transaction) -> bool:
     """Spill the writes that would keep the commit lock for too long. Return whether the rest is a `LONG_COMMIT`."""
     bound = 0  # It limits the costs below, and is cheaper to compute.
     for store, overlay in transaction.by_table.items():
@@ -92,7 +83,7 @@ def _logged_bytes(overlay: Overlay) -> int:
     return rows * len(table.columns) * _VALUE_BYTES + max(overlay.size - rows * overhead, 0)
 
 
-def _lacks_memory(database: "EngineState", overlay: Overlay) -> bool:
+def _lacks_memory(database: EngineState, overlay: Overlay) -> bool:
     """Whether the table will move to disk, or a cluster node has no room for the copies of a whole entry."""
     placement, store, logged = database.placement, overlay.store, _logged_bytes(overlay)
     if placement.wants_disk(store.definition, added_bytes(store, overlay.writes)):
@@ -102,18 +93,7 @@ def _lacks_memory(database: "EngineState", overlay: Overlay) -> bool:
     )
 
 
-@contextmanager
-def long_commit(transaction: "Transaction") -> Iterator[None]:
-    """List a transaction among the long commits of its database during the block."""
-    running = transaction._database.long_commits
-    try:
-        running.add(transaction)
-        yield
-    finally:
-        running.discard(transaction)
-
-
-def _may_stage(transaction: "Transaction", store: StoredTable, rows: int, is_on_disk: bool) -> bool:
+def _may_stage(transaction: Transaction, store: StoredTable, rows: int, is_on_disk: bool) -> bool:
     """Staging in memory needs room, and gains nothing without other writers.
 
     Below feature level 4, certification lists no staged keys, which aborts more of the other commits.
@@ -136,45 +116,7 @@ def _may_stage(transaction: "Transaction", store: StoredTable, rows: int, is_on_
     return database.memory.allowed_growth is None and (fits or (database.in_cluster and placement.open_files()))
 
 
-def late_run_to_await(database: "EngineState", transaction: "Transaction") -> DotRun | None:
-    """Return the last run of `LateDots` if an unspilled write needs totals that are not recorded yet.
-
-    On finding such a write it calls `spill_for_commit`, because spilled writes queue behind the runs without a wait.
-    """
-    job = database.jobs.job(BULK_CHANGE)
-    for overlay in transaction.overlays:
-        keys = iter(overlay.writes if overlay.store.definition.counters and not overlay.is_spilled else ())
-        while not overlay.is_spilled and (some := dict.fromkeys(islice(keys, STEP_DOTS))):
-            with database.commit_lock:
-                late = database.late_dots
-                run = late.runs[-1][1] if late.has_totals_for(overlay.store.distributed, some) else None
-            if run is not None:
-                spill_for_commit(transaction)
-                if not overlay.is_spilled:
-                    return run
-            if len(overlay.writes) > MOST_ON_DISK:  # Few writes may commit in the event loop, which must not sleep.
-                job.pause()
-    return None
-
-
-def must_move(database: "EngineState", store: StoredTable, writes: SpilledWrites, freed: int = 0) -> bool:
-    """Whether a table must move to disk before it takes the writes. The commit's DDL has `freed` some bytes."""
-    if store.is_on_disk:
-        return False
-    sampled = added_bytes(store, writes) if writes.has_types_of(store) else 0  # DDL may have changed the columns.
-    least = writes.size + writes.row_count * ROW_BYTES - bytes_in_memory(store)  # A sample can miss the long rows.
-    return database.placement.wants_disk(store.definition, max(sampled, least) - freed)
-
-
-def move_tables(database: "EngineState", written: Mapping[int, object]) -> None:
-    """Move the tables that `must_move`, beside other commits. `written` has the writes by table id."""
-    for table_id, writes in written.items():
-        store = database.tables_by_id.get(table_id)
-        if type(writes) is SpilledWrites and store is not None and store.count() and must_move(database, store, writes):
-            database.placement.move_to_disk(store)
-
-
-def run_cancellable(transaction: "Transaction", work: Callable[[], None]) -> None:
+def run_cancellable(transaction: Transaction, work: Callable[[], None]) -> None:
     """Run a part of a commit that its session can cancel, and whose progress it shows."""
     if (locker := transaction.given_values.locker) is None:
         work()
