@@ -67,7 +67,7 @@ CONFINED_SITES: Final = 4
 """The admissions of confined sites."""
 
 RELAYED_BUILDS: Final = 4
-"""Members fetch the plan of a rehearsal, and the leader acts for the origin towards sites."""
+"""Members fetch the plan of a preparation, and the leader acts for the origin towards sites."""
 
 LEVEL_5_FORMS: Final = 5
 """Definitions, values and records that a node of level 4 cannot read or applies differently."""

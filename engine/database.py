@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from typing import Any
 
 from exdbsql.engine.bulk.costs import spill_for_commit
-from exdbsql.engine.bulk.publication import long_commit, rehearsed_locally
+from exdbsql.engine.bulk.publication import long_commit, prepared_locally
 from exdbsql.engine.ddl.ddl_commits import apply_with_ddl, commit_with_ddl, note_index_keys, prepare_with_ddl
 from exdbsql.engine.ddl.definitions import adopt
 from exdbsql.engine.ddl.index_problems import review_table
@@ -123,7 +123,7 @@ class Database(EngineState):
             return
         if transaction.has_spilled:
             transaction.has_spilled = False
-            with self._counting_log(transaction), rehearsed_locally(self, transaction):
+            with self._counting_log(transaction), prepared_locally(self, transaction):
                 self.commit_locally(transaction)
             return
         if has_files:

@@ -2,11 +2,11 @@
 
 The code that prepares a schema change obtains its rows and index entries from a `Builder`, and runs twice:
 
-1. With a `Rehearsal`, outside the commit lock. The builds run in steps, and a `Builds` object keeps them.
+1. With an `OnlineBuilder`, outside the commit lock. The builds run in steps, and a `Builds` object keeps them.
 2. With a `Completion`, under the commit lock. It finds each build by its source and *recipe*, and only catches up.
 
 A recipe is any value that is equal only for builds with equal results. A build that is not found starts from nothing, so
-the outcome never depends on a rehearsal (R2).
+the outcome never depends on an online build (R2).
 
 The commit lock is acquired before the lock of a `Builds` object.
 """
@@ -38,7 +38,7 @@ MOST_ROUNDS: Final = 50
 
 
 class AbandonedError(Exception):
-    """A rehearsal cannot continue, because its builds were claimed or discarded."""
+    """An `OnlineBuilder` cannot continue, because its builds were claimed or discarded."""
 
 
 @lazy_dataclass(eq=False)
@@ -70,18 +70,18 @@ class Builds:
     """The builds of one schema change on one node.
 
     Attributes:
-        is_closed: whether rehearsals must stop.
-        is_busy: on a member, whether a thread has yet to finish or abandon the rehearsal.
-        is_behind: whether the rehearsal waits for other work, or repeats its own. The entry would then be slow.
-        is_awaited: on a member, whether the entry is being applied. The rehearsal then does not depend on its origin.
-        key: on the origin, the name of the commit's rehearsal, once that has begun.
+        is_closed: whether online builds must stop.
+        is_busy: on a member, whether a thread has yet to finish or abandon the online build.
+        is_behind: whether the online build waits for other work, or repeats its own. The entry would then be slow.
+        is_awaited: on a member, whether the entry is being applied. The work then does not depend on its origin.
+        key: on the origin, the name of the commit's online build, once that has begun.
         plan: what this node has announced under that name, for other nodes to fetch.
         ahead: on the origin, the chunks of computed values that the log has already, by table id.
         segment: in a standalone database, the segment of the write-ahead log that has them.
         keep_alive: on the origin, keeps the other nodes from discarding their builds during a long wait.
         on_close: what `close` calls.
         job: paces the work and has its progress. On the origin, it ends with each statement.
-        elapsed_s: how long this node has taken to rehearse and to send rows, without `site_waits_s`.
+        elapsed_s: how long this node has taken to prepare and to send rows, without `site_waits_s`.
         site_waits_s: how long it has waited for sites while it sent rows.
     """
 
@@ -113,7 +113,7 @@ class Builds:
         return taken
 
     def close(self) -> None:
-        """Stop rehearsals and release the builds. This does not wait for a running step."""
+        """Stop the builds and release them. This does not wait for a running step."""
         self.is_closed = True
         self.job.end()
         for kept in self.take():
@@ -172,7 +172,7 @@ class Builder:
         )
         self.built[index] = build
         build.hand_over(index)
-        if self.is_final and cast(EntriesBuild, build).has_conflicts:  # The index of a rehearsal may never commit.
+        if self.is_final and cast(EntriesBuild, build).has_conflicts:  # The index of an online build may never commit.
             cast(ComputedIndex, index).warn_of_conflicts()
 
     def _finished(self, make: Callable[[], Build], recipe: object, subject: str) -> Build:
@@ -186,7 +186,7 @@ class Builder:
 
 
 class Completion(Builder):
-    """Claims the builds of a rehearsal, which may still be running.
+    """Claims the builds of an `OnlineBuilder`, which may still be running.
 
     The caller holds the commit lock, and calls `close` afterwards.
     """
@@ -194,7 +194,7 @@ class Completion(Builder):
     def __init__(self, builds: Builds) -> None:
         super().__init__()
         self._builds = Builds()
-        self._builds.kept = builds.take()  # first, because a rehearsal that sees `is_closed` releases what is left
+        self._builds.kept = builds.take()  # first, because a builder that sees `is_closed` releases what is left
         builds.is_closed = True
         with builds.lock:  # waits for a running step
             pass
@@ -226,13 +226,13 @@ def _finish_earlier_pass(build: Build) -> bool:
     return True
 
 
-class Rehearsal(Builder):
+class OnlineBuilder(Builder):
     """Builds beside other commits. The caller holds no lock, and must not publish the tables and indexes that it gets.
 
     Its methods raise AbandonedError once `builds` is closed.
 
     Args:
-        builds: keeps the work, and may have some from earlier rehearsals.
+        builds: keeps the work, and may have some from earlier builders.
         commit_lock: of the database.
         between_steps: called after each step.
 
@@ -253,7 +253,7 @@ class Rehearsal(Builder):
         self.builds, self._commit_lock, self._between_steps = builds, commit_lock, between_steps
         self._stepped_at = monotonic()
         self._used: list[_Kept] = []
-        self.follow_others: Callable[[Rehearsal], None] = lambda _: None
+        self.follow_others: Callable[[OnlineBuilder], None] = lambda _: None
         self.awaited_work: Callable[[], tuple[str, int, int] | None] = lambda: None
 
     @in_own_context
@@ -279,7 +279,7 @@ class Rehearsal(Builder):
             self.builds.job.pause()
 
     def catch_up(self) -> None:
-        """Apply the latest changes to the builds of this rehearsal, until few are left. Update `is_behind`."""
+        """Apply the latest changes to the builds that it has used, until few are left. Update `is_behind`."""
         builds, was_waiting = self.builds, self._is_waiting()
         for _ in range(MOST_ROUNDS):
             round_slice = Slice()

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from typing import Final
 
-from exdbsql.engine.builds.builder import Rehearsal
+from exdbsql.engine.builds.builder import OnlineBuilder
 from exdbsql.engine.bulk.exchange_waits import ExchangeWait
 from exdbsql.engine.bulk.prevalidation import Known, prevalidate, rules_of
 from exdbsql.engine.ddl.definitions import SchemaChange
@@ -36,11 +36,11 @@ _MOST_LINKINGS: Final = 8
 
 
 @in_own_context
-def rehearse(
+def prepare_bulk(
     database: EngineState,
     resolved: ResolvedDdl | None,
     written: Mapping[int, Writes],
-    rehearsal: Rehearsal,
+    builder: OnlineBuilder,
     source: Transaction | WriteSet,
 ) -> None:
     """Do the long work of a commit. Only its origin has the transaction as its `source`.
@@ -51,12 +51,12 @@ def rehearse(
     """
     move_tables(database, written)
     preparation = _Preparation(database, resolved, written, source)
-    rehearsal.follow_others = preparation.renew
-    preparation.renew(rehearsal)
+    builder.follow_others = preparation.renew
+    preparation.renew(builder)
 
 
 class _Preparation:
-    """The new tables, the staged batches and the proofs of a commit."""
+    """The new tables, the staged batches and the prevalidations of a commit."""
 
     def __init__(
         self,
@@ -71,11 +71,11 @@ class _Preparation:
         self._has_spilled = SpilledWrites in map(type, (*written.values(), *(one.rows for one in self._outline.tables)))
         self._spilled: dict[StoredTable, SpilledWrites] = {}
         self._attempts = _MOST_PREPARATIONS
-        self._proofs_hold: Callable[[], bool] = lambda: True
+        self._is_still_valid: Callable[[], bool] = lambda: True
         self._staged_for: object = None
         self._wait: ExchangeWait | None = None
 
-    def _build_tables(self, rehearsal: Rehearsal) -> tuple[SchemaChange, Known]:
+    def _build_tables(self, builder: OnlineBuilder) -> tuple[SchemaChange, Known]:
         """Return the tables after the commit's DDL. A later call finds the builds of an earlier one."""
         database, transaction = self._database, self._transaction
         with database.commit_lock:
@@ -86,10 +86,10 @@ class _Preparation:
             if transaction is not None:
                 known = _known_on_origin(database, transaction, known)
         if self._resolved is not None:
-            alter_tables(database, tables, self._resolved, self._written, rehearsal, transaction is not None)
+            alter_tables(database, tables, self._resolved, self._written, builder, transaction is not None)
             if database.in_cluster and self._wait is None:
                 self._wait = ExchangeWait(database, tables.made, tables.touched)
-                rehearsal.awaited_work = self._wait.poll
+                builder.awaited_work = self._wait.poll
         reindexed = [one for one, made in tables.indexes.items() if {*made.values()} - {*one.indexes.values()}]
         return tables, known._replace(reindexed=reindexed)
 
@@ -109,12 +109,12 @@ class _Preparation:
                 if has_changed:
                     yield change.table_id
 
-    def _linked_tables(self, rehearsal: Rehearsal) -> tuple[SchemaChange, Known, list[Removal]]:
+    def _linked_tables(self, builder: OnlineBuilder) -> tuple[SchemaChange, Known, list[Removal]]:
         """Like `_build_tables`, with the foreign keys. Beside incessant DDL, the commit checks these itself."""
         database = self._database
         for _ in range(_MOST_LINKINGS):
             before = database.dictionary
-            tables, known = self._build_tables(rehearsal)
+            tables, known = self._build_tables(builder)
             if self._resolved is None:
                 break
             add_created_tables(database, tables)
@@ -143,21 +143,21 @@ class _Preparation:
     def _state(self) -> object:
         return [(store.storage, store.indexes, bool(store.count())) for store in self._spilled]
 
-    def renew(self, rehearsal: Rehearsal) -> None:
+    def renew(self, builder: OnlineBuilder) -> None:
         """Prepare the commit, or prepare it again if other commits have outdated the result."""
         while self._attempts and not any(writes.open_generation for writes in self._spilled.values()):
-            if not rehearsal.forget_lost_builds() and self._proofs_hold() and self._state() == self._staged_for:
+            if not builder.forget_lost_builds() and self._is_still_valid() and self._state() == self._staged_for:
                 return
             self._attempts -= 1
             if self._has_spilled:
-                self._stage(rehearsal)
+                self._stage(builder)
             else:
-                self._build_tables(rehearsal)
+                self._build_tables(builder)
                 self._staged_for = self._state()
 
-    def _stage(self, rehearsal: Rehearsal) -> None:
+    def _stage(self, builder: OnlineBuilder) -> None:
         database = self._database
-        tables, known, removals = self._linked_tables(rehearsal)
+        tables, known, removals = self._linked_tables(builder)
         for store in (changes := self._changes(tables)):
             finish_conversion(database, store)
         self._spilled = {store: writes for store, writes in changes.items() if type(writes) is SpilledWrites}
@@ -166,11 +166,11 @@ class _Preparation:
             Target(one, writes, dict.fromkeys((*one.secondary_indexes(), *tables.indexes.get(one, {}).values())))
             for one, writes in self._spilled.items()
         ]
-        rehearsal.run("staging rows", sum(map(len, self._spilled.values())), stage(targets, rehearsal.built))
+        builder.run("staging rows", sum(map(len, self._spilled.values())), stage(targets, builder.built))
         for one in filter(self._stays_in_memory, targets):
-            source = rehearsal.sources.get(one.table, one.table)
-            rehearsal.run("staging rows", len(one.writes), stage_in_memory(one, source, database.commit_lock))
-        self._proofs_hold = prevalidate(database, tables.links, changes, known, removals, rehearsal)
+            source = builder.sources.get(one.table, one.table)
+            builder.run("staging rows", len(one.writes), stage_in_memory(one, source, database.commit_lock))
+        self._is_still_valid = prevalidate(database, tables.links, changes, known, removals, builder)
 
     def _stays_in_memory(self, target: Target) -> bool:
         """An empty table moves only with the commit. The budget counts the committed table, not its replacement."""
@@ -190,13 +190,13 @@ def _known_on_origin(database: EngineState, transaction: Transaction, known: Kno
     return known._replace(waivers=waivers_of(transaction), snapshot=snapshot, passed_at=passed_at, reserves=reserves)
 
 
-def rehearse_transaction(database: EngineState, transaction: Transaction, rehearsal: Rehearsal) -> None:
-    """Call `rehearse` on the origin, and catch up with the commits since."""
+def prepare_on_origin(database: EngineState, transaction: Transaction, builder: OnlineBuilder) -> None:
+    """Call `prepare_bulk` on the origin, and catch up with the commits since."""
     catalog = transaction.catalog
     with suppress(ConflictError):  # the commit follows other DDL first, and then decides
         resolved = None if catalog is None else resolve(database, transaction, catalog)
-        rehearse(database, resolved, written_by(transaction), rehearsal, transaction)
-        rehearsal.catch_up()
+        prepare_bulk(database, resolved, written_by(transaction), builder, transaction)
+        builder.catch_up()
 
 
 def written_by(transaction: Transaction) -> dict[int, Writes]:

@@ -1,9 +1,9 @@
 """Checks spilled writes ahead of their commit, so that the commit only examines what others have changed since.
 
-A *proof* says that one check of the commit passes. It makes the check in batches, and then follows the changes of the
-tables that the check reads. Any change that could matter voids it. Without a proof, the commit makes the whole check, so
-only the commit reports errors, and a proof changes no outcome (R2). On the origin, that check begins with the batch
-that has failed here, so a failing commit is short too.
+A *prevalidation* says that one check of the commit passes. It makes the check in batches, and then follows the changes
+of the tables that the check reads. Any change that could matter voids it, and the commit then makes the whole check.
+Only the commit reports errors, so a prevalidation changes no outcome (R2). On the origin, the commit begins with the
+batch that has failed here, so a failing commit is short too.
 """
 
 from collections.abc import Callable, Container, Hashable, Iterable, Mapping
@@ -12,7 +12,7 @@ from functools import partial
 from itertools import islice, repeat
 from typing import Final, NamedTuple
 
-from exdbsql.engine.builds.builder import Rehearsal
+from exdbsql.engine.builds.builder import OnlineBuilder
 from exdbsql.engine.bulk.validation import KEYS_PER_STEP, Batches, Validation, all_rows, in_steps, short_batches
 from exdbsql.engine.disk.spilled_map import SpilledMap
 from exdbsql.engine.mvcc.base.batches import batches_of
@@ -54,7 +54,7 @@ class Known(NamedTuple):
     Attributes:
         waivers: see `Waivers`.
         version: the tables that its DDL replaces have been copied up to this version.
-        tables: by id, the committed tables of that version, each with its `rules_of`, or None if it allows no proof.
+        tables: by id, the committed tables of that version, each with its `rules_of`, or None if its copy is outdated.
         snapshot: that of the transaction, on its origin.
         passed_at: the version against which its statements have checked all constraints, or -1.
         reserves: whether its node-local writes will wait for an outcome.
@@ -91,7 +91,7 @@ class Check(NamedTuple):
     evidence: Callable[[Writes], Writes] = dict
 
 
-class Proof:
+class Prevalidation:
     """Follows the tables of a check. The constructor and `holds` need the commit lock.
 
     A table that the commit's DDL replaces or indexes must not change at all after `Known.version`. The check may read
@@ -140,18 +140,18 @@ def prevalidate(
     written: Mapping[StoredTable, Writes],
     known: Known,
     removals: Iterable[Removal],
-    rehearsal: Rehearsal,
+    builder: OnlineBuilder,
 ) -> Callable[[], bool]:
     """Check the spilled writes among `written`, and the `removals` of their DDL. Return `CommitValidation.catch_up`."""
     validation = CommitValidation(database, links, written, known, removals)
     with closing(validation.steps()) as steps:
         for _ in steps:
-            rehearsal.end_step(*validation.progress)
+            builder.end_step(*validation.progress)
     return validation.catch_up
 
 
 class CommitValidation(Validation):
-    """Gives spilled writes their proofs. No lock is held between the steps.
+    """Gives spilled writes their prevalidations. No lock is held between the steps.
 
     The writes hold each `Check.tolerates`, so that must refer neither to them nor to this object. The cycle would keep
     the journals of an abandoned commit.
@@ -205,11 +205,11 @@ class CommitValidation(Validation):
             yield rows
 
     def _examine(self, writes: SpilledWrites, check: Check) -> Steps[None]:
-        """Give the writes a proof, unless the check fails."""
+        """Give the writes a prevalidation, unless the check fails."""
         lock = self._database.commit_lock
         with lock:
-            earlier = writes.proofs[check.subject] if writes.is_proven(check.subject) else None
-            self._followers[result := earlier or Proof(check, self._known)] = writes
+            earlier = writes.prevalidations[check.subject] if writes.is_prevalidated(check.subject) else None
+            self._followers[result := earlier or Prevalidation(check, self._known)] = writes
             has_passed = all(table.changed_at <= check.passed_at for table in check.tables) and check.passed_at >= 0
         for batch in () if earlier or has_passed else check.batches:
             with lock:  # The journals must start from the rows that `accepts` reads.
@@ -224,7 +224,7 @@ class CommitValidation(Validation):
                 return
             self.catch_up()
             yield len(batch)
-        writes.proofs[check.subject] = result
+        writes.prevalidations[check.subject] = result
 
     def _check_index(self, store: StoredTable, index: Index) -> Steps[None]:
         if (writes := self._spilled.get(store)) is not None:
@@ -284,7 +284,7 @@ class CommitValidation(Validation):
         reserved: dict[Reservations, SpilledReservations] = {}
         for store, writes in self._spilled.items():
             if self._known.reserves and store.kind is not REPLICATED:
-                writes.proofs.pop(store.reserved, None)  # All tables must share `reserved`.
+                writes.prevalidations.pop(store.reserved, None)  # All tables must share `reserved`.
                 writes.reserved = reserved
                 yield from self._collect(store, writes, reserved)
 
@@ -332,7 +332,7 @@ def _conflict_check(store: StoredTable, own: SpilledWrites, snapshot: int) -> Ch
 def _edits_check(store: StoredTable, writes: SpilledWrites) -> Check:
     """`writes.edits` tells which writes change more than the counters of their rows.
 
-    The proof needs no journal, because a concurrent change of a written row fails the commit.
+    The prevalidation needs no journal, because a concurrent change of a written row fails the commit.
     """
 
     def batches() -> Batches:

@@ -28,9 +28,9 @@ def long_commit(transaction: Transaction) -> Iterator[None]:
 
 
 @contextmanager
-def rehearsed_locally(database: EngineState, transaction: Transaction) -> Iterator[None]:
-    """Log and rehearse the spilled writes of the commit in the block, which does not use the replicated log."""
-    changes, rehearsal = changes_of(transaction), transaction.rehearsal()
+def prepared_locally(database: EngineState, transaction: Transaction) -> Iterator[None]:
+    """Log and prepare the spilled writes of the commit in the block, which does not use the replicated log."""
+    changes, builder = changes_of(transaction), transaction.online_builder()
     spilled = [writes for _, writes in changes if type(writes) is SpilledWrites]
 
     def work() -> None:
@@ -38,9 +38,9 @@ def rehearsed_locally(database: EngineState, transaction: Transaction) -> Iterat
         if any(one.row_count if type(one) is SpilledWrites else any(one.values()) for _, one in changes):
             database.disk.require_room(sum(writes.size for writes in spilled))
         if database.redo is not None:
-            run = partial(rehearsal.run, "logging rows", sum(map(len, spilled)))
+            run = partial(builder.run, "logging rows", sum(map(len, spilled)))
             stack.enter_context(database.redo.parts_ahead(changes, database.commit_lock, run))
-        preparation.rehearse_transaction(database, transaction, rehearsal)
+        preparation.prepare_on_origin(database, transaction, builder)
 
     with large_commit(database, transaction) as stack:
         for writes in spilled:
@@ -51,7 +51,7 @@ def rehearsed_locally(database: EngineState, transaction: Transaction) -> Iterat
 
 @contextmanager
 def large_commit(database: EngineState, transaction: Transaction) -> Iterator[ExitStack]:
-    """After the commit in the block, record its dots, and then close its rehearsal and the yielded stack.
+    """After the commit in the block, record its dots, and then close its preparation and the yielded stack.
 
     The last committer also records the dots that others have left.
     """
@@ -59,7 +59,7 @@ def large_commit(database: EngineState, transaction: Transaction) -> Iterator[Ex
     with closing(transaction.own_builds()) as builds, ExitStack() as stack:
         spilled = [writes for _, writes in changes_of(transaction) if type(writes) is SpilledWrites]
         for writes in spilled:
-            stack.callback(writes.forget_proofs)
+            stack.callback(writes.forget_prevalidations)
         stack.callback(late.committers.discard, transaction)
         if database.features.sends_keys or not database.in_cluster:  # Below feature level 3, the log lists all dots.
             late.committers.add(transaction)

@@ -592,7 +592,7 @@ def _build_for_commit(
     wanted = {index for index in wanted if index.name not in lent}
     for index in sorted(wanted, key=lambda index: index.name) if origin.count() else ():
         finish_conversion(transaction._database, origin)
-        build_index(origin, index, action.made, may_fail=not action.rows_differ, builder=transaction.rehearsal())
+        build_index(origin, index, action.made, may_fail=not action.rows_differ, builder=transaction.online_builder())
 
 
 def _verify_indexes(

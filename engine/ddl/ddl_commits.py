@@ -385,7 +385,7 @@ def _certified(
             rekeyed.append(change.table_id)
         return False
 
-    with completing(database.rehearsals.pop(resolved.rehearsal, None)) as builder:
+    with completing(database.online_builds.pop(resolved.build_key, None)) as builder:
         written = {store.definition.id: as_unlogged(writes) for store, writes in local}
         written |= {one.table_id: one.rows for one in write_set.tables}
         schema_change = prepare_schema_change(database, resolved, written, builder=builder, verifies=verifies)
@@ -490,8 +490,8 @@ def note_index_keys(database: EngineState, position: int, rows: WriteSet) -> Non
         store = database.tables_by_id[table.table_id]
         if table.keys is not None:
             database.certification.claims.remember(position, store, table.keys)
-        proofs = getattr(table.rows, "proofs", ())  # A rehearsal has compared the rows on this node.
-        is_compared = all(index.name in proofs for index in store.functional_indexes)
+        prevalidations = getattr(table.rows, "prevalidations", ())  # A preparation has compared the rows on this node.
+        is_compared = all(index.name in prevalidations for index in store.functional_indexes)
         review_table(database, store, () if is_compared else table.rows.values())
 
 

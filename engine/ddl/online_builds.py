@@ -28,7 +28,7 @@ FEW_ROWS: Final = 5000
 """Up to this many rows are converted and indexed by the commit itself, unless that takes expressions or sent values."""
 
 
-def needs_rehearsal(database: EngineState, catalog: PrivateCatalog) -> bool:
+def needs_online_build(database: EngineState, catalog: PrivateCatalog) -> bool:
     """Whether the commit of a transaction's DDL could keep the commit lock for long, on any node."""
     if database.in_cluster and _changes_distributed_table(catalog):  # A node may have a large exchange of it.
         return True
@@ -147,7 +147,7 @@ def _verified_tables(
         if table is None or table.kind is not REPLICATED:
             continue
         if has_new_index_keys(old, made, change) or (keys and old.functional_indexes):
-            builder = transaction.rehearsal()
+            builder = transaction.online_builder()
             tables[table.id], _ = altered_store(
                 database, old, catalog.base, table, made, change, keys, builder, has_new_index_keys
             )
@@ -156,7 +156,7 @@ def _verified_tables(
 
 @contextmanager
 def completing(builds: Builds | None) -> Iterator[Builder]:
-    """Yield the builder of a commit, which claims the builds of this node's rehearsal if there was one."""
+    """Yield the builder of a commit, which claims the builds of this node's preparation if there was one."""
     if builds is None:
         yield Builder()
     else:

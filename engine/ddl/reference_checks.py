@@ -16,7 +16,7 @@ from exdbsql.engine.txn.altering.resolved_ddl import ResolvedDdl, TableChange
 from exdbsql.engine.txn.integrity import constraints
 from exdbsql.engine.txn.integrity.foreign_key_checks import (
     Written,
-    is_proven,
+    is_prevalidated,
     orphaned_values,
     removal_of,
     validate_rows,
@@ -93,7 +93,7 @@ def _relied_on(
     for one in schema_change.links.incoming.get(store, ()):
         if not (one.key.deferrable or any(has_changed(t.definition.id) for t in (one.child, *one.parent_stores))):
             continue
-        if is_proven(_scan_of(one), writes):
+        if is_prevalidated(_scan_of(one), writes):
             continue
         if change.is_emptied or (
             mapping is not None and any(mapping.sources[at].is_computed for at in one.parent_positions)
@@ -117,7 +117,9 @@ def may_remove_parents(reference: Reference, writes: Writes) -> bool:
 
 def _leaves_no_orphan(removal: Removal) -> bool:
     reference, children = removal.reference, removal.children
-    if not may_remove_parents(reference, removal.parents) or is_proven(removal.subject, removal.parents, children):
+    if not may_remove_parents(reference, removal.parents) or is_prevalidated(
+        removal.subject, removal.parents, children
+    ):
         return True
     return all(
         removal.has_index and all(key in children for _, key in reference.newest_children(lost))
@@ -162,7 +164,7 @@ def _copied_from(change: TableChange, positions: tuple[int, ...]) -> tuple[int |
 def hidden_removals(
     database: EngineState, schema_change: SchemaChange, resolved: ResolvedDdl, written: Written
 ) -> Iterator[Removal]:
-    """Yield the removals from altered tables. Their proofs keep `check_references` short."""
+    """Yield the removals from altered tables. Their prevalidations keep `check_references` short."""
     for change in resolved.tables:
         if (writes := written.get(change.table_id)) and change.table_id in database.tables_by_id and not change.is_kept:
             for one in schema_change.links.incoming.get(schema_change.stores[change.table_id], ()):

@@ -51,8 +51,8 @@ def resolve(database: EngineState, transaction: Transaction, catalog: PrivateCat
         relations=[relation.name for relation in relied_on if relation is not None],
     )
     sequences = {one: (at, catalog.restarted.get(one) == at) for one, at in catalog.moved_sequences.items()}
-    rehearsal = b"" if transaction.builds is None else transaction.builds.key
-    return ResolvedDdl(delta, tables, sequences, position, rehearsal=rehearsal)
+    build_key = b"" if transaction.builds is None else transaction.builds.key
+    return ResolvedDdl(delta, tables, sequences, position, build_key=build_key)
 
 
 def _children_of_deferred_keys(transaction: Transaction, catalog: PrivateCatalog) -> list[int]:

@@ -159,7 +159,7 @@ class Replay:
     def _resolved(self, _: int, data: bytes, changes: Sequence[Any], dots: Sequence[Any]) -> None:
         database, resolved = self._database, ResolvedDdl.from_bytes(data)
         if resolved.parts:
-            parts = [self._parts.pop((resolved.rehearsal, number)) for number in range(sum(resolved.parts))]
+            parts = [self._parts.pop((resolved.build_key, number)) for number in range(sum(resolved.parts))]
             resolved = with_parts(resolved, parts)
         with ExitStack() as stack:
             with database.commit_lock:

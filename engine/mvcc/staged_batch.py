@@ -87,7 +87,7 @@ def stage_in_memory(target: Target, source: Source, commit_lock: AbstractContext
         store, ahead = table.storage, batch_in_memory(writes)
         if ahead is not None and ahead.holds(writes) and ahead.changes_for(table) is not None:
             return
-        writes.proofs.pop(StagedRows, None)
+        writes.prevalidations.pop(StagedRows, None)
         if not isinstance(store, MemoryStore) or store.is_converting or writes.open_generation:
             return
         ahead = StagedRows(store, source, [*filter(None, [table.primary]), *indexes])
@@ -101,7 +101,7 @@ def stage_in_memory(target: Target, source: Source, commit_lock: AbstractContext
 
 def batch_in_memory(writes: SpilledWrites) -> StagedRows | None:
     """Return the result of `stage_in_memory`."""
-    return cast(StagedRows | None, writes.proofs.get(StagedRows))
+    return cast(StagedRows | None, writes.prevalidations.get(StagedRows))
 
 
 def is_ingested(writes: Writes, table: StoredTable) -> TypeGuard[SpilledWrites]:
@@ -115,9 +115,9 @@ def apply_spilled(changes: Iterable[tuple[StoredTable, Writes]], version: int) -
     For tables on disk, a repetition finishes an interrupted call.
     """
     spilled = {table: writes for table, writes in changes if type(writes) is SpilledWrites}
-    ready = {table: batch_in_memory(writes) for table, writes in spilled.items() if writes.is_proven(StagedRows)}
+    ready = {table: batch_in_memory(writes) for table, writes in spilled.items() if writes.is_prevalidated(StagedRows)}
     for writes in spilled.values():
-        writes.forget_proofs()  # Their journals need not record this commit.
+        writes.forget_prevalidations()  # Their journals need not record this commit.
     growth = 0
     for table, writes in spilled.items():
         if isinstance(store := table.storage, MemoryStore):

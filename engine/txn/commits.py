@@ -218,7 +218,7 @@ def check_references(
 
 def check_first_committer(store: StoredTable, writes: Mapping[Key, Row | None], snapshot: int) -> None:
     """Raise ConflictError if another commit after `snapshot` changed one of the keys."""
-    if type(writes) is SpilledWrites and writes.is_proven(snapshot):
+    if type(writes) is SpilledWrites and writes.is_prevalidated(snapshot):
         return
     if changed := changed_among(store, snapshot, writes):
         raise constraints.write_conflict(store, changed[0], store.winner_of(changed[0]))
@@ -285,7 +285,7 @@ def reserve(changes: Changes, holder: object, links: ForeignKeyGraph) -> list[St
         ready = {
             store: writes.reserved
             for store, writes in changes
-            if type(writes) is SpilledWrites and writes.is_proven(store.reserved)
+            if type(writes) is SpilledWrites and writes.is_prevalidated(store.reserved)
         }
         for found in ready.values():
             for reserved in found.keys() & {store.reserved for store in stores}:

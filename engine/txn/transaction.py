@@ -13,7 +13,7 @@ from datetime import UTC, datetime
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, Protocol, TypeAlias
 
-from exdbsql.engine.builds.builder import Builds, Rehearsal
+from exdbsql.engine.builds.builder import Builds, OnlineBuilder
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.definition_compiler import RowFunctions, compiler
 from exdbsql.engine.mvcc.tables.overlay import Overlay, changed_among
@@ -478,9 +478,9 @@ class Transaction(Reads):
             self.builds.job.owner = self.given_values.locker
         return self.builds
 
-    def rehearsal(self) -> Rehearsal:
+    def online_builder(self) -> OnlineBuilder:
         """Return a builder whose work the commit can use."""
-        return Rehearsal(self.own_builds(), self._database.commit_lock)
+        return OnlineBuilder(self.own_builds(), self._database.commit_lock)
 
     def is_shared(self, store: StoredTable) -> bool:
         """Whether other transactions know a table, or the one that it was copied from."""

@@ -32,7 +32,7 @@ from exdbsql.engine.txn.integrity.constraints import unique_conflict, was_looked
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.monitoring.certificates import CertificateWatch
 from exdbsql.monitoring.statistics import Statistics
-from exdbsql.replication.large.rehearsals import rehearse_commit
+from exdbsql.replication.large.preparations import prepare_on_all_nodes
 from exdbsql.replication.system_keeper import SystemKeeper
 from exdbsql.schema.errors import CommitOutcomeUnknownError, IntegrityError, InterfaceError, NoQuorumError
 from exdbsql.schema.model.names.search_path import SearchPath
@@ -351,13 +351,13 @@ class Database:
             session.autocommit = True
             session.run(ddl.text)
 
-    def rehearse(self, transaction: Transaction) -> None:
+    def prepare_bulk(self, transaction: Transaction) -> None:
         """Build the tables and indexes of a transaction's DDL on all nodes, ahead of its commit (R15)."""
         spill_for_commit(transaction)
         if self.replication is None:
-            rehearse_commit(self.engine, transaction)
+            prepare_on_all_nodes(self.engine, transaction)
         else:
-            self.replication.rehearse(transaction)
+            self.replication.prepare_bulk(transaction)
 
     def catch_up(self) -> None:
         """Wait until this node has applied what is committed on any node. It raises what `require_quorum` raises."""

@@ -45,7 +45,7 @@ from exdbsql.cluster.threads.waits import Wait
 from exdbsql.common.forking import let_go
 from exdbsql.common.notifications import Sent
 from exdbsql.engine.bulk.costs import run_cancellable, spill_for_commit
-from exdbsql.engine.bulk.preparation import rehearse_transaction
+from exdbsql.engine.bulk.preparation import prepare_on_origin
 from exdbsql.engine.bulk.publication import large_commit, long_commit
 from exdbsql.engine.compat.level_3 import level_4_forms
 from exdbsql.engine.compat.level_4 import level_5_forms
@@ -68,7 +68,7 @@ from exdbsql.replication.durability.quorum_space import quorum_shortage
 from exdbsql.replication.event_keys import with_event_key
 from exdbsql.replication.large import early_data, large_rows
 from exdbsql.replication.large.peer_builds import BuildService
-from exdbsql.replication.large.rehearsals import Peers, rehearse_commit
+from exdbsql.replication.large.preparations import Peers, prepare_on_all_nodes
 from exdbsql.replication.large.site_lag import LagService
 from exdbsql.replication.large.stage_sender import ENTRY_BYTES, StageSender
 from exdbsql.replication.large.staged_rows import OutgoingRows
@@ -553,7 +553,7 @@ class Replication:
                 if is_spilled:
                     ahead = self._load_spilled(transaction, rows, ahead)
                 elif transaction.has_spilled:
-                    work = partial(rehearse_transaction, self._engine, transaction, transaction.rehearsal())
+                    work = partial(prepare_on_origin, self._engine, transaction, transaction.online_builder())
                     run_cancellable(transaction, work)
                 prepared = self._prepare(token, transaction)
                 command = self._command_of(token, prepared, transaction, ahead)
@@ -656,11 +656,11 @@ class Replication:
         self._drop_early(ahead)
         self._engine.features.sends_keys = True
 
-        def send_and_rehearse() -> None:
+        def send_and_prepare() -> None:
             self._stages.send_rows(token, transaction, rows)
-            rehearse_commit(self._engine, transaction, Peers(self.node, self.log, self._part_prefix), rows.stage)
+            prepare_on_all_nodes(self._engine, transaction, Peers(self.node, self.log, self._part_prefix), rows.stage)
 
-        run_cancellable(transaction, send_and_rehearse)
+        run_cancellable(transaction, send_and_prepare)
         prepared = self._prepare(token, transaction, own_stages=1)
         return prepared, staged_command(token, prepared, transaction.builds, rows)
 
@@ -669,14 +669,14 @@ class Replication:
             self.prefer_level(STAGED_COMMITS)
         return bool(self.node.feature_level >= STAGED_COMMITS)
 
-    def rehearse(self, transaction: Transaction) -> None:
-        """See `rehearse_commit`. A staged commit is rehearsed later, when all nodes have its rows."""
+    def prepare_bulk(self, transaction: Transaction) -> None:
+        """See `prepare_on_all_nodes`. A staged commit is prepared later, when all nodes have its rows."""
         if self._detachment is None:
             if self.storage is not None:
                 self._require_room(transaction)
             self._activate_features(transaction)
             if not (transaction.has_spilled and OutgoingRows(transaction).tables and self._may_stage(activates=True)):
-                rehearse_commit(self._engine, transaction, Peers(self.node, self.log, self._part_prefix))
+                prepare_on_all_nodes(self._engine, transaction, Peers(self.node, self.log, self._part_prefix))
 
     def _activate_features(self, transaction: Transaction) -> None:
         """Activate the feature levels that a commit needs."""

@@ -35,7 +35,7 @@ from exdbsql.cluster.core.repair import DamagedStateError
 from exdbsql.cluster.features import COLUMN_BATCHES, ENTRY_INDEX_KEYS, LEVEL_3_DDL, LEVEL_5_FORMS
 from exdbsql.cluster.state_machine import Origin, Part
 from exdbsql.common.notifications import NOTIFICATIONS, NotificationBroker, Sent
-from exdbsql.engine.builds.builder import Builds, Rehearsal
+from exdbsql.engine.builds.builder import Builds, OnlineBuilder
 from exdbsql.engine.compat import index_rules, text_ddl
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.disk.errors import is_damage
@@ -58,7 +58,7 @@ from exdbsql.replication.durability.node_local_writes import OWN_PART, LocalWrit
 from exdbsql.replication.durability.node_storage import NodeStorage
 from exdbsql.replication.event_keys import EVENT_KEY, split_event_key
 from exdbsql.replication.incoming_state import IncomingState
-from exdbsql.replication.large import early_data, rehearsals
+from exdbsql.replication.large import early_data, preparations
 from exdbsql.replication.large.large_rows import ROW_PIECES, in_pieces
 from exdbsql.replication.large.staged_rows import IncomingRows, OutgoingRows, add_staged_rows
 from exdbsql.replication.large.stages import (
@@ -288,7 +288,7 @@ class ReplicatedStateMachine:
                 if ddl:
                     return self._apply_resolved(index, origin, token, ddl, rows)
                 apply = partial(self._engine.apply_write_set, index, origin.node_id, rows)
-                with self._rehearsed(token, None, rows, self._builds_by_stage.get(stage_id)):
+                with self._preparation_of(token, None, rows, self._builds_by_stage.get(stage_id)):
                     return self._apply_commit(index, origin, token, apply)
             case [str(kind), bytes(ahead), bytes(data)] if kind == early_data.PART:
                 return self._parts.add(index, ahead, data)
@@ -350,7 +350,7 @@ class ReplicatedStateMachine:
         self._save_commit_index(index)
         resolved = ResolvedDdl.from_bytes(ddl)
         if resolved.parts:
-            parts = self._parts.take(resolved.rehearsal, sum(resolved.parts))
+            parts = self._parts.take(resolved.build_key, sum(resolved.parts))
             if isinstance(parts, Error):
                 return parts
             resolved = with_parts(resolved, parts)
@@ -359,20 +359,20 @@ class ReplicatedStateMachine:
         apply = partial(self._engine.apply_ddl, index, origin.node_id, resolved, rows)
         before = self._engine.dictionary
         versions = {one: self._engine.sequences.version(one) for one in resolved.sequences}
-        with self._rehearsed(token, resolved, rows, self._engine.rehearsals.get(resolved.rehearsal)):
+        with self._preparation_of(token, resolved, rows, self._engine.online_builds.get(resolved.build_key)):
             outcome = self._apply_commit(index, origin, token, apply)
         if outcome is None and self._has_ranges and not resolved.is_seed:
             logged_sequences.note_ddl(self._engine, origin.node_id, before, versions)
         self.check_ranges()
         return outcome
 
-    def _rehearsed(
+    def _preparation_of(
         self, token: bytes, resolved: ResolvedDdl | None, rows: WriteSet, announced: Builds | None
     ) -> AbstractContextManager[None]:
-        """On a running node, rehearse a staged commit of another node, or DDL that its origin has rehearsed."""
-        is_large = resolved is None or resolved.rehearsal
+        """On a running node, prepare a staged commit of another node, or DDL that its origin has prepared."""
+        is_large = resolved is None or resolved.build_key
         if is_large and self.starting is None and token not in self._prepared:
-            return rehearsals.rehearsed_entry(self._engine, resolved, rows, announced)
+            return preparations.prepared_entry(self._engine, resolved, rows, announced)
         return nullcontext()
 
     def _apply_staging(self, index: int, origin: Origin, command: object) -> object:
@@ -436,22 +436,22 @@ class ReplicatedStateMachine:
         return max(self._engine.applied_position, self._parts.position)
 
     def position_for(self, key: bytes) -> int:
-        """Return the `position` that a rehearsal needs. It ignores other parts, which a snapshot may have forgotten."""
+        """Return the `position` that a preparation needs. It ignores other parts, which a snapshot may lack."""
         return max(self._engine.applied_position, self._parts.position_of(key))
 
-    def rehearse(self, plan: bytes, rehearsal: Rehearsal) -> None:
-        """Build what another node's commit will need (:mod:`exdbsql.replication.large.rehearsals`). Any thread may call."""
+    def prepare_bulk(self, plan: bytes, builder: OnlineBuilder) -> None:
+        """Build what another node's commit will need (:mod:`.large.preparations`). Any thread may call."""
 
         def rows_of(stage_id: bytes, count: int) -> Mapping[int, Writes]:
-            self._builds_by_stage[stage_id] = rehearsal.builds  # first, so that the entry finds it or ends it
+            self._builds_by_stage[stage_id] = builder.builds  # first, so that the entry finds it or ends it
             if (stage := self.stages.by_id.get(stage_id)) is None:
                 raise discarded_conflict()
             rows = self._rows_of(stage)
             steps = rows.await_all(stage, count, lambda: self.stages.by_id.get(stage_id) is stage)
-            rehearsal.run("receiving rows", 0, steps)
+            builder.run("receiving rows", 0, steps)
             return rows.decode_all(stage)
 
-        rehearsals.rehearse_plan(self._engine, self._parts, rows_of, plan, rehearsal)
+        preparations.prepare_plan(self._engine, self._parts, rows_of, plan, builder)
 
     def _rows_of(self, stage: Stage) -> IncomingRows:
         return self._incoming.get(stage) or self._incoming.setdefault(stage, IncomingRows(self._engine))

@@ -167,14 +167,14 @@ class Committer:
             transaction.end()
 
     def _commit_ddl(self, transaction: Transaction, steps: Sequence[DdlStatement] = ()) -> None:
-        """Execute `steps`, rehearse the commit (R15) and commit. Only the last cannot be cancelled."""
+        """Execute `steps`, prepare the commit (R15) and commit. Only the last cannot be cancelled."""
 
         def prepare() -> None:
             for step in steps:
                 transaction.execute_ddl(step)
             if transaction.catalog is not None and transaction.catalog.merged_from is not None:
                 rebase(self._engine, transaction, transaction.catalog)
-            self._database.rehearse(transaction)
+            self._database.prepare_bulk(transaction)
 
         try:
             self._locks.run_ddl(transaction, prepare)

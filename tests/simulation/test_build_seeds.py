@@ -1,11 +1,11 @@
-"""R15: an entry has the same result whether a node has rehearsed it fully, partly or not at all."""
+"""R15: an entry has the same result whether a node has prepared it fully, partly or not at all."""
 
 import pytest
 
 from exdbsim.runs import SeedFailure, run_kind
 from exdbsql.engine.mvcc.builds.journal import Journal
 from exdbsql.engine.mvcc.builds.table_build import TableBuild
-from exdbsql.replication.large import rehearsals
+from exdbsql.replication.large import preparations
 from exdbsql.schema.threads import jobs
 
 
@@ -14,7 +14,7 @@ def small_steps(monkeypatch):
     monkeypatch.setattr(jobs, "FIRST_STEP_ITEMS", 4)
     monkeypatch.setattr(jobs, "MOST_STEP_ITEMS", 4)
     monkeypatch.setattr(jobs, "STEP_S", 1e9)
-    monkeypatch.setattr(rehearsals, "ENTRY_BYTES", 0)
+    monkeypatch.setattr(preparations, "ENTRY_BYTES", 0)
 
 
 @pytest.mark.parametrize("seed", [*range(2), *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(2, 10))])

@@ -17,7 +17,7 @@ from exdbsim.engine_machine import SCHEMA, EngineMachine
 from exdbsim.runs import first_failure, run_seed
 from exdbsim.world import World
 from exdbsql.cluster.core.phases import NORMAL
-from exdbsql.engine.bulk.preparation import rehearse_transaction
+from exdbsql.engine.bulk.preparation import prepare_on_origin
 from exdbsql.engine.bulk.publication import large_commit
 from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.txn.large.spilling import spill_table
@@ -33,7 +33,7 @@ KEYS = 16
 
 
 class BackfillMachine(EngineMachine):
-    """Other commits pass between the rehearsal of a backfill, its preparation and its entry."""
+    """Other commits pass between the preparation of a backfill, its preparation and its entry."""
 
     schema = SCHEMA + "".join(
         f"CREATE {kind} TABLE {name} (id int PRIMARY KEY, u int UNIQUE, n int); CREATE INDEX ON {name} (n);"
@@ -98,7 +98,7 @@ class BackfillMachine(EngineMachine):
             execute_ddl(transaction, f"CREATE INDEX ON {name} (m, n)")
 
     def _backfill_steps(self, name, rng):
-        """Perhaps yield None after the rehearsal, and then yield the command."""
+        """Perhaps yield None after the preparation, and then yield the command."""
         engine, number, token = self.engine, rng.getrandbits(40), bytes(8) + rng.randbytes(8)
         with ExitStack() as stack:
             stack.callback((transaction := engine.begin()).rollback)
@@ -110,9 +110,9 @@ class BackfillMachine(EngineMachine):
                 self._alter(transaction, name, rng)
             self._run(transaction, f"INSERT INTO ledger VALUES ({self.node_id}, {number})")
             stack.enter_context(large_commit(engine, transaction))
-            builds = engine.rehearsals[token] = transaction.own_builds()
+            builds = engine.online_builds[token] = transaction.own_builds()
             builds.key = token
-            rehearse_transaction(engine, transaction, transaction.rehearsal())
+            prepare_on_origin(engine, transaction, transaction.online_builder())
             if rng.random() < 0.4:
                 yield None
             prepared = self.replication._prepared[token] = engine.prepare_commit(transaction)
@@ -190,7 +190,7 @@ def test_a_backfill_takes_effect_with_its_entry(storage, seeds):
 @pytest.mark.soak
 @pytest.mark.parametrize("storage", ["memory", "disk"])
 def test_a_new_table_that_omits_the_written_rows_is_found(monkeypatch, storage):
-    for module in ("rehearsal", "ddl_commits"):
+    for module in ("preparation", "ddl_commits"):
         monkeypatch.setattr(f"exdbsql.engine.ddl.{module}.as_unlogged", lambda writes: writes)
     assert first_failure(range(4), lambda replica: None, says="the rows differ", **options(storage)) is not None
 

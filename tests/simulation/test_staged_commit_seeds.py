@@ -13,8 +13,8 @@ from exdbsim.runs import first_failure, run_seed
 from exdbsim.world import World
 from exdbsql.cluster.core.phases import NORMAL
 from exdbsql.cluster.features import STAGED_COMMITS
-from exdbsql.engine.builds.builder import Builds, Rehearsal
-from exdbsql.engine.bulk.preparation import rehearse_transaction
+from exdbsql.engine.builds.builder import Builds, OnlineBuilder
+from exdbsql.engine.bulk.preparation import prepare_on_origin
 from exdbsql.engine.ddl.resolution import resolve
 from exdbsql.engine.disk.key_space import KeySpace
 from exdbsql.engine.mvcc import staged_batch
@@ -23,7 +23,7 @@ from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.txn.certifying import history_summary
 from exdbsql.engine.txn.large.spilling import spill_table
 from exdbsql.replication.large import large_rows, staged_rows
-from exdbsql.replication.large.rehearsals import staged_plan_of
+from exdbsql.replication.large.preparations import staged_plan_of
 from exdbsql.replication.large.stage_sender import slices_of
 from exdbsql.replication.large.stages import DISCARD, JOIN, PART, STAGING, staging_command
 from exdbsql.replication.state_machine import staged_command, transaction_command
@@ -145,7 +145,7 @@ class StagingMachine(SummaryMachine):
         return command[:1] != STAGING or command[3:7] == JOIN.encode()
 
 
-class RehearsingMachine(StagingMachine):
+class PreparingMachine(StagingMachine):
     """Each node stages and checks the rows of a plan on the shared `_board` after some entry, or never."""
 
     schema = StagingMachine.schema + (
@@ -153,7 +153,7 @@ class RehearsingMachine(StagingMachine):
     )
 
     level = large_rows.ROW_PIECES
-    rehearsed = 0
+    preparation_count = 0
 
     def _transfer(self, transaction, rng):
         """Rivals also take one unique value under different keys."""
@@ -165,21 +165,21 @@ class RehearsingMachine(StagingMachine):
     def _announce(self, transaction, stage):
         resolved = transaction.catalog and resolve(self.engine, transaction, transaction.catalog)
         self._board[stage] = staged_plan_of(transaction, resolved, stage)
-        rehearse_transaction(self.engine, transaction, Rehearsal(Builds(), self.engine.commit_lock))
+        prepare_on_origin(self.engine, transaction, OnlineBuilder(Builds(), self.engine.commit_lock))
 
     def apply(self, index, origin, command):
         result, log = super().apply(index, origin, command), self.replication.log
         for stage_id, stage in log.stages.by_id.items():
             if (plan := self._board.get((stage_id, len(stage.parts)))) and (index + self.node_id) % 3:
                 with suppress(Error):
-                    log.rehearse(plan, Rehearsal(Builds(), self.engine.commit_lock))
-                    type(self).rehearsed += 1  # A restart replaces the machine.
+                    log.prepare_bulk(plan, OnlineBuilder(Builds(), self.engine.commit_lock))
+                    type(self).preparation_count += 1  # A restart replaces the machine.
         for store in self.engine.tables.values() if command[2:8] == b"staged" else ():
             store.check()
         return result
 
 
-class ResidentMachine(RehearsingMachine):
+class ResidentMachine(PreparingMachine):
     """All tables stay in memory. Only node 0 has files for its staged commits."""
 
     stagers = 0, 1, 2
@@ -299,7 +299,7 @@ def test_a_repeated_commit_that_has_lost_its_snapshot_is_found(monkeypatch):
     )
 
 
-def test_a_rehearsal_stops_waiting_for_a_stage_that_is_gone():
+def test_a_preparation_stops_waiting_for_a_stage_that_is_gone():
     machine, stage_id, steps = StagingMachine(0), bytes(16), []
     stages, transaction = machine.replication.log.stages, machine.engine.begin()
     stages.add(1, stage_id, 0, next(staged_rows.OutgoingRows(transaction).parts()))
@@ -310,10 +310,10 @@ def test_a_rehearsal_stops_waiting_for_a_stage_that_is_gone():
 
     plan = staged_plan_of(transaction, None, (stage_id, 2))
     with pytest.raises(Error, match="were discarded"):
-        machine.replication.log.rehearse(plan, Rehearsal(Builds(), machine.engine.commit_lock, discard))
+        machine.replication.log.prepare_bulk(plan, OnlineBuilder(Builds(), machine.engine.commit_lock, discard))
 
 
-def rehearsing(machine=RehearsingMachine):
+def preparing(machine=PreparingMachine):
     return {
         "machine": type(machine.__name__, (machine,), {"_board": {}}),
         "ranks": (1, 1, 1),
@@ -323,12 +323,12 @@ def rehearsing(machine=RehearsingMachine):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seeds", SEEDS[1:])
-def test_rehearsals_change_no_outcome(monkeypatch, seeds):
+def test_preparations_change_no_outcome(monkeypatch, seeds):
     monkeypatch.setattr(staged_batch, "FEW_ROWS", 1)
-    chosen = {seed: rehearsing() for seed in seeds}
+    chosen = {seed: preparing() for seed in seeds}
     for seed, options in chosen.items():
         run_seed(seed, disks=seed % 2 == 1, **options)
-    assert sum(options["machine"].rehearsed for options in chosen.values())
+    assert sum(options["machine"].preparation_count for options in chosen.values())
 
 
 @pytest.mark.soak
@@ -344,9 +344,9 @@ def test_rehearsals_change_no_outcome(monkeypatch, seeds):
         ("mvcc.spill.spilled_entries.SpilledEntries.write_difference", lambda *_: None),
     ],
 )
-def test_a_broken_rehearsal_is_found(monkeypatch, target, broken):
+def test_a_broken_preparation_is_found(monkeypatch, target, broken):
     monkeypatch.setattr(f"exdbsql.engine.{target}", broken)
-    assert first_failure(range(20), lambda replica: None, **rehearsing()) is not None
+    assert first_failure(range(20), lambda replica: None, **preparing()) is not None
 
 
 @pytest.mark.parametrize("seeds", SEEDS[1:])
@@ -356,7 +356,7 @@ def test_batches_in_memory_change_no_outcome(monkeypatch, seeds):
     monkeypatch.setattr(KeySpace.batches, "__defaults__", (b"", None, 3))
     monkeypatch.setattr(StagedRows, "apply", lambda *arguments: applied.append(1) or apply(*arguments))
     for seed in seeds:
-        run_seed(seed, disks=seed % 2 == 1, **rehearsing(ResidentMachine))
+        run_seed(seed, disks=seed % 2 == 1, **preparing(ResidentMachine))
     assert applied
 
 
@@ -373,19 +373,19 @@ def test_batches_in_memory_change_no_outcome(monkeypatch, seeds):
 def test_a_broken_batch_in_memory_is_found(monkeypatch, target, broken):
     monkeypatch.setattr("exdbsql.engine.mvcc.memory.staged_rows.MOST_IN_PLACE", 0)
     monkeypatch.setattr(f"exdbsql.engine.mvcc.{target}", broken)
-    assert first_failure(range(20), lambda replica: None, **rehearsing(ResidentMachine)) is not None
+    assert first_failure(range(20), lambda replica: None, **preparing(ResidentMachine)) is not None
 
 
 @pytest.mark.parametrize("seeds", SEEDS[1:])
 def test_moved_stages_and_excluding_claims_change_no_outcome(seeds):
-    worlds = (run_seed(seed, **rehearsing(OverflowingMachine)) for seed in seeds)
+    worlds = (run_seed(seed, **preparing(OverflowingMachine)) for seed in seeds)
     assert sum(node.machine.staged_commits for world in worlds for node in world.nodes if node.up)
 
 
 @pytest.mark.soak
 def test_a_search_that_misses_an_excluding_claim_is_found(monkeypatch):
     monkeypatch.setattr("exdbsql.engine.txn.certifying.claims.candidates", lambda *_: ())
-    assert first_failure(range(20), lambda replica: None, **rehearsing(OverflowingMachine)) is not None
+    assert first_failure(range(20), lambda replica: None, **preparing(OverflowingMachine)) is not None
 
 
 @pytest.fixture

@@ -67,7 +67,7 @@ class DiskTableBuild(_DiskBuild, RowsBuild):
         return self._contents
 
     def hand_over(self, table: StoredTable) -> None:
-        """Give the rows to a table. The tables of a rehearsal and of the commit share no set of indexes."""
+        """Give the rows to a table. The tables of an online build and of the commit share no set of indexes."""
         cast(DiskRows, table.storage)._adopt_contents(self._contents._copy(self._contents.rows, {}))
 
     def _later_pass(self, delta: Delta, changed: list[Key]) -> Steps[None]:
@@ -98,7 +98,7 @@ class DiskIndexBuild(_DiskBuild, EntriesBuild):
         self._check = ValueCheck(index, store.disk)
 
     def hand_over(self, index: Index) -> None:
-        """Give the result to an index. A live table gets nothing from a rehearsal, which holds no lock."""
+        """Give the result to an index. A live table gets nothing from an online build, which holds no lock."""
         if self._journal is None or index.store is not self.source:
             cast(DiskRows, index.store.storage)._contents.spaces[index] = self.space
         super().hand_over(index)

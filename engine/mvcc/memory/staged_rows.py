@@ -67,7 +67,7 @@ class _IndexChange:
 
 
 class StagedRows:
-    """What spilled writes change in a table. It is one of their `proofs`, and ends with these.
+    """What spilled writes change in a table. It is one of their `prevalidations`, and ends with these.
 
     All methods but `prepare` need the commit lock. `source` is the table, or the build that fills it.
     """
@@ -102,7 +102,7 @@ class StagedRows:
             self._merge_into(rows)
             for change in rebuilt:
                 yield from self._build(change, rows)
-        writes.proofs[StagedRows] = self
+        writes.prevalidations[StagedRows] = self
 
     def _add(self, batch: Writes, new: Mapping[Key, Row]) -> None:
         old = {key: row for key, row in zip(batch, map(self._rows.get, batch), strict=True) if row is not None}

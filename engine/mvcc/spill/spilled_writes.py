@@ -80,10 +80,10 @@ class SpilledWrites(LargeWrites):
         widest: the bytes of the largest row that was ever stored.
         changes: counts the calls that have changed it.
         origins: see :mod:`exdbsql.engine.txn.certifying.moved_rows`.
-        staged: the `StagedBatch` that a rehearsal has prepared for the commit, or None.
-        proofs: the checks of the commit that it has made, by subject, and the batch for a table in memory.
-        edits: `DotRun.edits`, valid while ``is_proven(Counters)``.
-        reserved: the commit's reservations by `StoredTable.reserved`, valid while that of this table ``is_proven``.
+        staged: the `StagedBatch` that a preparation has prepared for the commit, or None.
+        prevalidations: the checks of the commit that it has made, by subject, and the batch for a table in memory.
+        edits: `DotRun.edits`, valid while ``is_prevalidated(Counters)``.
+        reserved: the commit's reservations by `StoredTable.reserved`, valid while ``is_prevalidated(store.reserved)``.
         claim_hashes: by the name of an index; see :mod:`exdbsql.engine.txn.certifying.claims`.
         rejected: for each check that has failed on the origin, the rows that the origin examines first.
         open_generation: the first step of their application, once their commit has decided on it.
@@ -102,7 +102,7 @@ class SpilledWrites(LargeWrites):
         self._highest = b""  # No key above it was ever written, which saves a load in key order all lookups.
         self._form: tuple[bytes, tuple[int, ...]] | None = None
         self._entries: list[SpilledEntries] = []
-        self.proofs: dict[object, Follower | None] = {}
+        self.prevalidations: dict[object, Follower | None] = {}
         self.edits = bytearray()
         self.reserved: Mapping[Reservations, SpilledReservations] = {}
         self.claim_hashes: Mapping[str, Any] = {}
@@ -321,7 +321,7 @@ class SpilledWrites(LargeWrites):
         discarded: Sequence[Key] = (),
     ) -> None:
         """Compute all effects, and then write them. After a failure in between, the next change writes them again."""
-        self.changes, self.staged, self.proofs, self.rejected = self.changes + 1, None, {}, {}
+        self.changes, self.staged, self.prevalidations, self.rejected = self.changes + 1, None, {}, {}
         self.thaw()
         self._finish()
         marks = {self._encode(key): pack(key) for key in deleted}
@@ -363,7 +363,7 @@ class SpilledWrites(LargeWrites):
             spaces = self.rows, self.deleted, *(one.space for one in self._entries)
             self._unchanged.update({space.number: space for space in spaces})
         other = copy(self)
-        other.staged, other.proofs, other.rejected, other.skips = None, {}, {}, {}
+        other.staged, other.prevalidations, other.rejected, other.skips = None, {}, {}, {}
         other.sample = KeySample(self.sample.threshold, self.sample.keys)
         other._replace_spaces(lambda space: space.pinned())
         return other
@@ -371,7 +371,7 @@ class SpilledWrites(LargeWrites):
     def frozen(self) -> "SpilledWrites":
         """Return a read-only copy without index entries, which stays the same after the commit."""
         other = copy(self)
-        other.proofs, other.open_generation = {}, None
+        other.prevalidations, other.open_generation = {}, None
         other.drop_derived()
         other._replace_spaces(lambda space: space.pinned())
         return other
@@ -393,27 +393,27 @@ class SpilledWrites(LargeWrites):
 
     # The commit
 
-    def is_proven(self, subject: object) -> bool:
+    def is_prevalidated(self, subject: object) -> bool:
         """Whether a check is known to pass. The caller holds the commit lock."""
-        proof = self.proofs.get(subject)
-        return proof is not None and proof.holds(self)
+        prevalidation = self.prevalidations.get(subject)
+        return prevalidation is not None and prevalidation.holds(self)
 
-    def proven_edits(self) -> bytes | None:
-        return bytes(self.edits) if self.is_proven(Counters) else None
+    def prevalidated_edits(self) -> bytes | None:
+        return bytes(self.edits) if self.is_prevalidated(Counters) else None
 
-    def forget_proofs(self) -> None:
-        """Stop following other commits, and free the proofs. Their subjects still tell which checks were made."""
-        proofs, self.proofs, self.reserved = self.proofs, dict.fromkeys(self.proofs), {}
-        for proof in filter(None, list(proofs.values())):
-            proof.close()
+    def forget_prevalidations(self) -> None:
+        """Stop following other commits, and free the prevalidations. Their subjects tell which checks were made."""
+        prevalidations, self.prevalidations, self.reserved = self.prevalidations, dict.fromkeys(self.prevalidations), {}
+        for prevalidation in filter(None, list(prevalidations.values())):
+            prevalidation.close()
 
     def drop_derived(self) -> None:
         """Free all but the writes."""
         self._entries, self._last, self.staged, self.claim_hashes, self.edits = [], {}, None, {}, bytearray()
-        self.forget_proofs()
+        self.forget_prevalidations()
 
     def mark_applied(self) -> None:
-        """Free all but the writes, and make a repeated application and further rehearsals do nothing."""
+        """Free all but the writes, and make a repeated application and further preparations do nothing."""
         self.open_generation = lambda: None
         self.drop_derived()
 

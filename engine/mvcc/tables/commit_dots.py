@@ -84,7 +84,7 @@ def dot_run(
     """Return the dots of a large commit. Ask before its writes are applied."""
     if not store.definition.counters:
         return DotRun(origin, first, writes, provenance)
-    edits = writes.proven_edits() if isinstance(writes, LargeWrites) else None
+    edits = writes.prevalidated_edits() if isinstance(writes, LargeWrites) else None
     return DotRun(origin, first, writes, counters=Counters(store.definition), edits=edits or edits_of(store, writes))
 
 

@@ -66,8 +66,8 @@ class LargeWrites(BatchedMapping[Row | None], MutableMapping[Key, Row | None]):
         """Count the rows of a short range. A long one is taken for a tenth of all."""
 
     @abstractmethod
-    def proven_edits(self) -> bytes | None:
-        """Return the `DotRun.edits` that a rehearsal has found for these writes, or None."""
+    def prevalidated_edits(self) -> bytes | None:
+        """Return the `DotRun.edits` that a preparation has found for these writes, or None."""
 
     @abstractmethod
     def discard(self, keys: Sequence[Key]) -> None:

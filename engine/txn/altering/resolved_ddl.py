@@ -75,7 +75,7 @@ class ResolvedDdl:
         sequences: the positions of the created and restarted sequences.
         position: the log position whose rows the origin has validated.
         is_seed: it commits only as the first command of a log.
-        rehearsal: the key of the builds that nodes may have made for it (R15), and the token of its parts.
+        build_key: the key of the builds that nodes may have made for it (R15), and the token of its parts.
         parts: for each table, how many leading chunks of computed values were logged ahead. Empty if none were.
     """
 
@@ -84,7 +84,7 @@ class ResolvedDdl:
     sequences: Positions = field(default_factory=dict)
     position: int = 0
     is_seed: bool = False
-    rehearsal: bytes = b""
+    build_key: bytes = b""
     parts: tuple[int, ...] = ()
 
     def to_bytes(self) -> bytes:
@@ -98,7 +98,7 @@ class ResolvedDdl:
                 sequences,
                 self.position,
                 self.is_seed,
-                self.rehearsal,
+                self.build_key,
                 self.parts,
             ]
         )
@@ -107,14 +107,14 @@ class ResolvedDdl:
     def from_bytes(data: bytes) -> "ResolvedDdl":
         """Decode the result of `to_bytes`. Invalid data raises ProtocolError."""
         try:
-            delta, tables, sequences, position, is_seed, rehearsal, parts = unpack_tuples(data)
+            delta, tables, sequences, position, is_seed, build_key, parts = unpack_tuples(data)
             return ResolvedDdl(
                 delta_from_wire(unpack(delta)),
                 tuple(map(TableChange.from_wire, tables)),
                 {int(one): (int(upcoming), bool(is_unused)) for one, upcoming, is_unused in sequences},
                 int(position),
                 bool(is_seed),
-                b"" + rehearsal,
+                b"" + build_key,
                 tuple(map(int, parts)),
             )
         except (TypeError, ValueError, OverflowError) as problem:

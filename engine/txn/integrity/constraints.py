@@ -276,7 +276,7 @@ def index_violation(
 ) -> IntegrityError | None:
     """Like `newest_violation` for one index, but the error of an expression is raised."""
     if part is None and type(writes) is SpilledWrites:
-        if writes.is_proven(index.name):
+        if writes.is_prevalidated(index.name):
             return None
         if (batch := writes.rejected.pop(index.name, None)) and (error := index_violation(store, index, writes, batch)):
             return error

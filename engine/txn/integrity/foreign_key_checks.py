@@ -116,7 +116,7 @@ def links_to_recheck(
 
 
 def subject_of(reference: Reference) -> tuple[object, ...]:
-    """Identify the check of rule 1, for `SpilledWrites.is_proven`."""
+    """Identify the check of rule 1, for `SpilledWrites.is_prevalidated`."""
     return reference.name, reference.uses_casts(), *(store.name for store in reference.parent_stores)
 
 
@@ -134,25 +134,25 @@ def written_parents(reference: Reference, parents: Writes, values: Iterable[Valu
 def _violation_of(
     reference: Reference, written: Mapping[StoredTable, Writes], waived: Collection[Value], runs_again: bool
 ) -> IntegrityError | ConflictError | None:
-    """Each rule begins with the rows at which a rehearsal has failed."""
+    """Each rule begins with the rows at which a preparation has failed."""
     children, parents = written.get(reference.child, {}), written.get(reference.parent, {})
     is_made, is_large = made_values(reference, written.get, waived), SpilledWrites in (type(children), type(parents))
-    if reference.whole is None and not (is_large and is_proven(subject_of(reference), children)):
+    if reference.whole is None and not (is_large and is_prevalidated(subject_of(reference), children)):
         for rejected in _rejected(subject_of(reference), children) if is_large else ():
             for value in new_orphans(reference, rejected, written, is_made, counts=False):
                 return reference.missing_parent(value)
         for batch in batches_of(children):
             for value in new_orphans(reference, batch, written, is_made):
                 return reference.missing_parent(value)
-    if parents and not (is_large and is_proven(removal_of(reference), parents, children)):
+    if parents and not (is_large and is_prevalidated(removal_of(reference), parents, children)):
         for value, deleted in _still_referenced(reference, parents, children, is_made):
             return left_behind(reference, value, deleted=deleted) if runs_again else reference.remaining_child(value)
     return None
 
 
-def is_proven(subject: object, *holders: Writes) -> bool:
-    """Whether any of these writes is spilled and has a proof."""
-    return any(type(one) is SpilledWrites and one.is_proven(subject) for one in holders)
+def is_prevalidated(subject: object, *holders: Writes) -> bool:
+    """Whether any of these writes is spilled and has a prevalidation."""
+    return any(type(one) is SpilledWrites and one.is_prevalidated(subject) for one in holders)
 
 
 def _rejected(subject: object, *holders: Writes) -> list[Writes]:
@@ -288,7 +288,7 @@ def with_rewritten_orphans(
     for store, (anew, _) in rebuilt.items():
         for reference in links.outgoing.get(store, ()):
             writes = written.get(store.definition.id, {})
-            if is_proven(subject_of(reference), writes):
+            if is_prevalidated(subject_of(reference), writes):
                 continue
             keys = former_keys(store.definition, anew.definition, writes)
             if reference.key.is_valid and (values := orphaned_values(reference, keys)):

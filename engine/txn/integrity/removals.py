@@ -16,7 +16,7 @@ class Removal(NamedTuple):
     """The writes of a change to both tables of a foreign key.
 
     Attributes:
-        subject: that of the proof, which either of the writes may hold.
+        subject: that of the prevalidation, which either of the writes may hold.
         former: finds and reads the parents that the commit overwrites. It is `reference`, unless DDL copies them.
         is_made: whether a value stays although its row loses it.
         needs_scan: if any value is removed, only a scan of all children can decide.

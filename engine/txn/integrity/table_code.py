@@ -1,7 +1,7 @@
 """Generates the unique, exclusion and foreign key checks of a commit, once per table definition.
 
 A function tries to prove that changed rows preserve all constraints, and examines only the columns that changed.
-A failed proof is not a violation. It selects the complete checks in :mod:`.constraints` and :mod:`.foreign_key_checks`.
+A failed test is not a violation. It selects the complete checks in :mod:`.constraints` and :mod:`.foreign_key_checks`.
 """
 
 from collections.abc import Callable, Collection, Mapping, Sequence
@@ -20,7 +20,7 @@ from exdbsql.schema.memory.gc_untracking import BULK
 
 Proof = Callable[[Writes, Mapping[StoredTable, Writes]], bool]
 """``holds(writes, written)`` checks the writes to one table against the newest rows. `written` has those to all tables.
-The proof is valid only if it succeeds for each of them."""
+The result is valid only if it succeeds for each of them."""
 
 
 class SchemaCode(dict[StoredTable, Proof]):

@@ -104,7 +104,7 @@ class EngineState:
         installing: the tables into which a large exchange is being installed.
         advance_installation: takes a step of that installation.
         is_site: whether this is a hub_only node, which keeps no history for the cluster's slots.
-        rehearsals: the running and finished rehearsals of pending commits, by key.
+        online_builds: the running and finished builds of pending commits, by key.
         long_commits: the committing transactions that may keep the commit lock for seconds.
         logged_runs: during a node's recovery, the dots that its large commits had, by the position of their entry.
         recent: the changes committed while a SERIALIZABLE transaction was open.
@@ -143,7 +143,7 @@ class EngineState:
         self.code = SchemaCode({}, NO_LINKS)
         self.sequences = SequenceValues()
         self.sequence_log: SequenceLog | None = None
-        self.rehearsals: dict[bytes, Builds] = {}
+        self.online_builds: dict[bytes, Builds] = {}
         self.head: tuple[int, int] = (0, 0)
         self.snapshots = SnapshotRegistry()
         self.recent = RecentChanges()

@@ -1,17 +1,17 @@
-"""Lets all nodes rehearse a schema change or a large commit before its entry is proposed (R15).
+"""Lets all nodes prepare a schema change or a large commit before its entry is proposed (R15).
 
-The origin polls each active member with peer calls, outside the log. A member that does not know the rehearsal fetches
+The origin polls each active member with peer calls, outside the log. A member that does not know the commit fetches
 its plan and runs it in a thread. It then follows the commits until the entry claims the builds. The origin proposes the
 entry when all members that answer are ready. Lost members (R19) and confined sites take no part. Other sites may be
 slow, so in all the origin waits for them at most twice as long as its own preparation takes.
 
 A site is linked only to the voters. If the origin is a learner, the leader of that moment therefore relays the
-announcement to the other learners. It reports that it is ready when they are. After its own rehearsal, it waits
+announcement to the other learners. It reports that it is ready when they are. After its own preparation, it waits
 for sites at most as long as that took.
 
 Below level `RELAYED_BUILDS`, the announcement contains the plan, and sites take no part.
 
-Nothing here can change an outcome. A node that misses the rehearsal runs it when the entry arrives.
+Nothing here can change an outcome. A node that misses the preparation runs it when the entry arrives.
 
 A member discards its builds when the origin says so. Unless the entry is being applied, it also does when the origin
 disconnects before they are finished, or is silent for 30 seconds.
@@ -25,7 +25,7 @@ from typing import Any, Final, Protocol
 
 from exdbsql.cluster.features import RELAYED_BUILDS
 from exdbsql.cluster.host.peer_calls import PeerService
-from exdbsql.engine.builds.builder import AbandonedError, Builds, Rehearsal
+from exdbsql.engine.builds.builder import AbandonedError, Builds, OnlineBuilder
 from exdbsql.engine.database import Database as Engine
 from exdbsql.schema.errors import Error
 
@@ -45,13 +45,13 @@ SLICE_BYTES: Final = 256 << 10
 """A member fetches one slice of the plan at a time, so that the log and the heartbeats share a slow link with it."""
 
 KEPT_S: Final = 30.0
-"""A member discards a rehearsal if the origin does not poll it or send the next slice for this long."""
+"""A member discards a preparation if the origin does not poll it or send the next slice for this long."""
 
 ATTEMPTS: Final = 3
-"""A member receives the plan at most this often. Its rehearsal can fail on rows that a later commit corrects."""
+"""A member receives the plan at most this often. Its preparation can fail on rows that a later commit corrects."""
 
 FAILURES: Final = Error, RecursionError, MemoryError, ImportError
-"""These end only a member's rehearsal. The entry then does the work, and decides."""
+"""These end only a member's preparation. The entry then does the work, and decides."""
 
 _START: Final = "start builds"
 _FETCH: Final = "fetch plan"
@@ -67,15 +67,15 @@ class AppliedLog(Protocol):
         """How far it has applied the log."""
 
     def position_for(self, key: bytes) -> int:
-        """Return how far a member must have applied the log for a rehearsal of this node."""
+        """Return how far a member must have applied the log for a preparation of this node."""
 
-    def rehearse(self, plan: bytes, rehearsal: Rehearsal) -> None:
-        """Ask `rehearsal` for all that a plan needs."""
+    def prepare_bulk(self, plan: bytes, builder: OnlineBuilder) -> None:
+        """Ask `builder` for all that a plan needs."""
 
 
 @dataclass(slots=True)
 class _Job:
-    """One rehearsal on a member. It starts at the log position `starts_at`, and is useless from `ends_at` on.
+    """One preparation on a member. It starts at the log position `starts_at`, and is useless from `ends_at` on.
 
     `origin` has announced it. On the leader, `relay` passes that on, and `awaits_relay` says that it still waits.
     """
@@ -90,7 +90,7 @@ class _Job:
 
 
 class BuildService:
-    """A PeerService that runs the rehearsals of other nodes, and passes all other requests to `fallback`.
+    """A PeerService that runs the preparations of other nodes, and passes all other requests to `fallback`.
 
     Args:
         engine: the database.
@@ -104,20 +104,20 @@ class BuildService:
         self._jobs: dict[bytes, _Job] = {}
 
     def answer(self, node_id: int, arguments: list[Any]) -> Any:
-        """Return a slice of a plan, or whether a rehearsal is ready and its rows done and in total, or else None."""
+        """Return a slice of a plan, or whether a preparation is ready and its rows done and in total, or else None."""
         match arguments:
             case [str(kind), bytes(key), int(position), bytes(plan)] if kind == _START:
                 if key not in self._jobs:
                     job = self._jobs[key] = _Job(node_id, position, Builds(self._engine.jobs))
                     job.builds.is_busy = True
-                    self._engine.rehearsals[key] = job.builds
+                    self._engine.online_builds[key] = job.builds
                     try:
                         self._engine.supervisor.start("build", self._run, key, job, plan)
-                    except RuntimeError:  # The entry builds what was not rehearsed.
+                    except RuntimeError:  # The entry builds what was not prepared.
                         self._end(key, job)
                 return self._state(key)
             case [str(kind), bytes(key), int(start)] if kind == _FETCH:
-                builds = self._engine.rehearsals.get(key)
+                builds = self._engine.online_builds.get(key)
                 return builds.plan[start : start + SLICE_BYTES] if builds is not None and builds.plan else None
             case [str(kind), bytes(key)] if kind == _POLL:
                 return self._state(key)
@@ -136,7 +136,7 @@ class BuildService:
         return [not (builds.is_busy or builds.is_behind or job.awaits_relay), *(builds.job.progress or ("", 0, 0))[1:]]
 
     def peer_lost(self, node_id: int) -> None:
-        """Stop the node's unfinished rehearsals. The entry of a finished one may be on its way."""
+        """Stop the node's unfinished preparations. The entry of a finished one may be on its way."""
         for job in list(self._jobs.values()):
             if job.origin == node_id and job.builds.is_busy and not job.builds.is_awaited:
                 job.ends_at = 0
@@ -144,7 +144,7 @@ class BuildService:
         self._fallback.peer_lost(node_id)
 
     def close(self) -> None:
-        """Stop all rehearsals."""
+        """Stop all preparations."""
         for job in list(self._jobs.values()):
             job.builds.close()
 
@@ -165,11 +165,11 @@ class BuildService:
                 sleep(POLL_S)
             plan = plan or self._fetch(key, job, check_wanted)
             self._relay(key, job, plan)
-            rehearsal = Rehearsal(job.builds, engine.commit_lock, check_wanted)
-            self._applied.rehearse(plan, rehearsal)
+            builder = OnlineBuilder(job.builds, engine.commit_lock, check_wanted)
+            self._applied.prepare_bulk(plan, builder)
             sites_s = 2 * job.builds.elapsed_s
             while True:
-                rehearsal.catch_up()
+                builder.catch_up()
                 job.awaits_relay = job.relay is not None and bool(job.relay.awaited(sites_s))
                 job.builds.is_busy = False
                 sleep(POLL_S)
@@ -207,7 +207,7 @@ class BuildService:
             job.relay.poll()
 
     def _end(self, key: bytes, job: _Job) -> None:
-        self._engine.rehearsals.pop(key, None)
+        self._engine.online_builds.pop(key, None)
         try:
             if job.relay is not None and job.ends_at is not None:
                 job.relay.end(job.ends_at)
@@ -219,7 +219,7 @@ class BuildService:
 
 @dataclass(slots=True)
 class _Member:
-    """What the origin knows of one member's rehearsal. `state` is its last answer."""
+    """What the origin knows of one member's preparation. `state` is its last answer."""
 
     request: Any = None
     asked: float = 0.0
@@ -228,13 +228,13 @@ class _Member:
 
 
 class Announcement:
-    """The origin's side of one rehearsal. One thread at a time may use it.
+    """The origin's side of one preparation. One thread at a time may use it.
 
     Args:
         node: the cluster node.
         key: identifies the builds, also in the entry.
         position: the log position that a member must have applied.
-        plan: the argument of the members' `rehearse`. They fetch it from the builds that have the `key`.
+        plan: the argument of the members' `prepare_bulk`. They fetch it from the builds that have the `key`.
         among: if given, only these members take part.
     """
 

@@ -70,7 +70,7 @@ class StageSender:
             check_rows(writes)
         parts = in_pieces(rows.parts()) if self.node.feature_level >= ROW_PIECES else rows.parts()
         rows.stage = self._send(token, parts, check, sites := SiteLag(self.node))
-        sites.wait()  # A site that has not seen the stage cannot begin its rehearsal.
+        sites.wait()  # A site that has not seen the stage cannot begin its preparation.
         builds.elapsed_s += sites.worked_s
         builds.site_waits_s += sites.waited_s
 

@@ -167,7 +167,7 @@ class IncomingRows:
         return self._writes
 
     def await_all(self, stage: Stage, count: int, is_open: Callable[[], bool]) -> Steps[None]:
-        """Decode the parts that a rehearsal needs, and wait for those that this node has yet to apply."""
+        """Decode the parts that a preparation needs, and wait for those that this node has yet to apply."""
         while self._decoded < count:
             if not is_open():  # It was discarded, or a snapshot has replaced it.
                 raise discarded_conflict()

@@ -118,7 +118,7 @@ class Stages:
             is_large = stage.space is None and size > FEW_BYTES and not placement.fits(_EXPANSION * size)
             if is_large and placement.open_files():
                 stage.move_to(self._engine.disk.new_space())
-            stage.add(number, data)  # A rehearsal may start now. A later move would discard its rows.
+            stage.add(number, data)  # A preparation may start now. A later move would discard its rows.
         return stage
 
     def take(self, stage_id: bytes, count: int) -> Stage | None:

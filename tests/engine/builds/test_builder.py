@@ -9,7 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 import exdbsql.engine.query.prepare  # installs the compiler of index expressions
-from exdbsql.engine.builds.builder import AbandonedError, Builder, Builds, Completion, Rehearsal
+from exdbsql.engine.builds.builder import AbandonedError, Builder, Builds, Completion, OnlineBuilder
 from exdbsql.engine.ddl.stores import indexes_for
 from exdbsql.engine.mvcc.builds import slices
 from exdbsql.engine.mvcc.builds.table_build import Conversion
@@ -86,8 +86,8 @@ def outcome(make, builder):
         return None
 
 
-def rehearsed(db, writer, make):
-    """Rehearse beside commits, perhaps only in part, and complete."""
+def prepared(db, writer, make):
+    """Prepare beside commits, perhaps only in part, and complete."""
     builds, rng = Builds(), writer.rng
     steps = iter(range(rng.choice((3, 15, 40, 300))))
 
@@ -98,9 +98,9 @@ def rehearsed(db, writer, make):
             writer.write()
 
     try:
-        rehearsal = Rehearsal(builds, db.commit_lock, between_steps)
-        make(rehearsal)
-        rehearsal.catch_up()
+        builder = OnlineBuilder(builds, db.commit_lock, between_steps)
+        make(builder)
+        builder.catch_up()
     except (Stop, Error):
         pass
     writer.write()
@@ -125,7 +125,7 @@ def test_an_index_follows_commits(make_database, text):
         def make(builder, store=store, made=made):
             return build_index(store, made.indexes["i"], made, builder=builder)
 
-        index, expected = rehearsed(db, writer, make), outcome(make, Builder())
+        index, expected = prepared(db, writer, make), outcome(make, Builder())
         assert (index is None) == (expected is None), seed
         if index is not None:
             assert content(index) == content(expected), seed
@@ -145,7 +145,7 @@ def test_an_inverted_index_follows_commits(make_database):
         made = db.dictionary.with_all(parse_ddl("CREATE INDEX i ON t USING gin (word, (ARRAY[few, many]))"))
         reader = db.begin()
         writer.write()
-        index = rehearsed(db, writer, lambda builder: build_index(store, made.indexes["i"], made, builder=builder))  # noqa: B023
+        index = prepared(db, writer, lambda builder: build_index(store, made.indexes["i"], made, builder=builder))  # noqa: B023
         index.check(index.store.rows_at())
         found = reader.search(store, [(index, [(1, Term(1))])], 1000, False)
         assert {row for row in store.rows_at(reader.snapshot).values() if row[1] == 1} <= set(found), seed
@@ -169,7 +169,7 @@ def test_a_converted_table_follows_commits(make_database, key):
             store.adopt_indexes(indexes_for(store, store.definition, made, builder=builder))
             return store
 
-        store, expected = rehearsed(db, writer, make), outcome(make, Builder())
+        store, expected = prepared(db, writer, make), outcome(make, Builder())
         assert (store is None) == (expected is None), seed
         if store is not None:
             assert store.rows_at() == expected.rows_at(), seed
@@ -213,7 +213,7 @@ def test_builds_on_disk_end_like_builds_in_memory(make_database, key, definition
         writer = MovingWriter(db, Random(f"{key} {definition} {seed}"))
         if not seed:
             writer.publish({300: (300, 1, 0, None), 301: (301, 1, 0, None)})
-        found = rehearsed(db, writer, partial(make, writer.store))
+        found = prepared(db, writer, partial(make, writer.store))
         twin = new_table(writer.store.definition, 0)
         twin.storage.load(writer.store.rows_at())
         expected = outcome(partial(make, twin), Builder())
@@ -234,10 +234,10 @@ def indexing(make_database):
 
 
 @pytest.mark.memory_store
-def test_a_completion_takes_the_entries_of_the_rehearsal(indexing):
+def test_a_completion_takes_the_entries_of_the_online_build(indexing):
     db, writer, make = indexing
     builds = Builds()
-    entries = make(builder=Rehearsal(builds, db.commit_lock))._entries
+    entries = make(builder=OnlineBuilder(builds, db.commit_lock))._entries
     writer.write()
     assert make(builder=Completion(builds))._entries is entries
     assert not writer.store._journals
@@ -247,7 +247,7 @@ def test_a_completion_takes_the_entries_of_the_rehearsal(indexing):
 def test_another_recipe_gets_another_build(indexing):
     db, writer, make = indexing
     builds = Builds()
-    make(builder=Rehearsal(builds, db.commit_lock))
+    make(builder=OnlineBuilder(builds, db.commit_lock))
     made = db.dictionary.with_all(parse_ddl(f"CREATE {INDEXES[1]}"))
     assert list(build_index(writer.store, made.indexes["i"], made, builder=Completion(builds))._sorted_part) == [
         0,
@@ -256,11 +256,11 @@ def test_another_recipe_gets_another_build(indexing):
     ]
 
 
-def test_closing_stops_a_rehearsal_and_its_journal(indexing):
+def test_closing_stops_an_online_build_and_its_journal(indexing):
     db, writer, make = indexing
     builds = Builds()
     with pytest.raises(AbandonedError):
-        make(builder=Rehearsal(builds, db.commit_lock, builds.close))
+        make(builder=OnlineBuilder(builds, db.commit_lock, builds.close))
     assert not writer.store._journals
 
 
@@ -325,16 +325,16 @@ def test_only_a_large_table_gets_a_finalizer_when_it_is_dropped(monkeypatch):
             assert [len(contents) for contents in finalized] == expected
 
 
-def test_a_rehearsal_that_ends_at_the_claim_does_not_release_the_builds():
+def test_an_online_build_that_ends_at_the_claim_does_not_release_the_builds():
     builds, closed = Builds(), []
     builds.kept = [SimpleNamespace(build=SimpleNamespace(close=lambda: closed.append(1)))]
 
     @contextmanager
-    def after_the_rehearsal():
+    def after_the_online_build():
         builds.close()
         yield
 
-    builds.lock = after_the_rehearsal()
+    builds.lock = after_the_online_build()
     completion = Completion(builds)
     assert not closed
     completion.close()

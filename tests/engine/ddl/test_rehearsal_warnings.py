@@ -1,9 +1,9 @@
-"""A rehearsal on another node than the origin does not verify rows. Only its commit may warn of conflicting keys."""
+"""A preparation on another node than the origin does not verify rows. Only its commit may warn of conflicting keys."""
 
 import pytest
 
-from exdbsql.engine.builds.builder import Builds, Rehearsal
-from exdbsql.engine.bulk.preparation import rehearse
+from exdbsql.engine.builds.builder import Builds, OnlineBuilder
+from exdbsql.engine.bulk.preparation import prepare_bulk
 from exdbsql.engine.database import Database
 from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.engine.txn.certifying.write_set import write_set_of
@@ -26,8 +26,10 @@ def test_conflicting_keys_are_reported_only_if_the_index_commits(caplog, alter, 
     else:  # The rows stand for those that conflict only with this node's Unicode data.
         with engine.commit_lock:
             engine.publish(changes, 1)
-    builds = engine.rehearsals[b"key"] = Builds()
-    rehearse(engine, prepared.definitions.resolved, {}, Rehearsal(builds, engine.commit_lock), prepared.write_set)
+    builds = engine.online_builds[b"key"] = Builds()
+    prepare_bulk(
+        engine, prepared.definitions.resolved, {}, OnlineBuilder(builds, engine.commit_lock), prepared.write_set
+    )
     error = apply_prepared(engine, 3, prepared)
     expected = ("40001", 0) if is_overtaken else (None, 1)
     assert (error and error.sqlstate, caplog.text.count("conflicting keys")) == expected

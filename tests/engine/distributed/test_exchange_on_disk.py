@@ -10,7 +10,7 @@ import pytest
 import exdbsql
 from crash_images import copy_at_one_moment
 from exdbsql.cluster.exchange import frames
-from exdbsql.engine.bulk.preparation import rehearse_transaction
+from exdbsql.engine.bulk.preparation import prepare_on_origin
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.disk.sorted_files import SortedFiles
@@ -181,14 +181,14 @@ def test_spilled_reservations_refuse_commits(start, sql):
     target.run(sql.split(";")[-1])
 
 
-def rehearsed_for_the_log(node):
+def prepared_for_the_log(node):
     """Return a transaction whose many rows reference row 0."""
     node.load(-1, 0)
     node.engine.in_cluster = node.engine.features.sends_keys = True
     transaction = node.engine.begin()
     transaction.write(node.store, {n: (n, n, 0, "") for n in range(1, 100)})
     spill_table(transaction, node.store)
-    rehearse_transaction(node.engine, transaction, transaction.rehearsal())
+    prepare_on_origin(node.engine, transaction, transaction.online_builder())
     return transaction
 
 
@@ -197,7 +197,7 @@ def rehearsed_for_the_log(node):
 def test_reservations_that_were_collected_ahead_exclude_others(start, monkeypatch, writes, is_first):
     node = start()
     node.run("CREATE INDEX ON t (up)")
-    large, small = rehearsed_for_the_log(node), node.engine.begin()
+    large, small = prepared_for_the_log(node), node.engine.begin()
     node.run("UPDATE t SET body = 'other' WHERE id = -1")
     small.write(node.store, writes)
     with monkeypatch.context() as patches:

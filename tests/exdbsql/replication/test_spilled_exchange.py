@@ -70,5 +70,5 @@ def test_a_commit_through_the_log_reads_its_local_rows_outside_the_lock(cluster,
         monkeypatch.setattr(owner, name, watched(getattr(owner, name)))
     for sql in "BEGIN", "INSERT INTO r VALUES (1)", "INSERT INTO x SELECT generate_series(1501, 3000), 0", "COMMIT":
         con.execute(sql)
-    assert callers & {"rehearse", "_prepare", "publish"} == {"rehearse"}
+    assert callers & {"prepare_bulk", "_prepare", "publish"} == {"prepare_bulk"}
     assert con.execute("SCATTER x TO 1").rowcount == 3000

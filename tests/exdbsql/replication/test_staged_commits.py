@@ -23,7 +23,7 @@ from exdbsql.engine.txn.certifying.write_set import WriteSet
 from exdbsql.engine.txn.integrity.foreign_key_checks import subject_of
 from exdbsql.engine.txn.large.spilling import spill_table
 from exdbsql.replication import replicator
-from exdbsql.replication.large import peer_builds, rehearsals, stage_sender, staged_rows
+from exdbsql.replication.large import peer_builds, preparations, stage_sender, staged_rows
 from exdbsql.replication.state_machine import transaction_command
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error
@@ -162,7 +162,7 @@ def test_a_node_with_little_memory_keeps_a_short_log(tmp_path, monkeypatch, limi
 
 
 @pytest.mark.slow
-def test_rows_that_an_outdated_rehearsal_has_rejected_do_not_decide_the_entry(made, monkeypatch):
+def test_rows_that_an_outdated_preparation_has_rejected_do_not_decide_the_entry(made, monkeypatch):
     con, rest = made.connect(0), staged_rows.OutgoingRows.rest
 
     def with_rejected(rows, write_set):
@@ -438,14 +438,14 @@ def test_a_node_without_the_plan_takes_local_commits_while_it_prepares_an_entry(
         con.execute(text)
         assert count(made) == ROWS
         assert local.execute("SELECT count(*) > 0 FROM l").fetchone() == (True,)
-        assert not site.engine.rehearsals and pids == {(None,)}
+        assert not site.engine.online_builds and pids == {(None,)}
         assert set(has_stages) == {text.startswith("UPDATE")}
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("text", ["UPDATE t SET name = id", "CREATE INDEX ON t (upper(name))"])
-def test_an_entry_waits_for_a_late_rehearsal_outside_the_commit_lock(made, monkeypatch, text):
-    """That rehearsal continues even if its origin is silent or lost."""
+def test_an_entry_waits_for_a_late_preparation_outside_the_commit_lock(made, monkeypatch, text):
+    """That preparation continues even if its origin is silent or lost."""
     con, local, late = made.connect(0), made.connect(1), made.databases[1].engine
     con.execute(LOAD)
     assert count(made) == ROWS
@@ -468,7 +468,7 @@ def test_an_entry_waits_for_a_late_rehearsal_outside_the_commit_lock(made, monke
     monkeypatch.setattr(peer_builds.Announcement, "end", lambda *_: None)
     try:
         con.execute(text)
-        eventually(lambda: any(builds.is_awaited for builds in list(late.rehearsals.values())))
+        eventually(lambda: any(builds.is_awaited for builds in list(late.online_builds.values())))
         local.execute("INSERT INTO l VALUES (1)")
         monkeypatch.setattr(peer_builds, "KEPT_S", 0)
         made.databases[1].replication._builds.peer_lost(0)
@@ -479,11 +479,11 @@ def test_an_entry_waits_for_a_late_rehearsal_outside_the_commit_lock(made, monke
     eventually(lambda: not made.databases[1].replication._builds._jobs)
 
 
-def test_a_closing_node_begins_no_rehearsal(database, monkeypatch):
+def test_a_closing_node_begins_no_preparation(database, monkeypatch):
     begun = []
-    monkeypatch.setattr(rehearsals, "rehearse", lambda *given: begun.append(database.engine.disk.is_closing))
+    monkeypatch.setattr(preparations, "prepare_bulk", lambda *given: begun.append(database.engine.disk.is_closing))
     for is_closing in False, True:
         database.engine.disk.is_closing = is_closing
-        with rehearsals.rehearsed_entry(database.engine, None, WriteSet(0, ()), None):
+        with preparations.prepared_entry(database.engine, None, WriteSet(0, ()), None):
             pass
     assert begun == [False]

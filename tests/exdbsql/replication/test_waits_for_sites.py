@@ -11,9 +11,9 @@ from exdbsql.cluster.features import RELAYED_BUILDS
 from exdbsql.cluster.replica.status import ReplicaStatus
 from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.engine.builds import builder
-from exdbsql.engine.builds.builder import Builds, Rehearsal
+from exdbsql.engine.builds.builder import Builds, OnlineBuilder
 from exdbsql.engine.placement import settings
-from exdbsql.replication.large import peer_builds, rehearsals, site_lag, stage_sender
+from exdbsql.replication.large import peer_builds, preparations, site_lag, stage_sender
 from exdbsql.replication.large.peer_builds import SITE_POLL_S, SITE_START_S, SITES_PER_POLL, Announcement
 from exdbsql.replication.large.site_lag import LAG_S, SITE_GRACE_S, LagService, SiteLag
 from exdbsql.replication.large.stage_sender import LAG_PARTS
@@ -189,7 +189,7 @@ def test_a_stage_waits_after_each_part_only_beside_other_commits(others_commit, 
     assert sites.wait.call_count == waits
 
 
-def test_a_rehearsal_waits_for_working_sites_for_a_limited_time(monkeypatch):
+def test_a_preparation_waits_for_working_sites_for_a_limited_time(monkeypatch):
     hub = Hub(monkeypatch, dict.fromkeys((2, 3, 4)), voters=(1,))
     hub.states = {2: [False, 5, 10], 4: [True, 10, 10]}
     announcement, began = Announcement(hub, b"key", 0, b"plan"), hub.now
@@ -207,8 +207,8 @@ def test_a_rehearsal_waits_for_working_sites_for_a_limited_time(monkeypatch):
 def test_both_waits_together_take_twice_the_own_time(monkeypatch):
     hub, builds = Hub(monkeypatch, {1: (0.3, 0)}), Builds()
     hub.states, began = {1: [False, 5, 10]}, hub.now
-    monkeypatch.setattr(rehearsals, "sleep", hub.send_part)
-    monkeypatch.setattr(rehearsals, "monotonic", lambda: hub.now)
+    monkeypatch.setattr(preparations, "sleep", hub.send_part)
+    monkeypatch.setattr(preparations, "monotonic", lambda: hub.now)
     monkeypatch.setattr(stage_sender, "check_rows", lambda _: None)
     monkeypatch.setattr(stage_sender, "in_pieces", iter)
     sender = stage_sender.StageSender(Mock())
@@ -222,7 +222,7 @@ def test_both_waits_together_take_twice_the_own_time(monkeypatch):
     sender._send = send
     sender.send_rows(b"token", Mock(own_builds=lambda: builds), MagicMock(tables={}))
     assert hub.now - began > 19
-    rehearsals._wait_for_members(Announcement(hub, b"key", 0, b"plan"), Mock(), builds)
+    preparations._wait_for_members(Announcement(hub, b"key", 0, b"plan"), Mock(), builds)
     assert hub.now - began == pytest.approx(30, abs=0.1)
 
 
@@ -246,11 +246,11 @@ def test_confined_and_lost_sites_are_neither_asked_nor_awaited(monkeypatch):
     assert hub.calls == [1, 1]
 
 
-def test_the_own_time_includes_earlier_rehearsals_but_not_the_time_between(monkeypatch):
+def test_the_own_time_includes_earlier_preparations_but_not_the_time_between(monkeypatch):
     builds, clock = Builds(), iter((0, 1, 3, 100, 104))
     monkeypatch.setattr(builder, "monotonic", lambda: next(clock))
-    Rehearsal(builds, threading.Lock()).run("statement", 2, (1, 1))
-    Rehearsal(builds, threading.Lock()).run("commit", 1, (1,))
+    OnlineBuilder(builds, threading.Lock()).run("statement", 2, (1, 1))
+    OnlineBuilder(builds, threading.Lock()).run("commit", 1, (1,))
     assert builds.elapsed_s == 7
 
 
@@ -310,13 +310,13 @@ def test_a_site_commits_replicated_rows_while_it_prepares_a_large_commit(linked,
         pause(job, *cost)
 
     await_sites_for(monkeypatch, DEADLINE_S)
-    monkeypatch.setattr(rehearsals, "_rehearse_now", lambda *given: late.append(given))
+    monkeypatch.setattr(preparations, "_prepare_now", lambda *given: late.append(given))
     monkeypatch.setattr(Job, "pause", sell)
     con.execute(text)
     eventually(lambda: have_equal_rows(linked))
     assert sales and not late
     assert con.execute("SELECT count(*) FROM sale").fetchone() == (len(sales),)
-    eventually(lambda: not any(one.engine.rehearsals for one in linked.databases.values()))
+    eventually(lambda: not any(one.engine.online_builds for one in linked.databases.values()))
 
 
 @pytest.mark.slow
@@ -343,9 +343,9 @@ def test_the_leader_waits_for_a_hung_site_for_a_limited_time(linked, monkeypatch
 
 @pytest.mark.slow
 @pytest.mark.parametrize("is_silent", [False, True])
-def test_the_leader_ends_the_relayed_rehearsals_of_a_failed_commit(linked, monkeypatch, is_silent):
+def test_the_leader_ends_the_relayed_preparations_of_a_failed_commit(linked, monkeypatch, is_silent):
     def fail(announcement, *_):
-        eventually(lambda: all(one.engine.rehearsals for one in linked.databases.values()))
+        eventually(lambda: all(one.engine.online_builds for one in linked.databases.values()))
         if is_silent:
             eventually(lambda: not announcement.poll())
             eventually(lambda: all(member.request.done for member in announcement._members.values()))
@@ -356,17 +356,17 @@ def test_the_leader_ends_the_relayed_rehearsals_of_a_failed_commit(linked, monke
         raise ClusterError("given up")
 
     monkeypatch.setattr(peer_builds, "KEPT_S", 10 * DEADLINE_S)
-    monkeypatch.setattr(rehearsals, "_wait_for_members", fail)
+    monkeypatch.setattr(preparations, "_wait_for_members", fail)
     with pytest.raises(ClusterError, match="given up"):
         linked.connect(3).execute("CREATE INDEX ON t (upper(name))")
-    eventually(lambda: not any(one.engine.rehearsals for one in linked.databases.values()))
+    eventually(lambda: not any(one.engine.online_builds for one in linked.databases.values()))
 
 
 @pytest.mark.slow
 def test_an_entry_does_not_wait_for_a_plan_that_never_arrives(linked, monkeypatch):
     node, asked = linked.node(2), threading.Event()
     monkeypatch.setattr(node, "send_to_peer", lambda *_: asked.set() or Call())
-    monkeypatch.setattr(rehearsals, "_wait_for_members", lambda *_: asked.wait(DEADLINE_S))
+    monkeypatch.setattr(preparations, "_wait_for_members", lambda *_: asked.wait(DEADLINE_S))
     con = linked.connect(0)
     con.execute("SET synchronous_commit = 'all'")
     con.execute("CREATE INDEX made ON t (upper(name))")

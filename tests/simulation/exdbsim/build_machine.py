@@ -1,4 +1,4 @@
-"""Rehearsed DDL (R15): each node builds a few steps at a time between entries, or late, or never.
+"""Prepared DDL (R15): each node builds a few steps at a time between entries, or late, or never.
 
 The plans lie on a board that all nodes of a world read. A restarted node has lost its builds, and the plan of a dead
 origin stays without an entry. Besides the checks of `DefinitionMachine`, every index must agree with its rows.
@@ -11,12 +11,12 @@ from random import Random
 
 from exdbsim.definition_machine import DefinitionMachine
 from exdbsql.cluster.threads.request_queue import Call
-from exdbsql.engine.builds.builder import AbandonedError, Builds, Rehearsal
+from exdbsql.engine.builds.builder import AbandonedError, Builds, OnlineBuilder
 from exdbsql.engine.ddl.resolution import resolve
 from exdbsql.engine.mvcc.moves import is_settled
 from exdbsql.engine.txn.commits import changes_of
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.replication.large import early_data, rehearsals
+from exdbsql.replication.large import early_data, preparations
 from exdbsql.replication.state_machine import transaction_command
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error
@@ -36,7 +36,7 @@ MIGRATIONS = (
 
 
 class Paused(Exception):
-    """Ends a node's turn. The next rehearsal of the plan continues the builds."""
+    """Ends a node's turn. The next preparation of the plan continues the builds."""
 
 
 @dataclass
@@ -108,10 +108,10 @@ class BuildMachine(DefinitionMachine):
         except Error:
             transaction.rollback()
             return
-        builds.ahead = rehearsals.send_values(self, builds, resolved)
+        builds.ahead = preparations.send_values(self, builds, resolved)
         written = {store.definition.id: writes for store, writes in changes_of(transaction)}
-        self.engine.rehearsals[builds.key] = builds
-        self._board[builds.key] = rehearsals.plan_of(resolved, builds.ahead, written)
+        self.engine.online_builds[builds.key] = builds
+        self._board[builds.key] = preparations.plan_of(resolved, builds.ahead, written)
         if len(self._board) > 4:
             del self._board[next(iter(self._board))]
         self._migration = Migration(transaction, rng.randint(1, 4))
@@ -128,7 +128,7 @@ class BuildMachine(DefinitionMachine):
         result = super().apply(index, origin, command)
         self._move(Random(-index * 8 - self.node_id))
         self.engine.tables["pliable"].check()
-        self._rehearse(Random(index * 8 + self.node_id))
+        self._prepare_bulk(Random(index * 8 + self.node_id))
         return result
 
     def _move(self, rng: Random) -> None:
@@ -136,19 +136,19 @@ class BuildMachine(DefinitionMachine):
         if self.node_id % 2 and rng.random() < 0.05 and (not store.is_on_disk or is_settled(store)):
             list(self.engine.placement.move_steps(store, not store.is_on_disk))
 
-    def _rehearse(self, rng: Random) -> None:
+    def _prepare_bulk(self, rng: Random) -> None:
         for key, plan in self._board.items():
-            builds, steps = self.engine.rehearsals.setdefault(key, Builds()), iter(range(rng.choice((0, 1, 3, 50))))
+            builds, steps = self.engine.online_builds.setdefault(key, Builds()), iter(range(rng.choice((0, 1, 3, 50))))
 
             def between_steps(steps=steps):
                 if next(steps, None) is None:
                     raise Paused
 
             if rng.random() < 0.05:
-                self.engine.rehearsals.pop(key).close()
+                self.engine.online_builds.pop(key).close()
             elif rng.random() < 0.6:
                 with suppress(Paused, AbandonedError, Error):
-                    rehearsal = Rehearsal(builds, self.engine.commit_lock, between_steps)
-                    self.replication.log.rehearse(plan, rehearsal)
-                    self._move(Random(key))  # The builds are then lost, and the rehearsal repeats them.
-                    rehearsal.catch_up()
+                    builder = OnlineBuilder(builds, self.engine.commit_lock, between_steps)
+                    self.replication.log.prepare_bulk(plan, builder)
+                    self._move(Random(key))  # The builds are then lost, and the preparation repeats them.
+                    builder.catch_up()

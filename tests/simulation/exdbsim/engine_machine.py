@@ -67,8 +67,8 @@ class EngineMachine:
     ddl: tuple[str, ...] = EXTRA
     ddl_share = 0.04
     memory_limit: int | None = None
-    rehearsing_on_arrival: tuple[int, ...] = (1,)
-    """The other nodes apply what they have not rehearsed in one step, as recovery does. The outcomes must be equal."""
+    preparing_on_arrival: tuple[int, ...] = (1,)
+    """The other nodes apply what they have not prepared in one step, as recovery does. The outcomes must be equal."""
 
     def __init__(self, node_id: int, storage: NodeStorage | None = None) -> None:
         self.engine = (
@@ -78,8 +78,8 @@ class EngineMachine:
         )
         self.planner = Planner(self.engine)
         self.replication = Replication(self.engine, node_id, max_rows=8, storage=storage)
-        if node_id not in self.rehearsing_on_arrival:
-            self.replication.log._rehearsed = lambda *_: nullcontext()
+        if node_id not in self.preparing_on_arrival:
+            self.replication.log._preparation_of = lambda *_: nullcontext()
         self.node_id = node_id
         self.position = 0
         self.applied: set[Origin] = set()

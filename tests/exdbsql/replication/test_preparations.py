@@ -13,7 +13,7 @@ from exdbsql.common.address import Address
 from exdbsql.engine.builds import builder
 from exdbsql.engine.ddl import altered_rows, online_builds
 from exdbsql.engine.mvcc.builds.build import Build
-from exdbsql.replication.large import peer_builds, rehearsals
+from exdbsql.replication.large import peer_builds, preparations
 from exdbsql.schema.errors import Error
 from exdbsql.schema.threads.preemption import give_way
 from exdbsql.server.service import SqlService
@@ -51,15 +51,15 @@ class Gate:
         self.is_open.set()
         self.holds = lambda: True
         self.held = set()
-        self.unrehearsed = self.started = 0
-        begin_pass, run_pass = Build.begin_pass, builder.Rehearsal._run_pass
+        self.unprepared = self.started = 0
+        begin_pass, run_pass = Build.begin_pass, builder.OnlineBuilder._run_pass
 
         def counting(build, *, follows=True):
             is_first = build._journal is None
             begin_pass(build, follows=follows)
             if is_first and build.total > ROWS // 2:
                 self.started += 1
-                self.unrehearsed += not follows
+                self.unprepared += not follows
 
         def holding(running, kept):
             between_steps = running._between_steps
@@ -78,7 +78,7 @@ class Gate:
                 running._between_steps = between_steps
 
         monkeypatch.setattr(Build, "begin_pass", counting)
-        monkeypatch.setattr(builder.Rehearsal, "_run_pass", holding)
+        monkeypatch.setattr(builder.OnlineBuilder, "_run_pass", holding)
 
     def hold_members(self):
         self.holds = lambda: threading.current_thread().name == "exdbsql-build"
@@ -89,7 +89,7 @@ class Gate:
 def gate(monkeypatch):
     for module in (online_builds, altered_rows):
         monkeypatch.setattr(module, "FEW_ROWS", 10)
-    monkeypatch.setattr(rehearsals, "ENTRY_BYTES", 0)
+    monkeypatch.setattr(preparations, "ENTRY_BYTES", 0)
     monkeypatch.setattr(peer_builds, "SILENCE_S", DEADLINE_S)
     made = Gate(monkeypatch)
     yield made
@@ -135,7 +135,7 @@ def rows_of(con):
 def nothing_is_left(con):
     engine, replication = con.session.engine, con.session.coordination.database.replication
     kept = replication is not None and (replication._builds._jobs or len(replication.log._parts))
-    return not (kept or engine.rehearsals or engine.tables["large"]._journals)
+    return not (kept or engine.online_builds or engine.tables["large"]._journals)
 
 
 def phases(con):
@@ -154,13 +154,13 @@ def test_all_nodes_build_before_the_entry_while_others_commit(cons, gate, pool, 
     gate.hold_members()
     running = pool.submit(in_block, origin, statement) if len(statement) % 2 else pool.submit(origin.execute, statement)
     eventually(lambda: len(gate.held) == 2 or running.done())
-    gate.unrehearsed = 0  # the statement itself may check an index, under no lock
+    gate.unprepared = 0  # the statement itself may check an index, under no lock
     for con in (cons[0], cons[2]):
         con.execute("INSERT INTO other DEFAULT VALUES")
     assert not running.done()
     gate.is_open.set()
     running.result(DEADLINE_S)
-    assert gate.unrehearsed == 0
+    assert gate.unprepared == 0
     assert rows_of(cons[0]) == rows_of(origin) == rows_of(cons[2]) and len(rows_of(origin)) == ROWS
     eventually(lambda: all(map(nothing_is_left, cons)))
 
@@ -191,7 +191,7 @@ def test_concurrently_admits_writers(cons, gate, pool):
     cons[2].execute("DELETE FROM large WHERE id = 1")
     gate.is_open.set()
     running.result(DEADLINE_S)
-    assert gate.unrehearsed == 0
+    assert gate.unprepared == 0
     for con in cons:
         assert len(rows_of(con)) == ROWS - 1
         assert con.execute("SELECT id FROM large WHERE n < -18 ORDER BY n").fetchall() == [(20,), (19,)]
@@ -281,7 +281,7 @@ def test_an_optimistic_type_change_follows_writers(alone, database, gate, pool):
     gate.is_open.set()
     running.result(DEADLINE_S)
     assert rows_of(alone)[:3] == [(0, "77", None), (1, "-1", "name 1"), (3, "3", "name 3")]
-    assert gate.unrehearsed == 0
+    assert gate.unprepared == 0
 
 
 def test_the_shell_shows_the_progress_and_other_roles_do_not_see_it(alone, database, gate, pool, monkeypatch):
@@ -322,15 +322,17 @@ def test_values_that_were_written_ahead_survive_a_restart(tmp_path, gate, monkey
     def open_durable(folder):
         return exdbsql.open_database("durable", exdbsql.load_dictionary(SCHEMA), is_disk=True, state_dir=folder)
 
-    write_values, left = rehearsals._write_values, iter(range(0 if checkpoints == "last" else checkpoints))
+    write_values, left = preparations._write_values, iter(range(0 if checkpoints == "last" else checkpoints))
 
     def with_last_checkpoint(*arguments):
         write_values(*arguments)
         database.storage.write_checkpoint()
 
-    monkeypatch.setattr(rehearsals, "sleep", lambda _: next(left, None) is None or database.storage.write_checkpoint())
+    monkeypatch.setattr(
+        preparations, "sleep", lambda _: next(left, None) is None or database.storage.write_checkpoint()
+    )
     if checkpoints == "last":
-        monkeypatch.setattr(rehearsals, "_write_values", with_last_checkpoint)
+        monkeypatch.setattr(preparations, "_write_values", with_last_checkpoint)
     monkeypatch.setattr(api, "_runtime", None)
     exdbsql.init_runtime(is_disk=True)
     with open_durable(tmp_path / "open") as database, database.connect() as con:
@@ -365,16 +367,16 @@ def test_members_need_not_know_of_dropped_parts(cons, gate, pool, monkeypatch):
         pool.submit(cons[0].execute, "CREATE INDEX ON large (n)").result(DEADLINE_S)
     finally:
         cons[0].cancel()
-    assert (gate.started, gate.unrehearsed) == (3, 0)
+    assert (gate.started, gate.unprepared) == (3, 0)
 
 
-def test_the_arrival_of_an_entry_starts_a_rehearsal_that_waits_for_its_position(cons, gate, monkeypatch):
+def test_the_arrival_of_an_entry_starts_a_preparation_that_waits_for_its_position(cons, gate, monkeypatch):
     log, poll = cons[0].session.coordination.database.replication.log, peer_builds.Announcement.poll
     engines = [con.session.engine for con in cons[1:]]
-    eventually(lambda: not any(one.rehearsals for one in engines))
+    eventually(lambda: not any(one.online_builds for one in engines))
     monkeypatch.setattr(log, "position_for", lambda _: log.position + 1)
     monkeypatch.setattr(
-        peer_builds.Announcement, "poll", lambda own: [] if all(one.rehearsals for one in engines) else poll(own)
+        peer_builds.Announcement, "poll", lambda own: [] if all(one.online_builds for one in engines) else poll(own)
     )
     cons[0].execute("CREATE INDEX ON large (n)")
-    assert (gate.started, gate.unrehearsed) == (3, 0)
+    assert (gate.started, gate.unprepared) == (3, 0)

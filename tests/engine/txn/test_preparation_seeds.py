@@ -1,4 +1,4 @@
-"""Proofs and staged batches change no outcome, whatever another session commits at any point of a rehearsal."""
+"""Prevalidations and staged batches change no outcome, whatever another session commits at any point of a preparation."""
 
 import random
 from contextlib import closing
@@ -52,7 +52,7 @@ DDL = [
     f"ALTER TABLE c RENAME TO former; {CHILD}",
 ]
 ALWAYS = (0, 1, 2, 144, 708, 1537)
-STEPS = ["move_tables", "stage", "stage_in_memory", "prevalidate", "rehearse_transaction"]
+STEPS = ["move_tables", "stage", "stage_in_memory", "prevalidate", "prepare_on_origin"]
 
 
 def outcome(con, script):

@@ -1,6 +1,6 @@
 """Early checks change no outcome beside DDL (R15 e).
 
-Node 0 takes a few steps of each rehearsal between two entries, and node 1 rehearses as a site does. Node 2
+Node 0 takes a few steps of each preparation between two entries, and node 1 prepares as a site does. Node 2
 makes all checks when it applies an entry. The world compares their outcomes and tables.
 """
 
@@ -15,14 +15,14 @@ from greenlet import getcurrent, greenlet
 from exdbsim.runs import first_failure, run_seed
 from exdbsim.world import World
 from exdbsql.cluster.core.phases import NORMAL
-from exdbsql.engine.builds.builder import AbandonedError, Builds, Rehearsal
+from exdbsql.engine.builds.builder import AbandonedError, Builds, OnlineBuilder
 from exdbsql.engine.bulk import prevalidation
-from exdbsql.engine.bulk.prevalidation import Proof
+from exdbsql.engine.bulk.prevalidation import Prevalidation
 from exdbsql.engine.ddl.resolution import resolve
 from exdbsql.engine.txn.integrity.removals import Removal
-from exdbsql.replication.large import rehearsals
+from exdbsql.replication.large import preparations
 from exdbsql.replication.large.large_rows import ROW_PIECES
-from exdbsql.replication.large.rehearsals import staged_plan_of
+from exdbsql.replication.large.preparations import staged_plan_of
 from exdbsql.schema.errors import Error
 from logged_ddl import execute_ddl
 
@@ -88,20 +88,20 @@ class SteppingMachine(StagingMachine):
         resolved = transaction.catalog and resolve(self.engine, transaction, transaction.catalog)
         self._board[stage] = staged_plan_of(transaction, resolved, stage)
 
-    def _rehearse(self, key, plan):
-        builds = self.engine.rehearsals[key] = Builds()
+    def _prepare_bulk(self, key, plan):
+        builds = self.engine.online_builds[key] = Builds()
         pause = getcurrent().parent.switch
-        rehearsal = Rehearsal(builds, self.engine.commit_lock, pause)
+        builder = OnlineBuilder(builds, self.engine.commit_lock, pause)
         with suppress(Error, AbandonedError):
-            self.replication.log.rehearse(plan, rehearsal)
+            self.replication.log.prepare_bulk(plan, builder)
             pause()
-            rehearsal.catch_up()
+            builder.catch_up()
 
     def apply(self, index, origin, command):
         result, log = super().apply(index, origin, command), self.replication.log
         for key, stage in log.stages.by_id.items() if self.node_id == 0 else ():
             if key not in self._running and (plan := self._board.get((key, len(stage.parts)))):
-                self._running[key] = greenlet(self._rehearse)
+                self._running[key] = greenlet(self._prepare_bulk)
                 self._running[key].switch(key, plan)
         for running in filter(None, self._running.values()):
             for _ in range(Random(index).choice((5, 20, 100))):
@@ -114,20 +114,20 @@ class SteppingMachine(StagingMachine):
 
 
 class LateMachine(SteppingMachine):
-    """Node 0 waits for a rehearsal that is behind the entry. Some are abandoned meanwhile."""
+    """Node 0 waits for a preparation that is behind the entry. Some are abandoned meanwhile."""
 
-    rehearsing_on_arrival = (0, 1)
+    preparing_on_arrival = (0, 1)
     applying = None
 
-    def _rehearse(self, key, plan):
-        builds = self.engine.rehearsals[key] = Builds()
+    def _prepare_bulk(self, key, plan):
+        builds = self.engine.online_builds[key] = Builds()
         builds.is_busy = True
-        rehearsal = Rehearsal(builds, self.engine.commit_lock, getcurrent().parent.switch)
+        builder = OnlineBuilder(builds, self.engine.commit_lock, getcurrent().parent.switch)
         try:
-            self.replication.log.rehearse(plan, rehearsal)
-            rehearsal.catch_up()
+            self.replication.log.prepare_bulk(plan, builder)
+            builder.catch_up()
         except (Error, AbandonedError):
-            self.engine.rehearsals.pop(key, builds).close()
+            self.engine.online_builds.pop(key, builds).close()
         builds.is_busy = False
 
     def apply(self, index, origin, command):
@@ -139,8 +139,8 @@ class LateMachine(SteppingMachine):
             if running:
                 abandons = rng.random() < 0.2
                 self.waits[abandons] += 1
-                if abandons and key in self.engine.rehearsals:
-                    self.engine.rehearsals[key].close()
+                if abandons and key in self.engine.online_builds:
+                    self.engine.online_builds[key].close()
                 running.switch()
 
 
@@ -201,7 +201,7 @@ def options(machine=SteppingMachine, **overrides):
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("count", [pytest.param(4, marks=pytest.mark.slow), pytest.param(100, marks=pytest.mark.soak)])
 @pytest.mark.parametrize("overrides", [{}, {"_storage": lambda self: "memory"}], ids=["files", "memory"])
-def test_early_checks_change_no_outcome_beside_ddl(count, overrides):
+def test_prevalidations_change_no_outcome_beside_ddl(count, overrides):
     chosen = options(**overrides)
     for seed in range(count):
         run_seed(seed, disks=seed % 4 == 1, **chosen)
@@ -210,7 +210,7 @@ def test_early_checks_change_no_outcome_beside_ddl(count, overrides):
 
 @pytest.fixture
 def late(monkeypatch):
-    monkeypatch.setattr(rehearsals, "sleep", lambda _: LateMachine.wait(*LateMachine.applying))
+    monkeypatch.setattr(preparations, "sleep", lambda _: LateMachine.wait(*LateMachine.applying))
     return partial(options, LateMachine, waits=Counter())
 
 
@@ -219,8 +219,8 @@ def late(monkeypatch):
     "seeds", [pytest.param((1, 4, 11, 17), marks=pytest.mark.slow), pytest.param(range(50), marks=pytest.mark.soak)]
 )
 @pytest.mark.parametrize("overrides", [{}, {"_storage": lambda self: "memory"}], ids=["files", "memory"])
-def test_a_rehearsal_that_ends_after_its_entry_has_arrived_changes_no_outcome(late, seeds, overrides):
-    """Few seeds have a late rehearsal, so the short run names them."""
+def test_a_preparation_that_ends_after_its_entry_has_arrived_changes_no_outcome(late, seeds, overrides):
+    """Few seeds have a late preparation, so the short run names them."""
     chosen = late(**overrides)
     for seed in seeds:
         run_seed(seed, disks=seed % 4 == 1, **chosen)
@@ -261,15 +261,17 @@ def test_a_batch_that_misreads_the_overwritten_rows_is_found(mostly_unwritten, m
 @pytest.mark.soak
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("forgotten", ["_rules", "_originals"])
-def test_a_proof_that_ignores_ddl_is_found(monkeypatch, forgotten):
-    begin = Proof.__init__
-    monkeypatch.setattr(Proof, "__init__", lambda self, *given: begin(self, *given) or getattr(self, forgotten).clear())
+def test_a_prevalidation_that_ignores_ddl_is_found(monkeypatch, forgotten):
+    begin = Prevalidation.__init__
+    monkeypatch.setattr(
+        Prevalidation, "__init__", lambda self, *given: begin(self, *given) or getattr(self, forgotten).clear()
+    )
     assert first_failure(range(100), lambda replica: None, **options()) is not None
 
 
 @pytest.mark.soak
 @pytest.mark.timeout(900)
-def test_a_proof_that_ignores_new_children_of_replaced_parents_is_found(monkeypatch):
+def test_a_prevalidation_that_ignores_new_children_of_replaced_parents_is_found(monkeypatch):
     tolerates = Removal.tolerates
     monkeypatch.setattr(
         Removal, "tolerates", lambda own, *given: own.former is not own.reference or tolerates(own, *given)
@@ -294,18 +296,18 @@ def test_a_key_that_becomes_immediate_leaves_no_orphan(count):
 
 
 @pytest.mark.slow
-def test_a_node_outlives_a_bug_in_its_rehearsal_and_expects_it_to_be_long(monkeypatch, caplog):
-    expectations, rehearse = [], rehearsals.rehearse
+def test_a_node_outlives_a_bug_in_its_preparation_and_expects_it_to_be_long(monkeypatch, caplog):
+    expectations, prepare_bulk = [], preparations.prepare_bulk
 
-    def broken(engine, resolved, written, rehearsal, rows):
-        rehearse(engine, resolved, written, rehearsal, rows)
+    def broken(engine, resolved, written, builder, rows):
+        prepare_bulk(engine, resolved, written, builder, rows)
         log = engine.expects_staged.__self__
         if log._node_id == 1:
             if any(table.staged for table in rows.tables) and not log.stages.by_id:
                 expectations.append(log.expects_long())
             raise ZeroDivisionError
 
-    monkeypatch.setattr(rehearsals, "rehearse", broken)
+    monkeypatch.setattr(preparations, "prepare_bulk", broken)
     for seed in range(3):
         run_seed(seed, **options(_storage=lambda self: "memory"))
     assert set(expectations) == {True}

@@ -1,14 +1,14 @@
 """Prepares DDL on large tables and large writes, so that the commit itself is short on every node (R15).
 
 1. The origin resolves the DDL, and appends its computed values to the log as parts (:mod:`.early_data`).
-2. It announces the rest as a *plan* (:mod:`.peer_builds`), and all nodes rehearse it (:mod:`exdbsql.engine.builds`).
-3. The entry names the rehearsal, and says how many chunks of computed values each table has in the parts.
+2. It announces the rest as a *plan* (:mod:`.peer_builds`), and all nodes prepare it (:mod:`exdbsql.engine.builds`).
+3. The entry names the preparation, and says how many chunks of computed values each table has in the parts.
 
 The plan of a staged commit (R17) follows its parts. It names the stage, and has the other writes.
 
-A sick node or a slow site can miss the plan. It then rehearses when the entry arrives.
+A sick node or a slow site can miss the plan. It then prepares when the entry arrives.
 
-A standalone database rehearses alone. If it is durable, the parts are records of its write-ahead log.
+A standalone database prepares alone. If it is durable, the parts are records of its write-ahead log.
 """
 
 import secrets
@@ -19,10 +19,10 @@ from itertools import chain
 from time import monotonic, sleep
 from typing import Any, Final, NamedTuple
 
-from exdbsql.engine.builds.builder import Builds, Rehearsal
-from exdbsql.engine.bulk.preparation import rehearse, written_by
+from exdbsql.engine.builds.builder import Builds, OnlineBuilder
+from exdbsql.engine.bulk.preparation import prepare_bulk, written_by
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.ddl.online_builds import needs_rehearsal
+from exdbsql.engine.ddl.online_builds import needs_online_build
 from exdbsql.engine.ddl.resolution import resolve
 from exdbsql.engine.log.redo import Redo
 from exdbsql.engine.mvcc.base.versions import Key
@@ -66,35 +66,35 @@ class Peers(NamedTuple):
     prefix: bytes
 
 
-def rehearse_commit(
+def prepare_on_all_nodes(
     engine: Engine, transaction: Transaction, peers: Peers | None = None, stage: tuple[bytes, int] | None = None
 ) -> None:
-    """Rehearse a commit if that is needed and not done yet. The caller closes `transaction.builds` later.
+    """Prepare a commit if that is needed and not done yet. The caller closes `transaction.builds` later.
 
     Raises:
         IntegrityError, DataError: committed rows do not fit.
     """
     catalog = transaction.catalog
-    is_needed = catalog is not None and (needs_rehearsal(engine, catalog) or (peers and transaction.has_spilled))
+    is_needed = catalog is not None and (needs_online_build(engine, catalog) or (peers and transaction.has_spilled))
     if stage is None and (not is_needed or transaction.own_builds().key):
         return
     builds = transaction.own_builds()
     builds.key = (peers.prefix if peers else b"") + secrets.token_bytes(8)
-    builds.on_close.append(partial(engine.rehearsals.pop, builds.key, None))
-    engine.rehearsals[builds.key] = builds
+    builds.on_close.append(partial(engine.online_builds.pop, builds.key, None))
+    engine.online_builds[builds.key] = builds
     try:
         resolved = None if catalog is None else resolve(engine, transaction, catalog)
         announcement = None if peers is None else _announce(peers, transaction, resolved, stage)
         if announcement is not None:
             builds.keep_alive = announcement.keep_alive
-        rehearsal = Rehearsal(builds, engine.commit_lock, builds.keep_alive)
-        rehearse(engine, resolved, written_by(transaction), rehearsal, transaction)
-        rehearsal.catch_up()
+        builder = OnlineBuilder(builds, engine.commit_lock, builds.keep_alive)
+        prepare_bulk(engine, resolved, written_by(transaction), builder, transaction)
+        builder.catch_up()
         if announcement is not None:
-            _wait_for_members(announcement, rehearsal, builds)
+            _wait_for_members(announcement, builder, builds)
         elif peers is None and engine.redo is not None and resolved is not None and _has_many_values(resolved):
             _write_values(engine, engine.redo, builds, resolved)
-            rehearsal.catch_up()
+            builder.catch_up()
     except ConflictError:  # the commit follows other DDL first, and then decides
         pass
     finally:
@@ -124,13 +124,13 @@ def _announce(
     return announcement
 
 
-def _wait_for_members(announcement: Announcement, rehearsal: Rehearsal, builds: Builds) -> None:
+def _wait_for_members(announcement: Announcement, builder: OnlineBuilder, builds: Builds) -> None:
     began, sites_s = monotonic(), 2 * builds.elapsed_s - builds.site_waits_s
     with blocking():
         while (awaited := announcement.awaited(sites_s)) or builds.is_behind:
             sleep(min(POLL_S, POLL_S / 20 + monotonic() - began))
             give_way()
-            rehearsal.catch_up()
+            builder.catch_up()
             if awaited and not builds.is_behind:
                 node_id, done, total = awaited[0]
                 builds.job.report(f"waiting for node {node_id}", done, total)
@@ -189,7 +189,7 @@ def _has_arrived(sending: early_data.Sending) -> bool:
 
 
 def plan_of(resolved: ResolvedDdl, ahead: Ahead, written: Mapping[int, Collection[Key]]) -> bytes:
-    """Encode what another node needs for its rehearsal."""
+    """Encode what another node needs for its preparation."""
     return pack([without_parts(resolved, ahead).to_bytes(), [[one, list(keys)] for one, keys in written.items()]])
 
 
@@ -201,14 +201,14 @@ def staged_plan_of(transaction: Transaction, resolved: ResolvedDdl | None, stage
     return pack([ddl, (), rest.to_bytes(), *stage])
 
 
-def rehearse_plan(
+def prepare_plan(
     engine: Engine,
     parts: early_data.Parts,
     rows_of: Callable[[bytes, int], Mapping[int, Writes]],
     plan: bytes,
-    rehearsal: Rehearsal,
+    builder: OnlineBuilder,
 ) -> None:
-    """Rehearse a plan. `rows_of` returns the rows of a stage. Raises the errors of `rehearse`, and ProtocolError."""
+    """Prepare a plan. `rows_of` returns the rows of a stage. Raises the errors of `prepare_bulk`, and ProtocolError."""
     try:
         data, keys, *staged = unpack_tuples(plan)
         resolved = ResolvedDdl.from_bytes(data) if data else None
@@ -219,18 +219,18 @@ def rehearse_plan(
     if staged:
         written = {**{table.table_id: table.rows for table in rest.tables}, **rows_of(*staged[1:])}
     if resolved is not None and resolved.parts:
-        chunks = parts.get(resolved.rehearsal, sum(resolved.parts))
+        chunks = parts.get(resolved.build_key, sum(resolved.parts))
         if isinstance(chunks, Error):
             raise chunks
         resolved = with_parts(resolved, chunks)
-    rehearse(engine, resolved, written, rehearsal, rest)
+    prepare_bulk(engine, resolved, written, builder, rest)
 
 
 @contextmanager
-def rehearsed_entry(
+def prepared_entry(
     engine: Engine, resolved: ResolvedDdl | None, rows: WriteSet, announced: Builds | None
 ) -> Iterator[None]:
-    """Finish the `announced` rehearsal of the entry that the block applies, or else rehearse that entry now.
+    """Finish the `announced` preparation of the entry that the block applies, or else prepare that entry now.
 
     Later entries wait meanwhile, but node-local commits do not.
     """
@@ -241,20 +241,20 @@ def rehearsed_entry(
             while announced.is_busy:
                 sleep(POLL_S)
         if (announced is None or announced.is_closed) and not engine.disk.is_closing:
-            _rehearse_now(engine, resolved, rows, stack.enter_context(closing(Builds(engine.jobs))))
+            _prepare_now(engine, resolved, rows, stack.enter_context(closing(Builds(engine.jobs))))
         yield
 
 
-def _rehearse_now(engine: Engine, resolved: ResolvedDdl | None, rows: WriteSet, builds: Builds) -> None:
+def _prepare_now(engine: Engine, resolved: ResolvedDdl | None, rows: WriteSet, builds: Builds) -> None:
     if resolved is not None:
-        builds.on_close.append(partial(engine.rehearsals.pop, resolved.rehearsal, None))
-        engine.rehearsals[resolved.rehearsal] = builds
-    rehearsal = Rehearsal(builds, engine.commit_lock)
+        builds.on_close.append(partial(engine.online_builds.pop, resolved.build_key, None))
+        engine.online_builds[resolved.build_key] = builds
+    builder = OnlineBuilder(builds, engine.commit_lock)
     try:
-        rehearse(engine, resolved, {table.table_id: table.rows for table in rows.tables}, rehearsal, rows)
-        rehearsal.catch_up()
+        prepare_bulk(engine, resolved, {table.table_id: table.rows for table in rows.tables}, builder, rows)
+        builder.catch_up()
     except FAILURES as error:
-        log.debug("the rehearsal of an entry failed: %s", type(error).__name__)
-    except Exception:  # noqa: BLE001  # No outcome depends on a rehearsal, so the node must not stop.
-        log.exception("the rehearsal of an entry failed")
+        log.debug("the preparation of an entry failed: %s", type(error).__name__)
+    except Exception:  # noqa: BLE001  # No outcome depends on a preparation, so the node must not stop.
+        log.exception("the preparation of an entry failed")
         builds.close()

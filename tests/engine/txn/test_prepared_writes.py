@@ -74,19 +74,19 @@ def sessions(request, tmp_path, monkeypatch):
 
 @pytest.fixture
 def commit(sessions, monkeypatch):
-    """Commit a script, and another one after its rehearsal. Return the number of passes over key spaces that follow."""
-    (con, other), passes, rehearse, batches = sessions, [], preparation.rehearse_transaction, KeySpace.batches
+    """Commit a script, and another one after its preparation. Return the number of passes over key spaces that follow."""
+    (con, other), passes, prepare_bulk, batches = sessions, [], preparation.prepare_on_origin, KeySpace.batches
 
     def commit(script, meanwhile=""):
         def interleaved(*arguments):
-            rehearse(*arguments)
+            prepare_bulk(*arguments)
             run(other, meanwhile)
             passes.append(0)
             monkeypatch.setattr(KeySpace, "batches", lambda *a, **k: (passes.append(1) or b for b in batches(*a, **k)))
 
-        monkeypatch.setattr(preparation, "rehearse_transaction", interleaved)
+        monkeypatch.setattr(preparation, "prepare_on_origin", interleaved)
         run(con, f"BEGIN ISOLATION LEVEL REPEATABLE READ; {script}; COMMIT")
-        assert passes, "nothing was rehearsed"
+        assert passes, "nothing was prepared"
         return sum(passes)
 
     return commit
@@ -132,7 +132,7 @@ def test_the_commit_makes_no_pass_over_its_rows(commit, script, meanwhile):
         (f"{RENAME}; {LOAD}", "CREATE INDEX ON p (n)", None),
     ],
 )
-def test_changes_after_the_rehearsal_count(commit, script, meanwhile, sqlstate):
+def test_changes_after_the_preparation_count(commit, script, meanwhile, sqlstate):
     with pytest.raises(exdbsql.Error) if sqlstate else nullcontext() as raised:
         commit(script, meanwhile)
     assert (raised and raised.value.sqlstate) == sqlstate
@@ -185,7 +185,7 @@ def test_children_that_no_snapshot_finds_by_index_are_scanned_ahead(sessions, co
 def test_a_commit_that_breaks_a_key_without_an_index_makes_no_pass(sessions, monkeypatch, change):
     run(sessions[0], f"{DEFERRED}; BEGIN; {change}")
     with monkeypatch.context() as patch, pytest.raises(exdbsql.IntegrityError, match='"k"'):
-        after_first_call(patch, preparation, "rehearse_transaction", lambda: patch.delattr(KeySpace, "batches"))
+        after_first_call(patch, preparation, "prepare_on_origin", lambda: patch.delattr(KeySpace, "batches"))
         sessions[0].execute("COMMIT")
 
 
@@ -388,7 +388,7 @@ def test_a_commit_that_copies_its_table_loses_no_update(sessions, ddl, change):
 
 @pytest.mark.sampled
 @pytest.mark.parametrize("removal", ["DROP TABLE d", "ALTER TABLE d RENAME TO e"])
-def test_a_proof_does_not_pass_to_another_table_of_the_same_name(sessions, commit, monkeypatch, removal):
+def test_a_prevalidation_does_not_pass_to_another_table_of_the_same_name(sessions, commit, monkeypatch, removal):
     other, create = sessions[1], "CREATE TABLE d (p int CONSTRAINT k REFERENCES p)"
     run(other, create)
     after_first_call(
