@@ -62,6 +62,7 @@ class SteppingMachine(StagingMachine):
     schema = StagingMachine.schema + TABLES
     level = ROW_PIECES
     interrupted = 0
+    steps_per_entry = 5, 20, 100
 
     def __init__(self, node_id):
         super().__init__(node_id)
@@ -104,7 +105,7 @@ class SteppingMachine(StagingMachine):
                 self._running[key] = greenlet(self._prepare_bulk)
                 self._running[key].switch(key, plan)
         for running in filter(None, self._running.values()):
-            for _ in range(Random(index).choice((5, 20, 100))):
+            for _ in range(Random(index).choice(self.steps_per_entry)):
                 running.switch()
             type(self).interrupted += not running.dead
         for name in "pcd":
@@ -118,6 +119,7 @@ class LateMachine(SteppingMachine):
 
     preparing_on_arrival = (0, 1)
     applying = None
+    steps_per_entry = 1, 2, 20
 
     def _prepare_bulk(self, key, plan):
         builds = self.engine.online_builds[key] = Builds()
@@ -216,11 +218,10 @@ def late(monkeypatch):
 
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize(
-    "seeds", [pytest.param((1, 4, 11, 17), marks=pytest.mark.slow), pytest.param(range(50), marks=pytest.mark.soak)]
+    "seeds", [pytest.param(range(4), marks=pytest.mark.slow), pytest.param(range(50), marks=pytest.mark.soak)]
 )
 @pytest.mark.parametrize("overrides", [{}, {"_storage": lambda self: "memory"}], ids=["files", "memory"])
 def test_a_preparation_that_ends_after_its_entry_has_arrived_changes_no_outcome(late, seeds, overrides):
-    """Few seeds have a late preparation, so the short run names them."""
     chosen = late(**overrides)
     for seed in seeds:
         run_seed(seed, disks=seed % 4 == 1, **chosen)
