@@ -236,7 +236,8 @@ def install_schema_change(
         database.in_force = Definitions(database.dictionary, database.tables)
     database.hooks.after_schema_change(before)
     kept = footprint_of(filter(None, map(schema_change.stores.get, schema_change.touched)))
-    database.hooks.on_discarded({lazy_free: size for lazy_free, size in held.items() if lazy_free not in kept})
+    discarded = {lazy_free: size for lazy_free, size in held.items() if lazy_free not in kept}
+    database.hooks.on_discarded(discarded, schema_change.dropped if rows is None else ())
     database.certification.forget_tables(schema_change.dropped, schema_change.added)
     database.placement.place(filter(None, map(schema_change.stores.get, schema_change.touched)))
 

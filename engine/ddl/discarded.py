@@ -15,7 +15,7 @@ def report_discarded(engine: EngineState, ended: Catalogs, remaining: Catalogs) 
     if held := footprint_of(store for store in stores if store.count()):
         committed = filter(None, (engine.tables.get(store.name) for store in stores))
         kept = {lazy_free for store in (*committed, *_own_stores(remaining)) for lazy_free in store.lazy_frees()}
-        engine.hooks.on_discarded({lazy_free: size for lazy_free, size in held.items() if lazy_free not in kept})
+        engine.hooks.on_discarded({lazy_free: size for lazy_free, size in held.items() if lazy_free not in kept}, ())
 
 
 def _own_stores(catalogs: Catalogs) -> list[StoredTable]:

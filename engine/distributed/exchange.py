@@ -37,7 +37,6 @@ from exdbsql.engine.distributed.tombstones import Clearances
 from exdbsql.engine.log.redo import take_in
 from exdbsql.engine.mvcc.dots.conflict_log import DISCARD
 from exdbsql.engine.mvcc.dots.version_vectors import Dots, node_of, resolution_origin
-from exdbsql.engine.mvcc.garbage import Garbage
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.commits import release
 from exdbsql.schema.distribution.knowledge import Knowledge, site_filter
@@ -83,7 +82,6 @@ class Exchange:
         self._pending: dict[str, PreparedExchange] = {}
         self.log = ExchangeLog(database, self._pending, self._drop)
         self._installation: Installation | None = None
-        self._garbage: list[Garbage] = []
         self._clearances: dict[int, Clearances] = {}
 
     def distributed_tables(self) -> dict[str, int]:
@@ -421,12 +419,10 @@ class Exchange:
             yield from self._release(pending)
             with self._database.commit_lock:
                 self._drop(operation)
-            self._garbage += installation.garbage.values()
         self._database.pruner.prune()
 
     def free_garbage(self) -> None:
-        """Free a part of the row versions that large exchanges have replaced."""
-        self._garbage = [one for one in self._garbage if one.free_some()]
+        """Record and release the dots that an interrupted large commit has left."""
         if self._database.late_dots.runs and not self._database.late_dots.committers:  # after an interrupt
             with self._database.commit_lock:
                 self._database.record_late_dots()

@@ -20,7 +20,6 @@ from exdbsql.engine.distributed.prepared_exchange import Incoming, PreparedExcha
 from exdbsql.engine.history.encoding import Batch, TableChanges, size_of
 from exdbsql.engine.log.redo import take_in
 from exdbsql.engine.mvcc.base.versions import Key, Row
-from exdbsql.engine.mvcc.garbage import Garbage
 from exdbsql.engine.mvcc.staged_batch import apply_spilled
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.shared.faults import halting
@@ -49,7 +48,6 @@ class Installation:
 
     Attributes:
         is_done: whether the rows are visible.
-        garbage: what is to be freed afterwards.
     """
 
     def __init__(self, database: "EngineState", pending: PreparedExchange, first_dots: Mapping[int, Dot]) -> None:
@@ -60,7 +58,6 @@ class Installation:
         self._reader = database.begin(read_only=True)  # while it is open, other commits keep the preimages
         self._tables = pending.live()
         self._on_disk = [one for one in self._tables if one.store.is_on_disk and one.writes]
-        self.garbage = {one.store: Garbage(one.store) for one in self._tables if not one.store.is_on_disk}
         self._steps = self._run()
         self.is_done = False
         self._failure: BaseException | None = None
@@ -142,8 +139,7 @@ class Installation:
             yield self._pending.advance(len(rows))
 
     def _apply(self, one: Incoming, writes: dict[Key, Row | None]) -> None:
-        with self.garbage[one.store].collecting():
-            self._database.memory.used += one.store.apply(one.store, self._version, writes)
+        self._database.memory.used += one.store.apply(one.store, self._version, writes)
 
     def _publish(self) -> None:
         database = self._database
@@ -151,8 +147,8 @@ class Installation:
         apply_spilled([(one.store, one.writes) for one in self._on_disk], self._version)
         for one in self._tables:
             take_in(one.store.distributed, one.final_knowledge(), one.floor, (), one.conflicts)
-            if one.store in self.garbage:
-                self.garbage[one.store].seal(one.writes, one.dots)
+            if one.writes:
+                one.store.storage.note_unordered_changes()
             if database.is_debug:
                 one.store.check()
         database.advance(self._version, database.head[1], [one.store for one in self._tables if one.writes])

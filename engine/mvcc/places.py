@@ -58,6 +58,7 @@ def borrowed_table(
         assert isinstance(lender, MemoryStore)
         table = BorrowedTable(definition, origin, snapshot)
         table.use(BorrowedStore(table, lender, snapshot, projection, add_indexes(table)))
+    origin._note_derived(table)
     return table
 
 

@@ -114,7 +114,12 @@ class Database:
         self._sessions = self.pids.sessions.values()
         engine.hooks.on_database_removed = partial(_end_sessions, self._sessions)
         engine.hooks.has_other_writers = partial(_has_other_writers, self._sessions, replication is not None)
-        reclaimer = Reclaimer(engine, self._release_stale_plans)
+        reclaimer = Reclaimer(
+            engine,
+            self._release_stale_plans,
+            lambda: [one.block.transaction for one in self.sessions()],
+            is_node=replication is not None,
+        )
         engine.hooks.on_discarded, engine.disk.damaged_files.free_discarded = reclaimer.note, reclaimer.collect
         if replication is not None:
             replication.forget_plans = self.statements.forget_plans

@@ -1,114 +1,163 @@
 """Frees the rows and indexes that DDL, a rollback or the end of a session has discarded.
 
-Statement caches release their plans only at their next use, and tables and plans are parts of reference cycles. Rows do
-not count towards a run of the collector (:mod:`exdbsql.schema.memory.gc_untracking`). A thread therefore releases the stale
-plans and runs the collector once enough has been discarded. It never changes a table, so a reader keeps what it holds.
+A job starts once enough has been discarded.
+
+1. It waits for a *grace period*, until the transactions and cursors that were open at its start have ended.
+2. It then empties the dropped, truncated and rewritten tables (:mod:`exdbsql.engine.mvcc.freeing`).
+3. If storage remains after a moment, it releases the stale plans and runs a full collection. Rows are untracked, so
+   they never start one themselves. This frees dropped indexes, the tables of a rollback, and the tables that `note`
+   excludes. During a long grace period, it also frees the tables that no open transaction uses.
 """
 
-import _thread
 import gc
 from collections import deque
-from collections.abc import Callable
-from time import monotonic, sleep, thread_time
-from typing import Final
+from collections.abc import Callable, Iterable
+from typing import Final, cast
 from weakref import WeakKeyDictionary, ref
 
 from exdbsql.engine.database import Database as Engine
-from exdbsql.schema.memory.collector import collect_all
+from exdbsql.engine.mvcc.base.snapshots import Keeper
+from exdbsql.engine.mvcc.freeing import free_table
+from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.schema.memory.collector import COLLECTION, collect_all
+from exdbsql.schema.memory.housekeeping import OnDemand, run_if_due
 from exdbsql.schema.memory.lazy_free import Footprint, LazyFree
+from exdbsql.schema.model.objects.table import REPLICATED
+from exdbsql.schema.threads.jobs import LOW, NORMAL
+from exdbsql.schema.threads.steps import Steps
 
 WORTH_BYTES: Final = 4 * 2**20
 """Less is left to the next statement and the collector's own runs, unless the disk is full."""
 
-_PAUSES_S: Final = (0.01, 0.1, 1.0, 5.0)
-"""Before each attempt. The statement that discarded a table holds it for a moment longer."""
+_POLL_S: Final = 0.05
+_POLLS_BEFORE_COLLECTIONS: Final = (4, 20, 100)
+"""A series of attempts. The statement that discarded the storage holds it for a moment longer."""
 
-_AFTER_LARGE_COMMIT_S: Final = 1.0
-"""The commits that wait for the last step of a large one must not wait for the collector too."""
-_LONGEST_DELAY_S: Final = 20.0
 
-_POLL_S: Final = 0.01
-_SNAPSHOT_POLL_S: Final = 0.1
-_PAUSE_PER_WORK: Final = 10
-"""The collector stops all threads, so it may take only this part of the time."""
+class _GracePeriod:
+    """Some dropped tables, and those who may still read them. It begins under the commit lock."""
+
+    def __init__(self, engine: Engine, tables: list[ref[StoredTable]], transactions: Iterable[Keeper | None]) -> None:
+        self.tables, self._snapshots, self._version = tables, engine.snapshots, engine.head[0]
+        self.readers = [*cast(Iterable[Keeper], engine.snapshots.holders.copy()), *filter(None, transactions)]
+
+    def is_over(self) -> bool:
+        """A reader may have passed its snapshot to a cursor or another transaction, so the floor is read last."""
+        self.readers = [reader for reader in self.readers if reader.is_open]
+        return not self.readers and ((floor := self._snapshots.oldest_floor()) is None or floor >= self._version)
 
 
 class Reclaimer:
-    """Frees the discarded storage of one database. Its thread runs only while there is some."""
+    """Frees the discarded storage of one database.
 
-    def __init__(self, engine: Engine, release_plans: Callable[[], None]) -> None:
-        self._engine, self._release_plans = engine, release_plans
+    Args:
+        engine: that database.
+        release_plans: discards the plans that hold dropped tables or indexes.
+        transactions: lists those of the sessions. One that moves its snapshot is unregistered for a moment.
+        is_node: whether the database belongs to a cluster, also while it is detached.
+    """
+
+    def __init__(
+        self,
+        engine: Engine,
+        release_plans: Callable[[], None],
+        transactions: Callable[[], Iterable[Keeper | None]],
+        *,
+        is_node: bool,
+    ) -> None:
+        self._engine, self._release_plans, self._transactions = engine, release_plans, transactions
         self._reported: deque[tuple[ref[LazyFree], int]] = deque()
-        self._reported_bytes = 0
-        self._running = _thread.allocate_lock()
-        self._collect_at = 0.0
+        self._reported_bytes, self._is_node = 0, is_node
+        self._dropped: set[ref[StoredTable]] = set()
+        self._grace: _GracePeriod | None = None
+        self._needs_grace = False
+        self._job = OnDemand(engine.jobs, "reclaim", NORMAL, self._steps)
+        self._collection = engine.jobs.job(COLLECTION, LOW)
 
-    def note(self, discarded: Footprint) -> None:
-        """Have storage freed. This method never blocks, so a commit or a destructor may call it."""
+    def note(self, discarded: Footprint, dropped: Iterable[StoredTable]) -> None:
+        """Have storage freed. This method never blocks, so a commit or a destructor may call it.
+
+        A cluster's LOCAL and DISTRIBUTED tables are never emptied. A node ships, saves or restores their rows without a
+        transaction, also after their drop.
+        """
+        for table in dropped:
+            if table.kind is REPLICATED or table.definition.is_temporary or not self._is_node:
+                self._dropped.add(ref(table, self._dropped.discard))
         self._reported.extend((ref(lazy_free), size) for lazy_free, size in discarded.items() if size)
         self._reported_bytes += sum(discarded.values())
-        self._start_if_due()
+        if self._reported_bytes >= self._worth_bytes():
+            self._job.request()
+
+    def collect(self) -> bool:
+        """Take step 3. Return False instead if the last collection is too recent."""
+        return run_if_due(self._collection, self._collect)
+
+    def _collect(self) -> None:
+        self._release_plans()
+        if gc.isenabled():
+            collect_all(self._engine.created_at)
 
     def _worth_bytes(self) -> int:
         return 1 if self._engine.disk.shortage else WORTH_BYTES
 
-    def _start_if_due(self) -> None:
-        if self._reported_bytes >= self._worth_bytes() and self._running.acquire(blocking=False):
-            try:
-                self._engine.supervisor.start_bare("reclaimer", self._run)
-            except RuntimeError:  # the interpreter is exiting, or has no thread to spare
-                self._running.release()
-
-    def _run(self) -> None:
-        try:
-            self._free()
-        finally:
-            self._running.release()
-        self._start_if_due()
-
-    def _free(self) -> None:
-        """Make a series of attempts after each report, and when a snapshot ends that may have read the storage."""
-        waiting: WeakKeyDictionary[LazyFree, int] = WeakKeyDictionary()
-        pauses: list[float] = []
-        version, floor, since, began = 0, None, monotonic(), monotonic()
-        if self._engine.in_cluster and not self._engine.disk.shortage:  # Commits have queued behind the entry.
-            self._collect_at = max(self._collect_at, began + _AFTER_LARGE_COMMIT_S)
+    def _steps(self) -> Steps[None]:
+        """A series of collections begins with each report, and whenever a reader ends."""
+        held: WeakKeyDictionary[LazyFree, int] = WeakKeyDictionary()
+        series: list[int] = []
+        polls = 0
         while True:
-            if self._reported_bytes >= self._worth_bytes():
-                self._take_reported(waiting)
-                version, pauses, since = self._engine.head[0], list(_PAUSES_S), monotonic()
-            if sum(waiting.values()) < self._worth_bytes():
-                self.note(dict(waiting))
-                return
-            before, floor = floor, self._engine.snapshots.oldest_floor()
-            if floor is not None and floor >= version:
-                floor = None
-            if before is not None and floor != before:
-                pauses, since = list(_PAUSES_S), monotonic()
-            if not pauses and floor is None:
-                return
-            is_large = self._engine.late_dots.committers or self._engine.expects_staged()
-            if is_large and monotonic() < began + _LONGEST_DELAY_S:
-                self._collect_at = max(self._collect_at, monotonic() + _AFTER_LARGE_COMMIT_S)
-            if pauses and monotonic() >= max(since + pauses[0], self._collect_at):
-                self.collect()
-                pauses, since, began = pauses[1:], monotonic(), monotonic()
-            else:
-                sleep(_POLL_S if pauses else _SNAPSHOT_POLL_S)
+            is_reported = self._take_reported(held)
+            if self._advance_grace() or is_reported:
+                series = list(_POLLS_BEFORE_COLLECTIONS)
+            if sum(held.values()) < self._worth_bytes():
+                self.note(dict(held), ())
+                break
+            if not (series or self._grace or self._needs_grace):
+                break
+            if series and (polls := polls + 1) > series[0] and self.collect():
+                series, polls = series[1:], 0
+            yield 0
+            self._job.await_others(_POLL_S)
+        self._grace = None  # Its transactions must not stay in memory.
 
-    def _take_reported(self, waiting: WeakKeyDictionary[LazyFree, int]) -> None:
-        self._reported_bytes = 0
+    def _take_reported(self, held: WeakKeyDictionary[LazyFree, int]) -> bool:
+        if self._reported_bytes < self._worth_bytes():
+            return False
+        self._reported_bytes, self._needs_grace = 0, True
         while self._reported:
             reference, size = self._reported.popleft()
             if (lazy_free := reference()) is not None:
-                waiting[lazy_free] = size
+                held[lazy_free] = size
+        return True
 
-    def collect(self) -> None:
-        """Make one attempt, unless the last one is too recent."""
-        if monotonic() < self._collect_at:
-            return
-        self._release_plans()
-        started = thread_time()
-        if gc.isenabled():
-            collect_all(self._engine.created_at)
-        self._collect_at = monotonic() + (thread_time() - started) * _PAUSE_PER_WORK
+    def _advance_grace(self) -> bool:
+        """Take steps 1 and 2 as far as possible. Return whether a reader or the grace period has ended."""
+        if self._grace is None and self._needs_grace:
+            self._under_commit_lock(self._begin_grace)
+        if (grace := self._grace) is None:
+            return False
+        readers = len(grace.readers)
+        if grace.is_over():
+            self._under_commit_lock(lambda: self._end_grace(grace))
+        return self._grace is None or len(grace.readers) < readers
+
+    def _under_commit_lock(self, work: Callable[[], None]) -> None:
+        """Skip the work if the lock stays taken. Its holder may wait for the disk space that a collection frees."""
+        if (lock := self._engine.commit_lock).acquire(timeout=_POLL_S):
+            try:
+                work()
+            finally:
+                lock.release()
+            self._engine.pruner.prune_if_wanted()
+
+    def _begin_grace(self) -> None:
+        tables = list(self._dropped.copy())
+        self._grace, self._needs_grace = _GracePeriod(self._engine, tables, self._transactions()), False
+
+    def _end_grace(self, grace: _GracePeriod) -> None:
+        self._grace = None
+        self._engine.pruner.prune_tables()  # Their successors keep them for old snapshots.
+        for reference in grace.tables:
+            self._dropped.discard(reference)
+            if (table := reference()) is not None:
+                free_table(table)

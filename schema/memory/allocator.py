@@ -1,20 +1,20 @@
 """Returns the free memory of glibc's allocator to the system. Other allocators are left alone."""
 
-import _thread
 import ctypes
 import sys
 from collections.abc import Callable
 from functools import cache
-from time import monotonic, sleep
 from typing import Final
 
-from exdbsql.schema.threads.supervisor import PROCESS
+from exdbsql.schema.memory.housekeeping import OnDemand
+from exdbsql.schema.threads.jobs import LOW, PROCESS_JOBS
+from exdbsql.schema.threads.steps import Steps
+
+TRIM: Final = "memory trim"
 
 _M_ARENA_MAX: Final = -8
-_QUIET_S: Final = 0.5
-
-_waiting: Final = _thread.allocate_lock()
-_due_at: Final = [0.0]
+_QUIET_S: Final = (0.5, 2.0)
+"""The time without a request before each trim. The caller may still be busy at the first."""
 
 
 @cache
@@ -38,19 +38,16 @@ def release_free_memory() -> None:
 
 
 def release_when_quiet() -> None:
-    """Return the free memory half a second after the last call, when the caller has freed its temporary structures."""
-    _due_at[0] = monotonic() + _QUIET_S
-    if _waiting.acquire(blocking=False):
-        try:
-            PROCESS.start_bare("allocator", _release_later)
-        except RuntimeError:  # the interpreter is exiting, or has no thread to spare
-            _waiting.release()
+    """Return the free memory soon after the last call, when the caller has freed its temporary structures."""
+    _job.request()
 
 
-def _release_later() -> None:
-    for _ in range(2):  # the caller may still have been busy at the first time
-        while (left := _due_at[0] - monotonic()) > 0:
-            sleep(left)
+def _release_later() -> Steps[None]:
+    for quiet_s in _QUIET_S:
+        while _job.await_others(quiet_s):
+            yield 0
         release_free_memory()
-        _due_at[0] = monotonic() + 4 * _QUIET_S
-    _waiting.release()
+        yield 1
+
+
+_job: Final = OnDemand(PROCESS_JOBS, TRIM, LOW, _release_later)

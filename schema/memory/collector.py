@@ -13,18 +13,22 @@ import gc
 from collections.abc import Iterator
 from contextlib import contextmanager
 from math import inf
-from time import monotonic, thread_time
+from time import monotonic
 from typing import Final
 
+from exdbsql.schema.memory.housekeeping import run_if_due
+from exdbsql.schema.threads.jobs import PROCESS_JOBS, Priority, Slice
 from exdbsql.schema.threads.supervisor import Task
 from exdbsql.schema.threads.switch_interval import switch_interval
+
+COLLECTION: Final = "garbage collection"
 
 SLOW_S: Final = 0.03
 FIRST_SLOW_S: Final = 0.1
 """Replaces `SLOW_S` until a collection has been slow. A freeze makes thaws necessary, which take at least this long."""
 FREEZES_PER_THAW: Final = 4
 MOST_FREEZES: Final = 16
-PAUSE_PER_WORK: Final = 100
+REST_PER_WORK: Final = 100
 POLL_S: Final = 0.25
 BURST: Final = 3
 """With so many collections of the middle generation since the last poll, a statement is probably gathering rows. A full
@@ -40,7 +44,8 @@ class Collector:
 
     def __init__(self) -> None:
         self._threshold = gc.get_threshold()[2]
-        self._collect_at = self._thaw_at = 0.0
+        self._collection = PROCESS_JOBS.job(COLLECTION, Priority(REST_PER_WORK, FIRST_SLOW_S * REST_PER_WORK))
+        self._thawing = PROCESS_JOBS.job(COLLECTION, Priority(REST_PER_WORK, inf))
         self._count = self._skips = 0
         self._freezes, self._was_slow, self._slow_s = 0, False, FIRST_SLOW_S
         self._freeze()
@@ -48,29 +53,30 @@ class Collector:
     def poll(self) -> float:
         """Collect after as many collections of the middle generation as Python would. Return the next pause."""
         before, self._count = self._count, gc.get_count()[2]
-        if self._count > self._threshold and monotonic() >= self._collect_at:
+        if self._count > self._threshold and not self._collection.rest_s:
             if self._count - before >= BURST and self._skips < MOST_SKIPS:
                 self._skips += 1
             else:
-                self.collect()
+                run_if_due(self._collection, self.collect)
         return POLL_S
 
     def collect(self, made_since: float = inf) -> None:
         """Collect what is not frozen. Thaw first if that is due, or if something newer than `made_since` is frozen."""
         self._count = self._skips = 0
         is_due = self._freezes >= (MOST_FREEZES if self._was_slow else FREEZES_PER_THAW)
-        if made_since <= self._frozen_at or (is_due and monotonic() >= self._thaw_at):
-            gc.unfreeze()
-            seconds = _timed_collection()
-            self._freeze()
-            self._freezes, self._thaw_at = 0, monotonic() + seconds * PAUSE_PER_WORK
-            return
-        seconds = _timed_collection()
-        self._collect_at = monotonic() + min(seconds, self._slow_s) * PAUSE_PER_WORK
-        self._was_slow = seconds >= self._slow_s
-        if self._was_slow:
-            self._freezes, self._slow_s = self._freezes + 1, SLOW_S
-            self._freeze()
+        if made_since <= self._frozen_at:
+            self._thaw()
+        elif not (is_due and run_if_due(self._thawing, self._thaw)):
+            self._was_slow = _timed_collection() >= self._slow_s
+            if self._was_slow:
+                self._freezes, self._slow_s = self._freezes + 1, SLOW_S
+                self._freeze()
+
+    def _thaw(self) -> None:
+        gc.unfreeze()
+        _timed_collection()
+        self._freeze()
+        self._freezes = 0
 
     def _freeze(self) -> None:
         gc.freeze()
@@ -78,10 +84,10 @@ class Collector:
 
 
 def _timed_collection() -> float:
-    began = thread_time()
+    used = Slice()
     with switch_interval.suspended():
         gc.collect()
-    return thread_time() - began
+    return used.used_s
 
 
 _running: Final[list[Collector]] = []

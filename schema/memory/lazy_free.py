@@ -1,30 +1,26 @@
 """Frees large containers gradually: the rows and index entries of a table, and the locks of a transaction.
 
-Freeing a dict frees all its contents in one call, which keeps the GIL. A short-lived thread therefore takes a second
+Freeing a dict frees all its contents in one call, which keeps the GIL. A job therefore takes a second
 reference to each item, drops the container, and then drops the items in small groups. It never changes the container,
 which a reader may still use.
 """
 
-import _thread
+from collections import deque
 from collections.abc import Collection, Iterable
 from contextlib import suppress
 from itertools import islice
-from time import sleep
 from typing import Any, Final, Protocol
 
 from exdbsql.schema.memory.gc_untracking import untrack
-from exdbsql.schema.threads.supervisor import PROCESS
+from exdbsql.schema.memory.housekeeping import OnDemand
+from exdbsql.schema.threads.jobs import PROCESS_JOBS, Priority
+from exdbsql.schema.threads.steps import Steps
 
 LARGE: Final = 50_000
 """Fewer rows or entries are freed at once."""
 
 _GROUP: Final = 5000
-_PAUSE_S: Final = 0.0002
-
-_turn: Final = _thread.allocate_lock()
-"""One thread frees at a time. Otherwise a commit would wait for the GIL behind each of them."""
-_LONGEST_WAIT_S: Final = 10.0
-"""A forked process can inherit a taken lock."""
+_PRIORITY: Final = Priority(1, 0.01)
 
 
 class Composite(Protocol):
@@ -70,8 +66,8 @@ class _Finalizer:
     def __del__(self) -> None:
         try:
             if containers := _large_containers(self._contents):
-                PROCESS.start_bare("lazy_free", _free, containers)
-        except (RuntimeError, TypeError, AttributeError):  # the interpreter is exiting, or `__init__` was interrupted
+                _enqueue(containers)
+        except (TypeError, AttributeError):  # the interpreter is exiting, or `__init__` was interrupted
             pass
 
 
@@ -82,11 +78,10 @@ def add_keys(keys: set[Any], more: set[Any]) -> None:
         untrack(keys)
 
 
-def free_lazily(items: Collection[Any]) -> None:
-    """Free a container gradually if it is large. The caller is about to drop it."""
-    if len(items) >= LARGE:
-        with suppress(RuntimeError):  # the interpreter is exiting, or has no thread to spare
-            PROCESS.start_bare("lazy_free", _free, [items])
+def free_lazily(*containers: Collection[Any]) -> None:
+    """Free containers gradually if they are large. The caller is about to drop them."""
+    if sum(map(len, containers)) >= LARGE:
+        _enqueue(containers)
 
 
 def _large_containers(contents: Contents) -> list[Any]:
@@ -96,27 +91,32 @@ def _large_containers(contents: Contents) -> list[Any]:
     return containers if sum(map(len, containers)) >= LARGE else []
 
 
-def _free(containers: list[Any]) -> None:
-    has_turn = _turn.acquire(timeout=_LONGEST_WAIT_S)
-    try:
-        while containers:
-            container = containers.pop()
-            groups = _in_groups(container) + (_in_groups(container.values()) if isinstance(container, dict) else [])
-            del container
-            while groups:
-                sleep(_PAUSE_S)
-                groups.pop()
-    finally:
-        if has_turn:
-            _turn.release()
+def _enqueue(containers: Iterable[Any]) -> None:
+    _queue.extend(containers)
+    _job.request()
 
 
-def _in_groups(items: Iterable[Any]) -> list[list[Any]]:
+def _free_queued() -> Steps[None]:
+    while _queue:
+        container = _queue.pop()
+        groups = yield from _in_groups(container)
+        if isinstance(container, dict):
+            groups += yield from _in_groups(container.values())
+        del container
+        while groups:
+            yield len(groups.pop())
+
+
+def _in_groups(items: Iterable[Any]) -> Steps[list[list[Any]]]:
     groups = []
     rest = iter(items)
-    with suppress(RuntimeError):  # a new owner has changed the dict, so this thread does not free it
+    with suppress(RuntimeError):  # a new owner has changed the dict, so this job does not free it
         while group := list(islice(rest, _GROUP)):
             untrack(group)
             groups.append(group)
-            sleep(_PAUSE_S)
+            yield 0
     return groups
+
+
+_queue: Final[deque[Any]] = deque()
+_job: Final = OnDemand(PROCESS_JOBS, "lazy free", _PRIORITY, _free_queued)

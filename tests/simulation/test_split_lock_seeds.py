@@ -130,10 +130,10 @@ def test_a_broken_rule_is_found(sessions, monkeypatch, owner, rule, broken, symp
 
 
 def test_released_keys_are_freed_by_another_thread(sessions, monkeypatch):
-    sizes, free = [], lazy_free._free
+    sizes, free = [], lazy_free._enqueue
     monkeypatch.setattr(lazy_free, "LARGE", 4)
     monkeypatch.setattr(
-        lazy_free, "_free", lambda given: sizes.extend(len(one) for one in given if type(one) is set) or free(given)
+        lazy_free, "_enqueue", lambda given: sizes.extend(len(one) for one in given if type(one) is set) or free(given)
     )
     sessions[0].execute("BEGIN")
     sessions[0].execute("INSERT INTO t SELECT generate_series(1, 9), 0")

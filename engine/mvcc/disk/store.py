@@ -128,10 +128,7 @@ class DiskStore(DiskRows):
 
     def _release_memory(self) -> None:
         """Drop the index entries that reads from before the move may have used."""
-        self.table.arm_lazy_frees()
-        for index in self.table._all_indexes():
-            index.adopt(index.new_entries(is_ordered=True))
-            index._gone, index._gone_in_bulk = {}, ()
+        self.table.drop_index_entries()
         self.table.sharing.clear()
         self._moved_at = None
         release_when_quiet()

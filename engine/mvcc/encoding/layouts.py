@@ -92,7 +92,7 @@ class Layouts:
         former = self._readers.columns
         unused = dict(enumerate(former))
         columns = [
-            _Column(constant) if at is None else unused.pop(at, None) or _Column(copied=former[at])
+            _Column(constant) if at is None else unused.pop(at) if at in unused else _Column(copied=former[at])
             for at, constant in zip(projection.positions, projection.constants, strict=True)
         ]
         return Layouts(store, [*self._readers.layouts, _present(store, columns)], columns)

@@ -39,7 +39,7 @@ from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.errors import Error, InternalError
 from exdbsql.schema.memory.allocator import release_when_quiet
 from exdbsql.schema.memory.gc_untracking import MANY, untrack_each
-from exdbsql.schema.memory.lazy_free import LARGE, Footprint
+from exdbsql.schema.memory.lazy_free import LARGE, Footprint, free_lazily
 
 _SAMPLED_ROWS: Final = 8
 
@@ -100,6 +100,9 @@ class MemoryStore(MemoryRows):
 
     def drop_caches(self) -> None:
         self._scans = None
+
+    def note_unordered_changes(self) -> None:
+        forget(self, self.table.changed_at)
 
     def footprint(self) -> Footprint:
         """Without a memory limit, a few rows stand for all."""
@@ -281,9 +284,11 @@ class MemoryStore(MemoryRows):
             if not is_futile and floor > self._swept_floor and self._credit >= len(self._chains):
                 self._sweep(floor)
             return False
-        self._chains, self.table.moves = {}, []
+        chains, self._chains, self.table.moves = self._chains, {}, []
         self._credit = 0
         if self._has_gone:
+            if len(chains) >= LARGE:
+                free_lazily(chains, *(index._gone for index in self.table.indexes.values()))
             for index in self.table.secondary_indexes() if self.table.retired else self.table.indexes.values():
                 if index._gone or index._gone_in_bulk:
                     index._gone, index._gone_in_bulk = {}, ()

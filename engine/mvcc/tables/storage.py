@@ -256,6 +256,10 @@ class Storage(Shortcuts, Protocol):
     def drop_caches(self) -> None:
         """Evict the caches."""
 
+    def note_unordered_changes(self) -> None:
+        """Discard the caches that follow commits, because rows were applied out of the order of their versions."""
+        return
+
     def check(self) -> None:
         """Raise InternalError if an index disagrees with the rows."""
 

@@ -78,6 +78,7 @@ class StoredTable:
         size_of_rows: their sum over some rows; 0 without a memory limit.
         size: their sum over the rows in memory.
         sharing: the pools of repeated values (:mod:`exdbsql.engine.mvcc.base.sharing`).
+        _derived: the tables that borrow or inherit its rows (:mod:`exdbsql.engine.mvcc.freeing`).
         _journals: record the changes for builds (:mod:`exdbsql.engine.mvcc.builds.journal`).
         reserved: what prepared commits have reserved.
         touched: replicated tables: (log position, origin node) of each key's last change, within certification history.
@@ -87,6 +88,7 @@ class StoredTable:
 
     __slots__ = (
         "__weakref__",
+        "_derived",
         "_journals",
         "apply",
         "changed_at",
@@ -138,6 +140,7 @@ class StoredTable:
         self.is_on_disk = False
         self.size = 0
         self._journals = Journals()
+        self._derived: set[weakref.ref[StoredTable]] = set()
         self.changed_at = version
         self.counts = RowCounts()
         self.inheritance: Inheritance | None = None
@@ -270,6 +273,13 @@ class StoredTable:
         for lazy_free in self.lazy_frees():
             lazy_free.arm()
 
+    def drop_index_entries(self) -> None:
+        """Drop the index entries in memory, after another store has replaced the one that read them."""
+        self.arm_lazy_frees()
+        for index in self._all_indexes():
+            index.adopt(index.new_entries(is_ordered=True))
+            index._gone, index._gone_in_bulk = {}, ()
+
     def lazy_frees(self) -> list[LazyFree]:
         """Those of its rows and indexes."""
         return [
@@ -288,7 +298,11 @@ class StoredTable:
         """See `Storage.inherit`."""
         self.place_beside(former := old.storage)
         self.inheritance = self.storage.inherit(former, without)
+        old._note_derived(self)
         return self.inheritance
+
+    def _note_derived(self, table: "StoredTable") -> None:
+        self._derived.add(weakref.ref(table, self._derived.discard))
 
     def follow(self, old: "StoredTable") -> None:
         """See `Storage.follow`."""

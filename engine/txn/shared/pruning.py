@@ -109,7 +109,7 @@ class Pruner:
         if store.storage.is_converting:
             self.converting[store] = None
         else:
-            self._database.hooks.on_discarded({earlier: footprint_of([store]).get(store.lazy_frees()[0], 0)})
+            self._database.hooks.on_discarded({earlier: footprint_of([store]).get(store.lazy_frees()[0], 0)}, ())
         if self.converting:
             self.unpruned[next(iter(self.converting))] = None
 

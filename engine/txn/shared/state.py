@@ -400,7 +400,7 @@ class Hooks:
     Attributes:
         has_other_writers: whether a long commit could delay another session or node.
         on_database_removed: called under the commit lock with the name of a dropped or renamed database.
-        on_discarded: called with rows and indexes that no new snapshot can read. It must not block.
+        on_discarded: called with storage and dropped tables that no new snapshot can read. It must not block.
         on_doubtful_rows: called with definitions and node-local rows, before DDL or a snapshot may discard these.
         after_schema_change: called under the commit lock, with the definitions that were replaced.
     """
@@ -409,7 +409,7 @@ class Hooks:
 
     def __init__(self) -> None:
         self.on_database_removed: Callable[[str], None] = lambda name: None
-        self.on_discarded: Callable[[Footprint], None] = lambda discarded: None
+        self.on_discarded: Callable[[Footprint, Iterable[StoredTable]], None] = lambda storage, tables: None
         self.on_doubtful_rows: Callable[[Dictionary, list[DoubtfulRows]], None] = lambda definitions, rows: None
         self.after_schema_change: Callable[[Definitions], None] = lambda before: None
         self.has_other_writers: Callable[[], bool] = bool

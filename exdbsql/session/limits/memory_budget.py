@@ -8,13 +8,16 @@ rows that it has lost, as far as the process has not shrunk by their size.
 """
 
 import logging
-from time import monotonic, thread_time
+from math import inf
+from time import monotonic
 from typing import Final
 
 from exdbsql.engine.txn.shared.state import EngineState
-from exdbsql.schema.memory.allocator import release_free_memory
+from exdbsql.schema.memory.allocator import TRIM, release_free_memory, release_when_quiet
 from exdbsql.schema.memory.caches import evict_caches
-from exdbsql.schema.memory.collector import collect_all
+from exdbsql.schema.memory.collector import COLLECTION, collect_all
+from exdbsql.schema.memory.housekeeping import run_if_due
+from exdbsql.schema.threads.jobs import IDLE, PROCESS_JOBS, Priority
 from exdbsql.session.limits.process_memory import IS_MEASURABLE, resident_bytes
 
 log = logging.getLogger("exdbsql.service")
@@ -33,11 +36,7 @@ _EXHAUSTED: Final = 0.95
 _MUCH_REUSABLE: Final = 0.1
 """While so much of the budget is free for reuse, INSERT needs more memory only while it runs."""
 
-_RELEASE_PAUSE_S: Final = 1.0
-_TRIM_PAUSE_S: Final = 0.05
-_PAUSE_PER_WORK: Final = 20
-"""Releasing memory stops all threads, so it may take only this part of the time."""
-
+_TRIM_PRIORITY: Final = Priority(20, inf)
 _WARNING_PAUSE_S: Final = 60.0
 
 
@@ -56,8 +55,9 @@ class MemoryBudget:
     def __init__(self, engine: EngineState, total_bytes: int) -> None:
         self.statement_bytes = total_bytes // 4
         self._engine, self._total_bytes, self._full_bytes = engine, total_bytes, int(total_bytes * _FULL)
-        self._release_at = self._trim_at = self._warn_at = 0.0
-        self._wants_release = self._has_much_reusable = False
+        self._collection, self._trim = PROCESS_JOBS.job(COLLECTION, IDLE), PROCESS_JOBS.job(TRIM, _TRIM_PRIORITY)
+        self._warn_at = 0.0
+        self._has_much_reusable = False
         self._room_for_rows = self._resident_with_room = 0
 
     def is_scarce(self, resident: int, command: str = "") -> bool:
@@ -67,23 +67,14 @@ class MemoryBudget:
 
     def release_soon(self) -> None:
         """Return the memory of a failing statement to the system, once the statement has freed it."""
-        if not self._wants_release:
-            self._wants_release, self._release_at = True, monotonic() + _RELEASE_PAUSE_S
+        release_when_quiet()
 
     def enforce(self) -> int:
         """Restrict the engine's writes according to the size of the process, and return that size."""
         engine, resident, now = self._engine, resident_bytes(), monotonic()
-        if (resident > self._full_bytes or self._wants_release) and now >= self._release_at:
-            self._wants_release, started = False, thread_time()
-            if resident > self._full_bytes:
-                engine.memory.forget_scans()
-                evict_caches()
-                collect_all(engine.created_at)  # a dropped table is part of reference cycles
-            release_free_memory()
-            resident = resident_bytes()
-            self._release_at = now + _RELEASE_PAUSE_S + (thread_time() - started) * _PAUSE_PER_WORK
-        elif resident > self._full_bytes and now >= self._trim_at:  # memory that is already free must refuse no write
-            self._trim(now)
+        if resident > self._full_bytes:
+            if not run_if_due(self._collection, self._collect):
+                run_if_due(self._trim, release_free_memory)  # Memory that is already free must refuse no write.
             resident = resident_bytes()
         reusable = self._reusable_bytes(resident)
         self._has_much_reusable = reusable > self._total_bytes * _MUCH_REUSABLE
@@ -104,14 +95,15 @@ class MemoryBudget:
 
     def tick(self) -> bool:
         """Return the free memory of a full node. `enforce` needs a session, which a node that catches up lacks."""
-        if IS_MEASURABLE and resident_bytes() > self._full_bytes and (now := monotonic()) >= self._trim_at:
-            self._trim(now)
+        if IS_MEASURABLE and resident_bytes() > self._full_bytes:
+            run_if_due(self._trim, release_free_memory)
         return False
 
-    def _trim(self, now: float) -> None:
-        started = thread_time()
+    def _collect(self) -> None:
+        self._engine.memory.forget_scans()
+        evict_caches()
+        collect_all(self._engine.created_at)  # Plans are reference cycles.
         release_free_memory()
-        self._trim_at = now + _TRIM_PAUSE_S + (thread_time() - started) * _PAUSE_PER_WORK
 
     def _reusable_bytes(self, resident: int) -> int:
         """Take a sample, and estimate the memory that removed rows have left free within the process."""

@@ -68,7 +68,7 @@ class TemporaryTables:
                 engine.pruner.unpruned.pop(store, None)
                 growth -= _sizes([store])
             engine.memory.used += growth
-        engine.hooks.on_discarded(footprint_of(stores))
+        engine.hooks.on_discarded(footprint_of(stores), stores)
 
 
 def _before_commit(transaction: Transaction) -> None:

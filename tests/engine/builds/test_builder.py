@@ -23,6 +23,7 @@ from exdbsql.schema.errors import Error
 from exdbsql.schema.memory import lazy_free
 from exdbsql.schema.threads import jobs
 from exdbsql.schema.threads.steps import run_steps
+from waiting import eventually
 
 COLUMNS = "id int, few int, many int, word text"
 TABLE = f"CREATE TABLE t ({COLUMNS}, PRIMARY KEY (id))"
@@ -274,9 +275,9 @@ def test_sorting_in_steps(size):
 def test_another_thread_frees_the_rows_of_a_large_table(monkeypatch):
     monkeypatch.setattr(lazy_free, "LARGE", 2)
     started, freed = [], []
-    monkeypatch.setattr(
-        lazy_free, "PROCESS", SimpleNamespace(start_bare=lambda _, work, *given: started.append((work, given)))
-    )
+    monkeypatch.setattr(lazy_free._job, "request", bool)
+    eventually(lambda: not lazy_free._job._running)
+    monkeypatch.setattr(lazy_free, "_queue", started)
 
     class Value:
         def __del__(self):
@@ -288,15 +289,14 @@ def test_another_thread_frees_the_rows_of_a_large_table(monkeypatch):
     store.storage.load({key: (Value(),) for key in range(3)})
     store.use(store.storage.beside(store))  # The collector would finalize the values before it frees them.
     assert not freed
-    ((function, arguments),) = started
-    function(*arguments)
+    run_steps(lazy_free._free_queued())
     assert len(freed) == 3
 
 
 def test_rows_that_a_table_has_adopted_are_freed_only_with_that_table(monkeypatch):
     monkeypatch.setattr(lazy_free, "LARGE", 2)
     started = []
-    monkeypatch.setattr(lazy_free, "PROCESS", SimpleNamespace(start_bare=lambda *call: started.extend(call[-1])))
+    monkeypatch.setattr(lazy_free, "_enqueue", started.extend)
     table = Dictionary().with_all(parse_ddl("CREATE TABLE t (v int)")).tables["t"]
     source, store = new_table(table, 0), new_table(table, 0)
     source.storage.load({key: (key,) for key in range(3)})

@@ -50,7 +50,7 @@ class Node:
     def assert_clean(self):
         self.engine.pruner.prune()
         self.exchange.free_garbage()
-        assert not (self.exchange._pending or self.exchange._garbage or self.engine.snapshots.holders)
+        assert not (self.exchange._pending or self.engine.snapshots.holders)
         for store in self.engine.tables.values():
             store.check()
             assert not (store.reserved.keys or store.reserved.values or store.reserved.relied or store.version_count())

@@ -1,12 +1,14 @@
 """Discarded rows and indexes are freed without a further statement, and without the collector's own runs."""
 
 import gc
-from weakref import WeakSet
+from weakref import WeakSet, ref
 
 import psycopg
 import pytest
 
+from exdbsql import ConflictError
 from exdbsql.database import reclaimer
+from exdbsql.engine.ddl import truncation
 from exdbsql.engine.ddl.definitions import adopt
 from exdbsql.engine.mvcc.tables.overlay import Overlay
 from exdbsql.schema.memory.lazy_free import LazyFree
@@ -35,6 +37,7 @@ def made(monkeypatch):
 
     monkeypatch.setattr(LazyFree, "__init__", record)
     monkeypatch.setattr(reclaimer, "WORTH_BYTES", 1000)
+    monkeypatch.setattr(reclaimer, "_POLL_S", 0.01)
     thresholds = gc.get_threshold()
     gc.set_threshold(0)
     yield found
@@ -201,9 +204,9 @@ def test_a_streamed_result_reads_a_dropped_table_to_its_end(database, client, ma
 
 
 def test_a_table_is_freed_when_its_last_reader_ends(database, made, monkeypatch):
-    monkeypatch.setattr(reclaimer, "_PAUSES_S", (0.0,))
+    monkeypatch.setattr(reclaimer, "_POLLS_BEFORE_COLLECTIONS", (0,))
     collected, collect = [], reclaimer.Reclaimer.collect
-    monkeypatch.setattr(reclaimer.Reclaimer, "collect", lambda self: collected.append(collect(self)))
+    monkeypatch.setattr(reclaimer.Reclaimer, "collect", lambda self: collect(self) and not collected.append(self))
     con = database.connect()
     con.autocommit = True
     load(con)
@@ -214,3 +217,113 @@ def test_a_table_is_freed_when_its_last_reader_ends(database, made, monkeypatch)
     del store
     reader.end()
     eventually(lambda: not strays(made, database))
+
+
+@pytest.fixture(params=["memory", pytest.param("disk", marks=pytest.mark.rocksdb)])
+def owner(request, database, monkeypatch):
+    """A connection with the loaded table, in a database that runs no collection."""
+    monkeypatch.setattr(reclaimer, "collect_all", lambda since: None)
+    monkeypatch.setattr(truncation, "FEW_ROWS", 1)
+    con = database.connect()
+    con.autocommit = True
+    con.execute(f"CREATE TABLE big {COLUMNS} WITH (storage = {request.param})")
+    con.execute("CREATE INDEX by_g ON big (g)")
+    con.execute(LOAD)
+    use(con)
+    return con
+
+
+def storage_of(database):
+    """Return a test of whether the table's present store and index entries have been freed."""
+    table = database.engine.table("big")
+    parts = [ref(one) for one in (table.storage, *table.lazy_frees())]
+    parts += [ref(table.storage._contents)] if table.is_on_disk else []
+    return lambda: all(part() is None for part in parts)
+
+
+@pytest.mark.parametrize("ddl", ["DROP TABLE big", "TRUNCATE big", "ALTER TABLE big ALTER g TYPE text"])
+def test_a_table_is_freed_without_a_collection(database, owner, ddl):
+    is_freed = storage_of(database)
+    owner.execute(ddl)
+    eventually(is_freed)
+
+
+def test_a_successor_keeps_what_it_has_inherited_from_a_freed_table(database, owner):
+    old = ref(database.engine.table("big").storage)
+    owner.execute("ALTER TABLE big ADD n int DEFAULT 2")
+    while database.engine.pruner.converting:
+        database.engine.begin().rollback()
+    eventually(lambda: old() is None)
+    assert owner.execute("SELECT sum(n) FROM big WHERE g = 0").fetchone() == (2 * (ROWS // 7),)
+    database.engine.table("big").check()
+
+
+def await_polls(monkeypatch):
+    polls, is_over = [], reclaimer._GracePeriod.is_over
+    monkeypatch.setattr(reclaimer._GracePeriod, "is_over", lambda self: polls.append(1) or is_over(self))
+    eventually(lambda: len(polls) > 1)
+
+
+def test_an_old_snapshot_and_its_import_keep_a_truncated_table(database, owner, monkeypatch):
+    is_freed, first, second = storage_of(database), database.connect(), database.connect()
+    (snapshot,) = first.execute("SELECT pg_export_snapshot()").fetchone()
+    owner.execute("TRUNCATE big")
+    await_polls(monkeypatch)
+    second.execute(f"SET TRANSACTION SNAPSHOT '{snapshot}'")
+    first.commit()
+    await_polls(monkeypatch)
+    assert second.execute("SELECT count(s) FROM big").fetchone() == (ROWS,)
+    second.commit()
+    eventually(is_freed)
+
+
+def test_an_open_cursor_keeps_a_dropped_table(database, owner, monkeypatch):
+    is_freed, reader = storage_of(database), database.connect()
+    reader.execute("SET TRANSACTION ISOLATION LEVEL READ COMMITTED")
+    reader.execute("DECLARE c CURSOR FOR SELECT id FROM big WHERE random() < 2")
+    reader.execute("FETCH 1 FROM c")
+    owner.execute("DROP TABLE big")
+    await_polls(monkeypatch)
+    assert len(reader.execute("FETCH ALL FROM c").fetchall()) == ROWS - 1
+    reader.rollback()
+    eventually(is_freed)
+
+
+def test_a_late_reader_never_takes_a_freed_table_for_an_empty_one(database, owner):
+    for index in ("(g, id)", "(s)", "USING gin ((ARRAY[id]))"):
+        owner.execute(f"CREATE INDEX ON big {index}")
+    queries = [
+        "SELECT s FROM big WHERE id = 1",
+        "SELECT s FROM big WHERE id IN (1, 2)",
+        "SELECT id FROM big WHERE s = 'row 1'",
+        "SELECT count(*) FROM big WHERE s = 'row 1'",
+        "SELECT s FROM big WHERE id > 5 ORDER BY id LIMIT 3",
+        "SELECT s FROM big WHERE g = 1 ORDER BY id LIMIT 3",
+        "SELECT b.s FROM big a JOIN big b ON b.id = a.g WHERE a.id = 1",
+        "SELECT s FROM big WHERE ARRAY[id] @> '{1}'",
+        "SELECT sum(g) FROM big",
+        "SELECT count(*) FROM big",
+    ]
+    assert all(owner.execute(sql).fetchall() for sql in queries * 3)
+    plans, is_freed = list(map(database.statements.prepare, queries)), storage_of(database)
+    owner.execute("DROP TABLE big")
+    eventually(is_freed)
+    late = database.engine.begin()
+    for plan in plans:
+        assert plan.read is None or plan.read(plan.literals, None, late.snapshot, (), late.given_values) is None
+        with pytest.raises(ConflictError):
+            plan.run(late, plan.literals)
+    late.end()
+
+
+@pytest.mark.parametrize("kind", ["LOCAL", "DISTRIBUTED"])
+def test_a_node_can_still_save_the_rows_of_its_own_dropped_table(nodes, kind):
+    con = nodes[0].connect()
+    con.autocommit = True
+    load(con, kind)
+    con.execute("CREATE TABLE shared AS SELECT * FROM big")
+    own, shared = map(nodes[0].engine.table, ("big", "shared"))
+    con.execute("DROP TABLE big, shared")
+    eventually(lambda: not shared.count())
+    with nodes[0].engine.commit_lock:
+        assert len(own.rows_at()) == ROWS

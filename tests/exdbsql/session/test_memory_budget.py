@@ -180,7 +180,7 @@ def test_the_watchdog_knows_the_command_that_removes_rows(database, monkeypatch)
 def test_a_full_node_reuses_the_memory_of_removed_rows(monkeypatch, samples, allowed):
     engine = SimpleNamespace(memory=SimpleNamespace(forget_scans=lambda: None))
     budget = memory_budget.MemoryBudget(engine, 1000 * MB)
-    budget._release_at = float("inf")
+    budget._collection._rest_until = float("inf")
     for resident, rows in samples:
         monkeypatch.setattr(memory_budget, "resident_bytes", lambda resident=resident: resident * MB)
         engine.memory.used = rows * MB
@@ -195,7 +195,7 @@ def test_free_memory_is_returned_between_two_collections(monkeypatch):
     monkeypatch.setattr(memory_budget, "resident_bytes", lambda: size[-1])
     monkeypatch.setattr(memory_budget, "release_free_memory", lambda: size.append(500 * MB))
     budget = memory_budget.MemoryBudget(engine, 1000 * MB)
-    budget._release_at = float("inf")
+    budget._collection._rest_until = float("inf")
     assert (budget.enforce(), engine.memory.allowed_growth) == (500 * MB, None)
 
 

@@ -23,7 +23,7 @@ def frozen_garbage():
 
 before = gc.get_threshold()
 collector.FIRST_SLOW_S = collector.POLL_S = 3600
-collector.SLOW_S = collector.PAUSE_PER_WORK = 0
+collector.SLOW_S = collector.REST_PER_WORK = 0
 early, began = Cycle(), time.monotonic()
 with collector.short_collections():
     time.sleep(0.05)
@@ -80,7 +80,7 @@ def test_a_burst_of_allocations_puts_off_a_collection_for_a_limited_time(monkeyp
     middle = []
     fake = Mock(get_threshold=lambda: (700, 10, 10), get_count=lambda: (0, 0, sum(middle)), collect=middle.clear)
     monkeypatch.setattr(collector, "gc", fake)
-    monkeypatch.setattr(collector, "PAUSE_PER_WORK", 0)
+    monkeypatch.setattr(collector, "REST_PER_WORK", 0)
     running, collected_at = collector.Collector(), []
     for poll in range(1, 2 * polls + 1):
         middle.append(growth)
