@@ -258,6 +258,11 @@ class ClusterNode:
         """Whether `listen()` runs."""
         return self._listener.is_listening
 
+    @property
+    def is_caller(self) -> bool:
+        """Whether the caller is the node's own work in its event loop. A client's fiber is not."""
+        return self._listener.is_current_thread
+
     def descriptors(self) -> list[int]:
         """The node's open sockets and polling descriptors."""
         return self._listener.descriptors()

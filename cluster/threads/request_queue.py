@@ -72,6 +72,21 @@ class Call:
         self._lock.release()
         return True
 
+    def settle_by(self, work: Callable[[], object]) -> None:
+        """Call a function, and pass its value or its exception to `outcome`."""
+        try:
+            self.settle((work(),))
+        except BaseException as error:  # noqa: BLE001 - `outcome` raises it
+            self.settle([error])
+
+    def outcome(self) -> Any:
+        """Wait for `settle_by`. Return the function's value, or raise its exception."""
+        self.wait()
+        result: Any = self.result
+        if type(result) is list:
+            raise result.pop()  # Its traceback refers to the call, which would make a cycle.
+        return result[0]
+
 
 class WakeupQueue:
     """Wakes sleeping threads one after another: each that wakes up wakes the next.

@@ -446,14 +446,13 @@ class Disk:
             yield 0
 
     def save(self, folder: Path) -> Inventory:
-        """Create a folder with a synced copy of all key spaces."""
+        """Create a folder with a copy of all key spaces. `sync_copy` makes it durable."""
         self.delete_released()
         with self.reserve.lent("copy", self._manifest_bytes()):
             self.rocks.save(folder)
         with self._lock:
             usage = [(number, one.keys, one.size, one.deletions) for number, one in self._usage.items()]
         try:
-            folder.chmod(0o700)
             return Inventory(next(self._numbers), usage, list_files(folder))
         except OSError as problem:
             raise disk_error(problem) from None

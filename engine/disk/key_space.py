@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.disk.range_cache import Batch
 from exdbsql.engine.disk.readable import Gap, around_gaps, readable
-from exdbsql.engine.disk.rocks import Cursor
+from exdbsql.engine.disk.rocks import FEW_KEYS, Cursor
 from exdbsql.schema.files.bad_sectors import Retries
 from exdbsql.schema.files.faults import is_unreadable
 from exdbsql.schema.threads.locks import new_lock
@@ -21,8 +21,7 @@ PREFIX_BYTES: Final = 5
 BATCH_KEYS: Final = 512
 _WRITTEN_AT_ONCE: Final = 2048
 """A write holds the GIL."""
-_FEW_KEYS: Final = 32
-"""A read of more keys releases the GIL."""
+_LONG_READ_KEYS: Final = 128
 
 
 def prefix_of(number: int) -> bytes:
@@ -81,14 +80,25 @@ class KeySpace:
 
     def get_many(self, keys: Sequence[bytes]) -> list[Any]:
         """Return the result of `get` for each key."""
-        if len(keys) > _FEW_KEYS:
-            with suppress(DiskError):  # `get` raises it or waits
-                if self._frozen:
-                    return self._get_nearby(keys)
-                values: list[Any] = self.disk.rocks.get(list(map(self._prefix.__add__, keys)))
-                if self._frozen is None:
+        try:
+            if self._frozen is None:
+                values = self.disk.rocks.get_many(list(map(self._prefix.__add__, keys))) if keys else []
+                if not self.is_frozen:
                     return values
+            elif len(keys) > FEW_KEYS:
+                return self._get_nearby(keys)
+        except DiskError:
+            pass  # `get` raises it or waits
         return list(map(self.get, keys))
+
+    def is_cold(self, key: bytes) -> bool:
+        """Whether a read of a key's newest value may wait for the disk."""
+        return self.disk.is_open and self.disk.failure is None and self.disk.rocks.is_cold(self._prefix + key)
+
+    def prefetch(self, keys: Sequence[bytes]) -> None:
+        """Have RocksDB cache the blocks of some keys."""
+        with suppress(DiskError):  # A read that needs the block raises it.
+            self.disk.rocks.get_many(list(map(self._prefix.__add__, keys)))
 
     def _get_nearby(self, keys: Sequence[bytes]) -> list[Any]:
         """Read one batch from the lowest key on, and seek only the keys beyond it. A frozen handle has no multi-get."""
@@ -106,13 +116,16 @@ class KeySpace:
         start, stop = self._prefix + start, self._end if stop is None else self._prefix + stop
         if start >= stop:
             return [], []
+        if count >= _LONG_READ_KEYS and self._frozen is None:
+            with suppress(DiskError):  # It may not need the failed block.
+                return self._read(start, stop, reverse, count, is_long=True)
         try:
             return self._read(start, stop, reverse, count)
         except DiskError as error:
             return self.disk.repeat(error, partial(self._read, start, stop, reverse, count))
 
-    def _read(self, start: bytes, stop: bytes, reverse: bool, count: int) -> Batch:
-        cursor = self._frozen or self.disk.rocks.cursor(start, stop)
+    def _read(self, start: bytes, stop: bytes, reverse: bool, count: int, is_long: bool = False) -> Batch:
+        cursor = self._frozen or self.disk.rocks.cursor(start, stop, is_long)
         return (self._frozen or cursor).read(start, stop, reverse, count, PREFIX_BYTES)
 
     def read_cached(self, start: bytes, stop: bytes, reverse: bool, count: int) -> Batch:
@@ -130,7 +143,8 @@ class KeySpace:
 
     def _read_newest(self, start: bytes, stop: bytes, reverse: bool, count: int) -> Batch:
         start, stop = self._prefix + start, self._prefix + stop
-        return self.disk.rocks.cursor(start, stop).read(start, stop, reverse, count, PREFIX_BYTES)
+        cursor = self.disk.rocks.cursor(start, stop, count >= _LONG_READ_KEYS)
+        return cursor.read(start, stop, reverse, count, PREFIX_BYTES)
 
     def batches(self, start: bytes = b"", stop: bytes | None = None, count: int = BATCH_KEYS) -> Iterator[Batch]:
         """Yield a range in ascending batches. Unless the handle is frozen, each sees the writes before it."""

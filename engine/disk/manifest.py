@@ -10,8 +10,6 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Final
 
-from exdbsql.schema.files.disk_sync import sync_file, sync_folder
-
 _NAME: Final = "MANIFEST-000001"
 _LOG_NUMBER, _NEXT_FILE, _LAST_SEQUENCE, _NEW_FILE = 2, 3, 4, 100
 """The tags of a version edit."""
@@ -30,13 +28,9 @@ SEQUENCES: Final = "SEQUENCES"
 
 
 def write_sequences(folder: Path, sequences: Mapping[str, int]) -> None:
-    """Write and sync `SEQUENCES`, if any file has a number."""
+    """Write `SEQUENCES`, if any file has a number."""
     if known := {name: number for name, number in sequences.items() if number}:
-        with (folder / SEQUENCES).open("wb") as file:
-            file.write(zlib.compress(json.dumps(known).encode()))  # for its checksum
-            file.flush()
-            sync_file(file.fileno())
-        sync_folder(folder)
+        (folder / SEQUENCES).write_bytes(zlib.compress(json.dumps(known).encode()))  # for its checksum
 
 
 def read_sequences(folder: Path) -> dict[str, int] | None:

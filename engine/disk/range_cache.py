@@ -127,6 +127,11 @@ class RangeCache:
             self._account(number, ranges, size)
         return batch
 
+    def covers(self, number: int, bound: bytes, reverse: bool) -> bool:
+        """Whether a read from a bound begins in a cached range. This needs no lock."""
+        ranges = self._spaces.get(number)
+        return ranges is not None and (bisect_left if reverse else bisect_right)(ranges.edges, bound) % 2 == 1
+
     def write(self, number: int, pairs: Iterable[tuple[bytes, bytes | None]]) -> None:
         """Repeat a write that the disk has taken."""
         if ranges := self._spaces.get(number):

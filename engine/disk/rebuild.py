@@ -68,7 +68,7 @@ class _Copy:
     def add(self, source: Rocks, keys: list[bytes]) -> None:
         """Read the values again, because a write may have changed them."""
         with self._lock:
-            self._target.write(b"", list(zip(keys, source.get(keys), strict=True)))
+            self._target.write(b"", list(zip(keys, source.get_many(keys), strict=True)))
 
     def finish(self) -> None:
         with self._lock:

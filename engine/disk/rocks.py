@@ -1,8 +1,10 @@
-"""The calls into RocksDB. They avoid three traps of its binding, rocksdict:
+"""The calls into RocksDB. They avoid these traps of its binding, rocksdict:
 
 - Its Python iterators end silently at a damaged block. Only the raw iterator has a status.
 - The iterators of its snapshots see later writes. A raw iterator never does, so it serves as the snapshot.
 - A write holds the GIL, also while RocksDB delays it. Writes therefore refuse the delay and sleep in Python.
+- Among its reads, only a multi-get releases the GIL. A read by key therefore tries the cache, and then uses that.
+- Its checkpoint holds the GIL during several syncs. `Rocks.save` therefore makes the copy itself.
 """
 
 import os
@@ -10,20 +12,23 @@ import re
 import shutil
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, suppress
+from functools import partial
 from math import inf
 from operator import methodcaller
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from threading import get_ident
 from time import monotonic, sleep
 from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.disk import forks
 from exdbsql.engine.disk.binding import HAS_ROCKSDB
+from exdbsql.engine.disk.cold_reads import read_cold
 from exdbsql.engine.disk.damage import DamagedFiles, table_file_in
 from exdbsql.engine.disk.errors import DiskError, disk_error, is_damage
 from exdbsql.engine.disk.manifest import Listed, write_manifest, write_sequences
 from exdbsql.engine.disk.memtables import Memtables
-from exdbsql.engine.disk.saved_files import TABLE_FILE, link_file, restore_files
+from exdbsql.engine.disk.saved_files import TABLE_FILE, copy_files, link_file, restore_files
 from exdbsql.schema.files.faults import DAMAGE, Fault, classify
 from exdbsql.schema.sqlstate import IO_ERROR
 from exdbsql.schema.threads.locks import new_lock, new_reentrant_lock
@@ -35,10 +40,14 @@ BATCH_BYTES: Final = 1 << 20
 """A read ends once its values have this size."""
 
 BEYOND_KEYS: Final = b"\xff" * 8
+BLOCK_BYTES: Final = 4096
+
+FEW_KEYS: Final = 32
+"""For more keys, a multi-get costs less than trying the cache."""
 
 _FORMAT_VERSION: Final = 6
 """With the checksum and the compression, it keeps the files readable by an older RocksDB if the defaults change."""
-_BLOCK_BYTES: Final = 4096
+_READAHEAD_BYTES: Final = 128 << 10
 _INDEX_RESTART_KEYS: Final = 16
 """So many keys of a block index share their prefix. The index of a file is in memory while the file is written."""
 _FILE_BYTES: Final = 32 << 20
@@ -67,6 +76,8 @@ _LISTED_FILE: Final = re.compile(r"^ (\d+):\d+\[(\d+) \.\. (\d+)\]", re.MULTILIN
 _BACKGROUND_ERROR: Final = re.compile(r"background (?:compaction|flush) error: (.*?),? ?Accumulated .* counts: (\d+)\n")
 _STALL: Final = "Write stall"
 _DELAY_S: Final = 0.002
+_LAST_READS_S: Final = 5.0
+_COPY_AGAIN_S: Final = 0.02
 LONGEST_DELAY_S: Final = 60.0
 """Applies only after a failed flush or compaction, when the delay may never end."""
 
@@ -100,7 +111,7 @@ def _options(memory_bytes: int, base: "rocksdict.Options | None" = None) -> "roc
     table.set_format_version(_FORMAT_VERSION)
     table.set_checksum_type(rocksdict.ChecksumType.xxh3())
     table.set_block_cache(rocksdict.Cache(memory_bytes // 2))
-    table.set_block_size(_BLOCK_BYTES)
+    table.set_block_size(BLOCK_BYTES)
     table.set_bloom_filter(_BLOOM_BITS, False)
     table.set_index_type(rocksdict.BlockBasedIndexType.two_level_index_search())
     table.set_index_block_restart_interval(_INDEX_RESTART_KEYS)
@@ -132,11 +143,18 @@ class Cursor:
     __slots__ = ("__weakref__", "_bounds", "_error", "_iterator", "_lock")
 
     def __init__(
-        self, database: Any, start: bytes, stop: bytes, error: Callable[[Exception, bytes], Exception]
+        self,
+        database: Any,
+        start: bytes,
+        stop: bytes,
+        error: Callable[[Exception, bytes], Exception],
+        is_long: bool = False,
     ) -> None:
         options = rocksdict.ReadOptions()
         options.set_iterate_lower_bound(start)
         options.set_iterate_upper_bound(stop)
+        if is_long:
+            options.set_readahead_size(_READAHEAD_BYTES)
         self._bounds = start, stop  # RocksDB points into these objects.
         self._iterator, self._error = database.iter(options), error
         self._lock = new_lock()
@@ -185,7 +203,7 @@ class Cursor:
 class Rocks:
     """An open RocksDB database without a log of its own. Thread-safe."""
 
-    is_running = False
+    is_running = _is_stopped = False
     has_failed = False
     """RocksDB refuses all writes, as after a failed sync of its manifest. Only a rebuild or a recovery helps."""
     after_write: "Callable[[Callable[[Rocks], object]], None] | None" = None
@@ -215,22 +233,53 @@ class Rocks:
         self.is_running = not is_read_only
         self.memtables = Memtables(self._database, folder, memtable_bytes(memory_bytes))
         self._untested_bytes = 0
+        self._readers: set[int] = set()
         self._saving = new_reentrant_lock()
         self._delayed_since = 0.0
         writing: Any = rocksdict.WriteOptions()
         writing.disable_wal = writing.no_slowdown = True
         self._writing = writing
 
-    def get(self, key: bytes | list[bytes]) -> Any:
-        """Return the value of a key or None, or a list of these. Only the read of a list releases the GIL."""
-        try:
-            return self._database.get(key)
-        except Exception as problem:  # noqa: BLE001  # as in `Cursor.read`
-            raise self.error(problem, key if isinstance(key, bytes) else key[0]) from None
+    def get(self, key: bytes) -> bytes | None:
+        """Return the value of a key, or None."""
+        may_exist, value = self._database.key_may_exist(key, True)
+        # RocksDB can report an empty value if it has not cached the index block.
+        found: bytes | None = value or (self._read([key])[0] if may_exist else None)
+        return found
 
-    def cursor(self, start: bytes, stop: bytes) -> Cursor:
-        """Return a cursor for a range."""
-        return Cursor(self._database, start, stop, self.error)
+    def get_many(self, keys: list[bytes]) -> list[Any]:
+        """Return the result of `get` for each key."""
+        values = []
+        for key in keys if len(keys) <= FEW_KEYS else ():
+            may_exist, value = self._database.key_may_exist(key, True)
+            if may_exist and not value:
+                break
+            values.append(value)
+        return values + self._read(keys[len(values) :]) if len(values) < len(keys) else values
+
+    def is_cold(self, key: bytes) -> bool:
+        """Whether a read of a key may wait for the disk."""
+        may_exist, value = self._database.key_may_exist(key, True)
+        return bool(may_exist and not value)
+
+    def _read(self, keys: list[bytes]) -> list[Any]:
+        try:
+            values: list[Any] = read_cold(partial(self._multi_get, keys))
+        except Exception as problem:  # noqa: BLE001  # as in `Cursor.read`
+            raise self.error(problem, keys[0]) from None
+        return values
+
+    def _multi_get(self, keys: list[bytes]) -> Any:
+        thread = get_ident()
+        try:
+            self._readers.add(thread)
+            return list(map(self._database.get, keys)) if self._is_stopped else self._database.get(keys)
+        finally:
+            self._readers.discard(thread)
+
+    def cursor(self, start: bytes, stop: bytes, is_long: bool = False) -> Cursor:
+        """Return a cursor for a range. A long one reads many blocks at once, so a bad sector among them fails it."""
+        return Cursor(self._database, start, stop, self.error, is_long)
 
     @contextmanager
     def view(self, start: bytes, stop: bytes, includes: Callable[[str], bool]) -> Iterator[Cursor]:
@@ -404,13 +453,42 @@ class Rocks:
         self.memtables.flush()
 
     def save(self, folder: Path) -> None:
-        """Create a folder with a synced copy of the database, by hard links where possible."""
-        with self._saving:  # RocksDB would wait for the flush of a later write, and hold the GIL meanwhile.
-            self.flush()
-            _call(rocksdict.Checkpoint(self._database).create_checkpoint, str(folder))
-        if (sequences := _listed_in(folder)) is None:
-            raise self.error(Exception(f"Corruption: the manifest in {self.folder} does not list the current files"))
-        _call(write_sequences, folder, sequences)
+        """Create a folder with a copy of the database, by hard links where possible. `sync_copy` makes it durable."""
+        unfinished = folder.with_name(f"{folder.name}.tmp")
+        shutil.rmtree(unfinished, ignore_errors=True)
+        _call(unfinished.mkdir, 0o700)
+        try:
+            with self._saving:
+                self.flush()
+                sequences = self._copy_to(unfinished)
+            _call(write_sequences, unfinished, sequences)
+            _call(os.rename, unfinished, folder)
+        finally:
+            shutil.rmtree(unfinished, ignore_errors=True)
+
+    def _copy_to(self, folder: Path) -> dict[str, int]:
+        """Copy the current files and a manifest that lists exactly these. Return their `_sequences`.
+
+        A compaction writes the manifest before it changes the current files, and then deletes the former ones. A
+        mismatch thus proves damage only if no compaction has run.
+        """
+        end = monotonic() + LONGEST_DELAY_S
+        while True:
+            version = self.figure("current-super-version-number")
+            try:
+                _call(copy_files, self.folder, [file.name for file in self.files()], folder)
+                if (sequences := _listed_in(folder)) is not None:
+                    return sequences
+                problem = Exception(f"Corruption: the manifest in {self.folder} does not list the current files")
+            except DiskError as error:
+                if not is_damage(error):
+                    raise
+                problem = error
+            if not self.figure("num-running-compactions") and self.figure("current-super-version-number") == version:
+                raise self.error(problem)
+            if monotonic() > end:
+                raise disk_error(OSError("a compaction has prevented their copy"))
+            sleep(_COPY_AGAIN_S)
 
     def files(self) -> list[TableFile]:
         """Return the current table files."""
@@ -424,7 +502,13 @@ class Rocks:
         return _call(self._database.property_int_value, f"rocksdb.{name}") or 0
 
     def stop(self) -> None:
-        """End the background work. The files close with the last reference to this object and its cursors."""
+        """End the background work. The files close with the last reference to this object and its cursors.
+
+        A multi-get that returns while the interpreter ends aborts the process. Later reads therefore keep the GIL.
+        """
+        self._is_stopped, end = True, monotonic() + _LAST_READS_S
+        while self._readers - {get_ident()} and monotonic() < end:
+            sleep(_DELAY_S)
         self.memtables.stop()
         self._database.cancel_all_background(True)
         self.is_running = False
@@ -466,7 +550,7 @@ def _sequences(database: Any) -> dict[str, int]:
 
 
 def _listed_in(copy: Path) -> dict[str, int] | None:
-    """Return `_sequences`, or None for a damaged manifest. RocksDB copies that unchecked, and it may give an earlier state."""
+    """Return `_sequences`, or None for a damaged manifest. RocksDB may take that for an earlier state."""
     try:
         listed = _sequences(_read_only(copy))
     except DiskError as error:

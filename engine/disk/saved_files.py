@@ -5,14 +5,17 @@ earlier state. The inventory therefore has the size of every file, and the check
 """
 
 import os
+import re
 import shutil
 import zlib
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Final, NamedTuple
 
 from exdbsql.engine.disk.errors import damaged
+from exdbsql.engine.disk.manifest import SEQUENCES
+from exdbsql.schema.files.disk_sync import sync_file, sync_folder
 from exdbsql.schema.files.faults import DAMAGE, classify
 from exdbsql.schema.files.uncached_reads import open_uncached
 
@@ -33,6 +36,36 @@ class Inventory(NamedTuple):
     next_space: int
     usage: Sequence[tuple[int, int, int, int]]
     files: Files
+
+
+def copy_files(working: Path, names: Collection[str], target: Path) -> None:
+    """Give a folder exactly these table files, and the manifest. It keeps the table files of an earlier attempt."""
+    for name in set(os.listdir(target)).difference(names):
+        (target / name).unlink()
+    with reading(working / "CURRENT"):
+        current = (working / "CURRENT").read_bytes()
+    if not re.fullmatch(rb"MANIFEST-\d+\n", current):
+        raise damaged(f"{working / 'CURRENT'} names no manifest")
+    with reading(manifest := working / current.decode().strip()):
+        edits = manifest.read_bytes()
+    (target / manifest.name).write_bytes(edits)
+    (target / "CURRENT").write_bytes(current)
+    for name in names:
+        if not ((target / name).exists() or link_file(working / name, target / name, False)):
+            shutil.copyfile(working / name, target / name)
+            _sync(target / name)
+
+
+def sync_copy(folder: Path) -> None:
+    """Make a result of `copy_files` durable. Its table files are synced already."""
+    for file in [*folder.glob("MANIFEST-*"), folder / "CURRENT", *folder.glob(SEQUENCES)]:
+        _sync(file)
+    sync_folder(folder)
+
+
+def _sync(file: Path) -> None:
+    with file.open("r+b") as opened:
+        sync_file(opened.fileno())
 
 
 def list_files(folder: Path) -> Files:

@@ -5,7 +5,7 @@ Recovery opens the copy and replays the log, so its time does not depend on the 
 """
 
 from collections.abc import Collection, Generator
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from pathlib import Path
 from secrets import token_hex
 from tempfile import gettempdir
@@ -14,7 +14,8 @@ from exdbsql.engine.database import Database
 from exdbsql.engine.ddl.definitions import adopt
 from exdbsql.engine.disk.binding import HAS_ROCKSDB
 from exdbsql.engine.disk.disk import Disk
-from exdbsql.engine.disk.saved_files import Inventory
+from exdbsql.engine.disk.errors import DiskError
+from exdbsql.engine.disk.saved_files import Inventory, sync_copy
 from exdbsql.engine.durability.image import image
 from exdbsql.engine.log.wal import WORKING_TABLES, CheckpointFile, LogReader, WriteAheadLog
 from exdbsql.schema.model.dictionary import Dictionary
@@ -68,12 +69,15 @@ def capture(
 ) -> tuple[CheckpointFile, Generator[bytes, None, None]]:
     """Begin a checkpoint under the commit lock. Return its file and its `image`, which explains the arguments."""
     database.await_saved_drops(database.unsaved_drops)
+    if saved is not None and database.disk.is_open:
+        with suppress(DiskError):  # `save` reports it.
+            database.disk.rocks.memtables.begin_flush()  # Its syncs overlap those of the log.
     with ExitStack() as undo:
         file = log.begin_segment()
         undo.callback(file.abandon)
         records = image(database, kinds, by_column=by_column, saved=saved)
         undo.callback(records.close)
         if saved is not None and database.disk.has_spaces:
-            file.add_table_files(lambda folder: pack(list(database.disk.save(folder))))
+            file.add_table_files(lambda folder: pack(list(database.disk.save(folder))), sync_copy)
         undo.pop_all()
     return file, records

@@ -683,10 +683,10 @@ class CheckpointFile:
         owner = self._owner
         return owner.make_room(owner.unfinished_bytes // 16, True) or owner.make_room(0, True)
 
-    def add_table_files(self, save: Callable[[Path], bytes]) -> None:
-        """Before the first record, let `save` create a synced folder and return its inventory."""
+    def add_table_files(self, save: Callable[[Path], bytes], sync: Callable[[Path], None]) -> None:
+        """Before the first record, let `save` create a folder and return its inventory. `finish` calls `sync`."""
         folder = self._path.with_suffix(_TABLES)
-        self.table_files = folder, save(folder)
+        self.table_files, self._sync_table_files = (folder, save(folder)), sync
         self._header = HEADER.pack(MAGIC, _WITH_TABLE_FILES[self._owner.format_version])
         self.write(self.table_files[1])
 
@@ -721,6 +721,7 @@ class CheckpointFile:
                 sync_file(self._file.fileno())
                 self._file.close()
                 if self.table_files is not None:
+                    self._sync_table_files(self.table_files[0])
                     sync_folder(self._path.parent)  # the name of the folder must be durable first
                 self._aside.rename(self._path)
             self._owner.table_files, self._owner.unfinished_bytes = self.table_files, 0

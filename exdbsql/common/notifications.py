@@ -139,12 +139,14 @@ class NotificationBroker:
 
     def commit_locally(self, sent: Sent, commit: Callable[[], None], flush: Callable[[], None]) -> None:
         """Commit without a replicated log, and deliver in commit order. A flush covers all earlier commits."""
-        with self._lock:
+        from exdbsql.cluster.threads.fibers import holding  # A client does not load fibers.
+
+        with holding(self._lock):  # A commit can wait for the disk.
             commit()
             number = next(self._numbers)
             self._unflushed.append((number, sent))
         flush()
-        with self._lock:
+        with holding(self._lock):
             while self._unflushed and self._unflushed[0][0] <= number:
                 _, flushed = self._unflushed.popleft()
                 self.deliver(flushed)

@@ -10,7 +10,7 @@ The switch to a pool thread and back costs more than a small statement. These th
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, TypeVar
 
 from exdbsql.cluster.threads import fibers
 from exdbsql.cluster.threads.request_queue import Call
@@ -39,7 +39,7 @@ _KEPT_UTILITIES: Final = 32
 
 
 class Pools:
-    """The threads that all connections share: `workers` for statements, and `callers` to wait for other nodes."""
+    """The threads that all connections share: `workers` for statements, and `callers` to wait for nodes and disks."""
 
     def __init__(self, workers: int, callers: int, supervisor: Supervisor) -> None:
         self.statements = Workers(workers, "statement", supervisor)
@@ -171,18 +171,15 @@ class Executor:
 
         def execute() -> None:
             commit_ids.current.set(commit_id)
-            try:
-                call.settle((work() if may_wait else pools.time_slices.run(self._task, work),))
-            except BaseException as error:  # noqa: BLE001 - the fiber raises it
-                call.settle([error])
+            call.settle_by(work if may_wait else partial(pools.time_slices.run, self._task, work))
 
         self.is_in_pool = True
         pools.run_later(execute, may_wait=may_wait)
-        call.wait()
-        self.is_in_pool = False
-        if isinstance(call.result, list):
-            raise call.result.pop()  # its traceback refers to the call, which would make a cycle
-        return cast(tuple[T], call.result)[0]
+        try:
+            result: T = call.outcome()
+            return result
+        finally:
+            self.is_in_pool = False
 
 
 def _run_and_finish(

@@ -26,6 +26,8 @@ from exdbsql.cluster.threads.event_loop import EventLoop
 from exdbsql.cluster.threads.fibers import Fibers
 from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.database.database import Database
+from exdbsql.engine.disk.cold_reads import delegate_cold_reads
+from exdbsql.scheduling.disk_waits import DiskWaits
 from exdbsql.scheduling.executors import SHARE, Executor, Pools
 from exdbsql.scheduling.idle_timeout import IdleTimeout
 from exdbsql.schema import sqlstate as states
@@ -70,6 +72,7 @@ class Scheduler:
         self.loop = EventLoop()
         self.selector = self.loop.selector
         self.fibers = Fibers(self.loop)
+        self.in_loop(delegate_cold_reads, DiskWaits(database, pools.calls).run)
 
     def in_loop(self, callback: Callable[..., None], *arguments: Any) -> None:
         """Schedule a function on the event loop from any thread."""

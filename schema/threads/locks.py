@@ -43,6 +43,27 @@ class _GuardedLock:
     __exit__ = _ExitMethod(attrgetter("_exit"))
 
 
+class OwnedLock(_GuardedLock):
+    """Another handle of a lock. It records which thread has last entered it."""
+
+    __slots__ = ("_owner",)
+
+    def __init__(self, lock: Any) -> None:
+        super().__init__(lock)
+        self._owner = 0
+
+    def __enter__(self) -> None:
+        thread = threading.get_ident()
+        for _ in self._acquisitions:
+            self._owner = thread
+            return
+
+    @property
+    def may_be_owned(self) -> bool:
+        """Whether the calling thread is in its ``with`` block. It is also true until the next holder is recorded."""
+        return self._owner == threading.get_ident() and bool(self.locked())
+
+
 def new_lock(*, is_native: bool = False) -> threading.Lock:
     """Create a replacement for ``threading.Lock()``. A native lock ignores gevent's patch."""
     lock: threading.Lock = unpatched("_thread", "allocate_lock")() if is_native else threading.Lock()

@@ -59,6 +59,13 @@ def encode_key(value: Any) -> bytes:
     return _ENCODERS[type(value)](value)
 
 
+def leading_integer(encoded: bytes) -> int | None:
+    """Return the integer part of the first value, or None unless that is a number from 0 to below 10 ** 38."""
+    if not b"\x80" <= encoded < b"\x91":
+        return None
+    return int.from_bytes(encoded[1 : encoded[0] - 0x7F]) // 2
+
+
 def _integer(value: int) -> bytes:
     if abs(value) >= _SHORT_LIMIT:
         return _decimal(integer_to_numeric(value))

@@ -1,7 +1,7 @@
 """Records what a program does to a directory tree, in the model of crash_states.py, and injects faults.
 
 The tree is scanned around each intercepted call, so writes through file objects are recorded too.
-RocksDB's calls cannot be intercepted. Its working folder is left out, and a saved copy counts as synced, but not its name.
+RocksDB's calls cannot be intercepted. Its working folder is left out, and the contents of its table files count as synced.
 """
 
 import errno
@@ -124,13 +124,11 @@ class Recorder:
             if (identity := _identity(name, descriptor)) not in self._numbers:
                 self._hold(name, len(self._inodes), descriptor)
             now[name] = self._numbers[identity]
-            self._scan(now[name], is_synced or name.endswith(".tables"))
+            self._scan(now[name], name.endswith(".sst"))
         for name, child in (before | now).items():
             if before.get(name) != now.get(name):
                 changes.setdefault(child, {})[name] = now.get(name)
-        self._inodes[number] = (
-            Directory(now) if is_synced else Directory(inode.durable, (*inode.changes, *changes.values()))
-        )
+        self._inodes[number] = Directory(inode.durable, (*inode.changes, *changes.values()))
 
 
 def _early_padding(end, _):

@@ -120,6 +120,9 @@ def test_power_cut_with_tables_on_disk(tmp_path, checker, monkeypatch):
     monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings("disk", cache=1 << 20))
     checker.check(lifetime(tmp_path / "disk").points)
     assert checker.states > 100
+    for site in "_sync: sync file", "sync_copy: sync directory":
+        with pytest.raises(AssertionError, match="power cut"):
+            checker.check(lifetime(write_state((), tmp_path / "disk"), omit=site).points)
 
 
 @pytest.mark.slow

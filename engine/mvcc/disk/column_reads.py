@@ -9,6 +9,7 @@ from exdbsql.engine.disk.range_cache import is_last
 from exdbsql.engine.mvcc.disk.column_cache import ENTRIES, Bounds, first_part
 from exdbsql.engine.mvcc.disk.contents import Contents
 from exdbsql.engine.mvcc.disk.entry_values import EntryValues
+from exdbsql.engine.mvcc.disk.read_ahead import read_ahead
 from exdbsql.engine.mvcc.encoding.entry_keys import END
 from exdbsql.engine.mvcc.encoding.layouts import StoredColumns
 from exdbsql.engine.mvcc.tables.index import Index
@@ -37,6 +38,8 @@ def read_columns(
             first, end = bisect_left(entries, part[0]), bisect_left(entries, part[1])
         return {at: (chunks[at][0], unpacked(chunks[at][1])[first:end]) for at in positions}, end - first, part
     size = segment.count + 1 if segment else contents.batch_rows
+    if index is None:
+        read_ahead(contents, part, reverse, size)
     entries, values = batch = space.read(*part, reverse, size)
     is_kept = bool(segment) or part == bounds or len(entries) >= _FEWEST_ENTRIES
     if not is_last(batch, size):

@@ -56,6 +56,7 @@ class Contents:
         spaces: the entries of each secondary index.
         entry_values: the readers of the entries of an index, and of its stored keys.
         encode: returns the stored form of a key.
+        has_integer_keys: whether the key is one integer or a row ID.
         past: the earlier generations that snapshots may need, oldest first.
         changes: the changed keys that the row versions of these generations and of this one lack.
         begin: the first version that it serves.
@@ -70,7 +71,9 @@ class Contents:
         self.spaces: WeakKeyDictionary[Index, KeySpace] = WeakKeyDictionary()
         self.entry_values: WeakKeyDictionary[Index, tuple[EntryValues, EntryValues]] = WeakKeyDictionary()
         self.layouts = Layouts(store)
-        self.encode = encode_parts if len(store.definition.key_positions) > 1 else encode_key
+        key_types = [store.definition.columns[at].type for at in store.definition.key_positions]
+        self.encode = encode_parts if len(key_types) > 1 else encode_key
+        self.has_integer_keys = len(key_types) <= 1 and all(one.is_integer for one in key_types)
         self.versions, self.cache, self.sample = OldVersions(), CachedRows(disk), KeySample()
         self.past: list[Generation] = []
         self.changes: list[ChangedKeys | BulkKeys] = []

@@ -8,11 +8,13 @@ removed versions are first added to `Contents.changes`. A reader takes these ste
 """
 
 from collections.abc import Collection, Iterable, Mapping
+from contextlib import suppress
 from itertools import chain
 from typing import TYPE_CHECKING, NamedTuple
 
+from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.mvcc.base.snapshots import Readers
-from exdbsql.engine.mvcc.base.versions import Key
+from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.disk.changed_keys import BulkKeys, ChangedKeys
 from exdbsql.engine.mvcc.disk.pinned_rows import PinnedRows
 from exdbsql.engine.mvcc.tables.storage import LISTED_KEYS, NEWEST
@@ -50,6 +52,20 @@ def changed_keys(newest: "Contents", snapshot: int, among: Collection[Key] | Non
     listed.update(dict.fromkeys(key for one in changes for key in one.keys_since(snapshot)))
     stored: Iterable[Key] = chain(PinnedRows(replaced, NEWEST, {}), PinnedRows(newest, NEWEST, {})) if replaced else ()
     return list(dict.fromkeys(chain(listed, filter(has_changed, stored))))
+
+
+def get_earlier(newest: "Contents", earlier: "Contents", key: Key, snapshot: int) -> Row | None:
+    """Return the last row of a key in the `earlier` generation, which serves a snapshot.
+
+    A frozen key space waits for the disk with the GIL, so an unchanged row comes from the newest generation.
+    """
+    is_cached = earlier.encode(key) in earlier.cache.young
+    if not (is_cached or any(one.is_replaced and one.end > snapshot for one in newest.past)):
+        with suppress(DiskError):  # The earlier files may be sound.
+            row = newest.get(key)
+            if not changed_keys(newest, snapshot, (key,)):
+                return row
+    return earlier.get(key)
 
 
 def has_bulk_change_after(newest: "Contents", snapshot: int) -> bool:

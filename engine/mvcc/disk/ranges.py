@@ -12,6 +12,7 @@ from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.disk.column_cache import ENTRIES
 from exdbsql.engine.mvcc.disk.column_reads import from_entries, read_columns
 from exdbsql.engine.mvcc.disk.contents import Contents
+from exdbsql.engine.mvcc.disk.read_ahead import read_ahead
 from exdbsql.engine.mvcc.encoding.layouts import Columns
 from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.shortcuts import FilteredColumns
@@ -117,6 +118,8 @@ def _by_rows(
     space, is_cached = contents.rows if index is None else contents.space_of(index), True
     if size > 1 and size >= (most := contents.batch_rows):
         size, is_cached = most, index is not None or contents.is_small
+    if index is None and not (is_cached and contents.disk.ranges.covers(space.number, bounds[reverse], reverse)):
+        read_ahead(contents, bounds, reverse, size)
     writes = contents.cache.writes
     entries, values = batch = (space.read_cached if is_cached else space.read)(bounds[0], bounds[1], reverse, size)
     rest = None if is_last(batch, size) else beyond(entries[-1], reverse)

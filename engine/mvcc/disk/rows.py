@@ -6,6 +6,7 @@ from typing import Any
 from weakref import ref
 
 from exdbsql.engine.disk.disk import Disk
+from exdbsql.engine.disk.rocks import FEW_KEYS
 from exdbsql.engine.mvcc.base.versions import Key, Row, row_at
 from exdbsql.engine.mvcc.disk import generations
 from exdbsql.engine.mvcc.disk.contents import Contents
@@ -45,12 +46,14 @@ class DiskRows(Storage):
             index.bucket_of = _Buckets(index).get
 
     def get(self, key: Key, snapshot: int) -> Row | None:
-        contents = self._contents.at(snapshot)
-        row = contents.get(key)
+        contents = (newest := self._contents).at(snapshot)
+        row = contents.get(key) if contents is newest else generations.get_earlier(newest, contents, key, snapshot)
         return row_at(key, contents.versions.chains.get(key), row, snapshot)
 
     def get_many(self, keys: Collection[Key], snapshot: int = NEWEST) -> list[Any]:
         contents = self._contents.at(snapshot)
+        if contents is not self._contents and len(keys) <= FEW_KEYS:
+            return [self.get(key, snapshot) for key in keys]
         rows = [item and item[1] for item in contents.items(list(map(contents.encode, keys)))]
         if contents.versions.latest <= snapshot:
             return rows

@@ -8,6 +8,7 @@ from random import Random
 
 import pytest
 
+from exdbsql.engine.disk import rocks, saved_files
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.errors import DiskError
 from waiting import eventually
@@ -42,6 +43,39 @@ def test_a_copy_has_the_state_of_its_moment(saved, disk):
     assert disk.new_space().read() == ([], [])
 
 
+@pytest.mark.parametrize("step", ["copy_files", "link_file"])
+def test_a_compaction_during_a_copy_is_no_damage(disk, tmp_path, monkeypatch, step):
+    space = filled(disk)
+    disk.flush()
+    space.write([(KEYS[5], b"new")])
+    module = rocks if step == "copy_files" else saved_files
+
+    def compact_first(*arguments):
+        monkeypatch.undo()
+        former = list(disk.files.glob("*.sst"))
+        disk.rocks.compact(b"", rocks.BEYOND_KEYS)
+        eventually(lambda: not any(file.exists() for file in former))
+        return getattr(module, step)(*arguments)
+
+    monkeypatch.setattr(module, step, compact_first)
+    inventory = disk.save(tmp_path / "saved")
+    assert not disk.damage
+    assert len(list(tmp_path.glob("saved/*.sst"))) == 1
+    with closing(Disk(tmp_path / "other")) as other:
+        other.restore(tmp_path / "saved", inventory)
+        assert list(other.space(1).batches()) == list(space.batches())
+
+
+def test_a_missing_file_is_reported_and_leaves_no_copy(saved, disk, tmp_path):
+    disk.restore(*saved)
+    (file,) = disk.files.glob("*.sst")
+    file.unlink()
+    with pytest.raises(DiskError, match=file.name):
+        disk.save(tmp_path / "second")
+    assert file.name in disk.damage
+    assert not list(tmp_path.glob("second*"))
+
+
 def test_a_start_copies_the_files_without_hard_links(saved, disk, monkeypatch):
     def refuse(source, target):
         raise PermissionError("the file system has no hard links")
@@ -49,6 +83,8 @@ def test_a_start_copies_the_files_without_hard_links(saved, disk, monkeypatch):
     monkeypatch.setattr("os.link", refuse)
     disk.restore(*saved)
     assert [file.stat().st_nlink for file in saved[0].glob("*.sst")] == [1]
+    disk.save(second := saved[0].with_name("second"))
+    assert next(second.glob("*.sst")).read_bytes() == next(saved[0].glob("*.sst")).read_bytes()
     assert [key for keys, _ in disk.space(1).batches() for key in keys] == KEYS
 
 

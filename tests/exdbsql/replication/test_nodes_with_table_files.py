@@ -74,7 +74,8 @@ def test_a_failed_read_stops_the_node_and_aborts_nothing(tmp_path, caplog, state
             assert len(digests(made)) == 1
             victim = made.databases[2]
             position = victim.engine.applied_position
-            victim.engine.disk.rocks.get = victim.engine.disk.rocks.cursor = fail
+            rocks = victim.engine.disk.rocks
+            rocks.get = rocks.get_many = rocks.cursor = fail
             con.execute(statement)
             stop = r"node 2 stops: cannot apply log entry \d+ from node 0: could not access table files: 000009\.sst"
             eventually(lambda: re.search(stop, caplog.text))

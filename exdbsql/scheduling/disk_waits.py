@@ -1,0 +1,58 @@
+"""Suspends a client's fiber while a thread makes its cold read (:mod:`exdbsql.engine.disk.cold_reads`).
+
+1. A fiber that holds the commit lock reads in the loop, because another fiber could block the thread on that lock. So
+   does the node's own work.
+2. A change starts in the loop only while the commit lock is free. After a read, it waits for that again.
+3. A cancellation takes effect after the read. The memory that other fibers take meanwhile is not charged.
+"""
+
+from collections.abc import Callable
+from typing import Any, cast
+
+from exdbsql.cluster.threads import fibers
+from exdbsql.cluster.threads.request_queue import Call
+from exdbsql.common.cancellation import executing
+from exdbsql.common.workers import Workers
+from exdbsql.database.database import Database
+from exdbsql.engine.disk.cold_reads import Read
+from exdbsql.schema.threads.locks import OwnedLock
+
+
+class DiskWaits:
+    """The cold reads of one event loop.
+
+    It makes the commit lock record its owner. A database without a server saves that cost.
+    """
+
+    def __init__(self, database: Database, threads: Workers) -> None:
+        self._database, self._threads = database, threads
+        lock: Any = database.engine.commit_lock
+        self._commit_lock = lock if isinstance(lock, OwnedLock) else OwnedLock(lock)
+        database.engine.commit_lock = cast(Any, self._commit_lock)
+
+    def run(self, read: Read) -> Any:
+        """Return the result of a read. Call it in the loop's thread."""
+        if not self._may_suspend():
+            return read()
+        if (running := executing.get()) is None:
+            return self._in_thread(read)
+        found = running.shielded(self._in_thread, read)
+        if running.command != "SELECT" and self._commit_lock.locked():
+            running.shielded(self._in_thread, self._await_commit)
+        running.enforce_timeout()
+        return found
+
+    def _may_suspend(self) -> bool:
+        if fibers.current() is None or self._commit_lock.may_be_owned:
+            return False
+        replication = self._database.replication
+        return replication is None or not replication.node.is_caller
+
+    def _await_commit(self) -> None:
+        with self._commit_lock:
+            pass
+
+    def _in_thread(self, work: Callable[[], Any]) -> Any:
+        call = Call()
+        self._threads.submit(lambda: call.settle_by(work))
+        return call.outcome()
