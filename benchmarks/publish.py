@@ -59,6 +59,7 @@ SECTIONS = {
     "billing": Section("billing.py", "--rows 2000"),
     "stalls": Section(f"{STALLS} --rows 200000 --rounds 3", "--rows 2000 --rounds 1 --only purge"),
     "site-stalls": Section(f"{SITE_STALLS} --rows 200000 --rounds 3", "--rows 2000 --rounds 1 --only purge"),
+    "slow-disk": Section("slow_disk.py", "--rows 5000 --rounds 1 --seconds 1"),
     "disk-cluster": Section("disk_cluster.py", "--megabytes 30 --scale 1"),
     "sites": Section("sites.py", "--sites 2 --history 200 --collected 2000 --idle-seconds 1"),
     "many-sites": Section("many_sites.py", "--sites 3 --seconds 1"),
