@@ -53,7 +53,7 @@ ENTRY_BYTES: Final = 16 << 10
 WAITING_PARTS: Final = 2
 """Other commits queue behind at most this many parts."""
 
-MOST_WRITTEN: Final = 100_000
+MOST_WRITTEN: Final = 400_000
 PLAN_BYTES: Final = 32 << 20
 """A plan lists the keys that its transaction writes in rewritten tables. Above these limits it is not announced."""
 
