@@ -347,7 +347,8 @@ class Checkpoints:
         self._schedule.begin()
         self._space.begin()
         self._job.report("capturing the state")
-        self._database.disk.flush()  # outside the commit lock, under which `make` flushes the rest
+        if self._database.disk.flush_ahead():  # `make` flushes small memtables, under the commit lock.
+            self._database.disk.flush()
         file, head, records = make()
         self._job.report("writing")
         self._rest, self.is_under_way = (file, records), True
