@@ -7,10 +7,10 @@ reported early. The last request inserts the rows, so a client that disconnects 
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Final
 
-from exdbsql.common.cancellation import StatementCancelled
 from exdbsql.common.result import Answer, ColumnInfo
 from exdbsql.protocol.parameter_encoding import packed
 from exdbsql.schema.errors import ProtocolError
+from exdbsql.schema.threads.cancellation import StatementCancelled
 
 PART: Final = 128 * 1024
 """Characters or bytes of a request."""

@@ -18,7 +18,6 @@ from exdbsql.cluster.parameters import ClusterParams, ClusterWindow, wrong
 from exdbsql.cluster.threads.waits import Wait
 from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.commands.exchange_tables import ExchangeTables
-from exdbsql.common.cancellation import Cancellation
 from exdbsql.common.interface import Where
 from exdbsql.engine.distributed.missed_changes import replaced_warning, report_replaced
 from exdbsql.engine.distributed.rejections import quarantine_warning
@@ -28,6 +27,7 @@ from exdbsql.schema.model.names.routine_lookup import written_name
 from exdbsql.schema.model.objects.admissions import Admission
 from exdbsql.schema.model.statements.access_actions import RemoveSite
 from exdbsql.schema.model.statements.ddl_statements import AccessChange
+from exdbsql.schema.threads.cancellation import Cancellation
 
 if TYPE_CHECKING:
     from exdbsql.cluster.host.node import ClusterNode

@@ -20,11 +20,11 @@ from exdbsql.engine.mvcc.base.snapshots import Keeper
 from exdbsql.engine.mvcc.freeing import free_table
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.memory.collector import COLLECTION, collect_all
-from exdbsql.schema.memory.housekeeping import OnDemand, run_if_due
 from exdbsql.schema.memory.lazy_free import Footprint, LazyFree
 from exdbsql.schema.model.objects.table import REPLICATED
-from exdbsql.schema.threads.jobs import LOW, NORMAL
-from exdbsql.schema.threads.steps import Steps
+from exdbsql.schema.threads.jobs import LOW
+from exdbsql.schema.threads.on_demand import OnDemand, run_if_due
+from exdbsql.schema.threads.steps import BLOCKED, Steps
 
 WORTH_BYTES: Final = 4 * 2**20
 """Less is left to the next statement and the collector's own runs, unless the disk is full."""
@@ -71,7 +71,7 @@ class Reclaimer:
         self._dropped: set[ref[StoredTable]] = set()
         self._grace: _GracePeriod | None = None
         self._needs_grace = False
-        self._job = OnDemand(engine.jobs, "reclaim", NORMAL, self._steps)
+        self._job = OnDemand(engine.jobs, "reclaim", LOW._replace(longest_s=_POLL_S, blocked_s=_POLL_S), self._steps)
         self._collection = engine.jobs.job(COLLECTION, LOW)
 
     def note(self, discarded: Footprint, dropped: Iterable[StoredTable]) -> None:
@@ -116,8 +116,8 @@ class Reclaimer:
                 break
             if series and (polls := polls + 1) > series[0] and self.collect():
                 series, polls = series[1:], 0
-            yield 0
-            self._job.await_others(_POLL_S)
+            yield BLOCKED
+            self._job.take_request()
         self._grace = None  # Its transactions must not stay in memory.
 
     def _take_reported(self, held: WeakKeyDictionary[LazyFree, int]) -> bool:

@@ -13,7 +13,6 @@ from aiohttp import web
 
 from exdbsql.auth.peer import Peer
 from exdbsql.auth.tls_transport import TlsTransport
-from exdbsql.common.workers import Workers
 from exdbsql.database.database import Database
 from exdbsql.metrics import prometheus
 from exdbsql.metrics.access import AccessRules, check_connect
@@ -23,6 +22,7 @@ from exdbsql.monitoring.statements import BOUNDS_S
 from exdbsql.monitoring.status import database_status
 from exdbsql.monitoring.status_types import Status
 from exdbsql.schema.model.objects.access import SUPERUSER
+from exdbsql.schema.threads.workers import Workers
 
 T = TypeVar("T")
 

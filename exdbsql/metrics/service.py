@@ -17,13 +17,13 @@ from exdbsql.cluster.threads.accept_failures import AcceptFailures
 from exdbsql.cluster.threads.descriptors import descriptors_of
 from exdbsql.common.address import Address
 from exdbsql.common.forking import close_in_children, let_go
-from exdbsql.common.workers import Workers
 from exdbsql.database.database import Database
 from exdbsql.metrics.access import AccessRules
 from exdbsql.metrics.connection import HttpConnection
 from exdbsql.metrics.routes import Routes
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.threads.workers import Workers
 
 log = logging.getLogger("exdbsql.http")
 # aiohttp logs a malformed request with a traceback and the faulty header, which may contain a password.

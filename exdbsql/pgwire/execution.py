@@ -11,7 +11,6 @@ from typing import Final
 
 from exdbsql.commands.result_rows import ResultRows
 from exdbsql.commands.syntax.cursor_syntax import ALL
-from exdbsql.common.cancellation import StatementCancelled
 from exdbsql.common.result import Answer, Shape
 from exdbsql.pgwire import backend
 from exdbsql.pgwire.implicit_blocks import (
@@ -27,6 +26,7 @@ from exdbsql.pgwire.statements import ParsedStatement, Statement
 from exdbsql.scheduling.executors import Executor
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error
+from exdbsql.schema.threads.cancellation import StatementCancelled
 
 _FIRST_BYTES: Final = 32 * 1024
 _ALL_BINARY: Final = b"\0\1"

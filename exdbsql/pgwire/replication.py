@@ -13,7 +13,6 @@ from typing import Any, Final
 
 from exdbsql.cluster.threads import fibers
 from exdbsql.commands.configuration.setting_definitions import milliseconds
-from exdbsql.common.cancellation import StatementCancelled
 from exdbsql.common.result import ColumnInfo, Shape
 from exdbsql.pgwire import backend, frontend
 from exdbsql.pgwire.connection import PostgresConnection
@@ -24,6 +23,7 @@ from exdbsql.scheduling.executors import Executor
 from exdbsql.scheduling.scheduler import Scheduler
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import Error, OperationalError, ProtocolError
+from exdbsql.schema.threads.cancellation import StatementCancelled
 from exdbsql.session.session import Session
 from exdbsql.streaming.commands import WORDS, Commands
 from exdbsql.streaming.sender import Sender

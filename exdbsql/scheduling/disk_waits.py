@@ -11,11 +11,11 @@ from typing import Any, cast
 
 from exdbsql.cluster.threads import fibers
 from exdbsql.cluster.threads.request_queue import Call
-from exdbsql.common.cancellation import executing
-from exdbsql.common.workers import Workers
 from exdbsql.database.database import Database
 from exdbsql.engine.disk.cold_reads import Read
+from exdbsql.schema.threads.cancellation import executing
 from exdbsql.schema.threads.locks import OwnedLock
+from exdbsql.schema.threads.workers import Workers
 
 
 class DiskWaits:

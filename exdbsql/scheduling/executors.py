@@ -14,16 +14,17 @@ from typing import Any, Final, TypeVar
 
 from exdbsql.cluster.threads import fibers
 from exdbsql.cluster.threads.request_queue import Call
-from exdbsql.common.cancellation import StatementCancelled
 from exdbsql.common.result import Answer, Parameters
-from exdbsql.common.workers import Workers
 from exdbsql.database.database import Database
 from exdbsql.replication import commit_ids
 from exdbsql.scheduling.loop_budget import LoopBudget
-from exdbsql.scheduling.time_slices import Task, TimeSlicer
 from exdbsql.schema.errors import Error
 from exdbsql.schema.lexer.statements import first_keywords, first_word
+from exdbsql.schema.threads.cancellation import StatementCancelled
 from exdbsql.schema.threads.supervisor import Supervisor
+from exdbsql.schema.threads.time_slices import Task, TimeSlicer
+from exdbsql.schema.threads.workers import Workers
+from exdbsql.session.forecast import Overrun
 from exdbsql.session.session import Session
 
 T = TypeVar("T")
@@ -43,9 +44,9 @@ class Pools:
 
     def __init__(self, workers: int, callers: int, supervisor: Supervisor) -> None:
         self.statements = Workers(workers, "statement", supervisor)
-        self.time_slices = TimeSlicer(self.statements)
+        self.time_slices = TimeSlicer(self.statements, Overrun)
         self.calls = Workers(callers, "call", supervisor)
-        self.loop_budget = LoopBudget(partial(self.run_later, may_wait=True))
+        self.loop_budget = LoopBudget(self.time_slices)
 
     def run_later(self, work: Callable[[], None], *, may_wait: bool) -> None:
         """Run a function in a pool thread, unless the pools have been shut down."""

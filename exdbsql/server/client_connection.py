@@ -9,12 +9,12 @@ import asyncio
 import logging
 from typing import Any, Final
 
-from exdbsql.common.cancellation import StatementCancelled
 from exdbsql.protocol import messages
 from exdbsql.protocol.messages import FrameReader
 from exdbsql.replication import commit_ids
 from exdbsql.scheduling.scheduler import ScheduledConnection, Scheduler
 from exdbsql.schema.errors import Error
+from exdbsql.schema.threads.cancellation import StatementCancelled
 from exdbsql.server.request_handler import Request, RequestHandler
 from exdbsql.session.session import Session
 

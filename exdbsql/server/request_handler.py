@@ -7,7 +7,6 @@ requests to the pool (:mod:`.executors`).
 import itertools
 from collections.abc import Mapping, Sequence
 from functools import partial
-from time import thread_time
 from typing import Any, Final
 
 from exdbsql.commands.copy.copy_in import CopyIn
@@ -24,9 +23,10 @@ from exdbsql.protocol.remote_calls import serve_call
 from exdbsql.replication import commit_ids
 from exdbsql.replication.replicator import Replication
 from exdbsql.scheduling.executors import Executor
-from exdbsql.scheduling.loop_budget import QUICK_S
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, InternalError, OperationalError, ProtocolError
+from exdbsql.schema.threads.jobs import Slice
+from exdbsql.schema.threads.time_slices import QUICK_S
 from exdbsql.schema.types import codec
 from exdbsql.schema.types.value_size import rows_fit
 from exdbsql.session.forecast import FEW_BYTES
@@ -330,10 +330,10 @@ class RequestHandler:
                 hint=f"a connection keeps at most {MAX_OPEN_RESULTS} partly read results open",
             )
         rows, position = found
-        began = thread_time()
+        encoding = Slice()
         page, end = self._page(rows, position, page_rows, is_in_loop=result_id == self._quick_result)
         size = len(page if isinstance(page, bytes) else page[0])
-        self._quick_result = result_id if thread_time() - began < QUICK_S and size <= FEW_BYTES // 2 else 0
+        self._quick_result = result_id if encoding.used_s < QUICK_S and size <= FEW_BYTES // 2 else 0
         if end < len(rows):
             self._results[result_id] = rows, end
         else:

@@ -2,7 +2,8 @@
 
 1. Short requests (:mod:`exdbsql.scheduling.executors`) run in the loop, because a thread switch would cost more than
    the work. They run as fibers (:mod:`exdbsql.cluster.threads.fibers`), so a waiting commit does not block the loop.
-   Other requests run in the pool, which never uses a socket. They take turns (:mod:`exdbsql.scheduling.time_slices`).
+   Other requests run in the pool, which never uses a socket. They take turns
+   (:mod:`exdbsql.schema.threads.time_slices`).
 2. An idle client costs a socket and a few objects (:mod:`exdbsql.server.client_connection`).
 3. Cluster calls such as barrier and stop may wait for other nodes. They use separate threads, up to one per client.
 4. In a served cluster node, the listener runs in the same loop (:mod:`exdbsql.cluster.threads.event_loop`).

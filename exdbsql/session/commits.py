@@ -7,7 +7,6 @@ from time import perf_counter
 from exdbsql.cluster.replica.lock_epochs import locks_lost
 from exdbsql.cluster.threads import callbacks
 from exdbsql.commands.configuration.settings import Settings
-from exdbsql.common.cancellation import BUSY
 from exdbsql.engine.bulk.publication import late_run_to_await
 from exdbsql.engine.ddl.ddl_commits import is_repeatable
 from exdbsql.engine.ddl.rebase import rebase
@@ -25,6 +24,7 @@ from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED, REPEATABLE
 from exdbsql.schema.model.objects.system_tables import COUNTED_TABLES, LARGE_OBJECTS
 from exdbsql.schema.model.objects.table import REPLICATED
 from exdbsql.schema.model.statements.ddl_statements import DdlStatement
+from exdbsql.schema.threads.cancellation import BUSY
 from exdbsql.schema.threads.preemption import blocking, give_way
 from exdbsql.session.locking.coordination import SessionCoordination
 from exdbsql.session.statement_timer import StatementTimer

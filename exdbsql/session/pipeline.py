@@ -19,7 +19,6 @@ from exdbsql.cluster.threads.callbacks import inside as in_callbacks
 from exdbsql.commands.planning.statement_cache import DefinitionsChanged, PlannedStatement
 from exdbsql.commands.result_rows import FilePages
 from exdbsql.commands.syntax.prepared_syntax import Execute
-from exdbsql.common.cancellation import BUSY
 from exdbsql.common.result import Answer, Parameters
 from exdbsql.engine.mvcc.tables.catalog import definitions_in_force
 from exdbsql.engine.query.runtime.spilling.row_file import RowFile
@@ -28,6 +27,7 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.errors import ConflictError, Error, IntegrityError, InterfaceError
 from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
 from exdbsql.schema.isolation.lock_modes import TableLocks
+from exdbsql.schema.threads.cancellation import BUSY
 from exdbsql.schema.threads.decimal_context import NumericContext
 from exdbsql.session.commits import Committer
 from exdbsql.session.forecast import Overrun

@@ -18,7 +18,6 @@ from exdbsql.commands.copy.copy_out import CopyOut
 from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.commands.syntax.copy_syntax import Copy
 from exdbsql.commands.syntax.prepared_syntax import Prepare
-from exdbsql.common.cancellation import Cancellation, executing
 from exdbsql.common.interface import DISCONNECTED, FAILED, IDLE, KEPT_NOTICES, OPEN, SessionInterface
 from exdbsql.common.notifications import Notification
 from exdbsql.common.result import Parameters, Result, result_of
@@ -32,6 +31,7 @@ from exdbsql.schema.model.names.search_path import Names, SearchPath
 from exdbsql.schema.model.objects.access import SUPERUSER, denied
 from exdbsql.schema.model.statements.ddl_statements import AlterDatabase, CreateDatabase, DropDatabase
 from exdbsql.schema.notices import Notice
+from exdbsql.schema.threads.cancellation import Cancellation, executing
 from exdbsql.schema.values.array_bounds import Restriction
 from exdbsql.schema.values.date_style import DateStyle
 from exdbsql.schema.values.date_style import current as current_date_style

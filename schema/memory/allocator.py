@@ -6,15 +6,16 @@ from collections.abc import Callable
 from functools import cache
 from typing import Final
 
-from exdbsql.schema.memory.housekeeping import OnDemand
 from exdbsql.schema.threads.jobs import LOW, PROCESS_JOBS
-from exdbsql.schema.threads.steps import Steps
+from exdbsql.schema.threads.on_demand import OnDemand
+from exdbsql.schema.threads.steps import BLOCKED, Steps
 
 TRIM: Final = "memory trim"
 
 _M_ARENA_MAX: Final = -8
-_QUIET_S: Final = (0.5, 2.0)
-"""The time without a request before each trim. The caller may still be busy at the first."""
+_PRIORITY: Final = LOW._replace(blocked_s=0.5)
+_QUIET_STEPS: Final = (1, 4)
+"""The blocked steps without a request before each trim. The caller may still be busy at the first."""
 
 
 @cache
@@ -43,11 +44,13 @@ def release_when_quiet() -> None:
 
 
 def _release_later() -> Steps[None]:
-    for quiet_s in _QUIET_S:
-        while _job.await_others(quiet_s):
-            yield 0
+    for needed in _QUIET_STEPS:
+        quiet = 0
+        while quiet < needed:
+            yield BLOCKED
+            quiet = 0 if _job.take_request() else quiet + 1
         release_free_memory()
         yield 1
 
 
-_job: Final = OnDemand(PROCESS_JOBS, TRIM, LOW, _release_later)
+_job: Final = OnDemand(PROCESS_JOBS, TRIM, _PRIORITY, _release_later)

@@ -16,8 +16,8 @@ from math import inf
 from time import monotonic
 from typing import Final
 
-from exdbsql.schema.memory.housekeeping import run_if_due
 from exdbsql.schema.threads.jobs import PROCESS_JOBS, Priority, Slice
+from exdbsql.schema.threads.on_demand import run_if_due
 from exdbsql.schema.threads.supervisor import Task
 from exdbsql.schema.threads.switch_interval import switch_interval
 

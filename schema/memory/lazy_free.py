@@ -12,8 +12,8 @@ from itertools import islice
 from typing import Any, Final, Protocol
 
 from exdbsql.schema.memory.gc_untracking import untrack
-from exdbsql.schema.memory.housekeeping import OnDemand
 from exdbsql.schema.threads.jobs import PROCESS_JOBS, Priority
+from exdbsql.schema.threads.on_demand import OnDemand
 from exdbsql.schema.threads.steps import Steps
 
 LARGE: Final = 50_000

@@ -38,8 +38,6 @@ T = TypeVar("T")
 SLICE_S: Final = 0.005
 BUSY_S: Final = 0.5
 """The database counts as busy for this long after a commit."""
-BLOCKED_S: Final = 0.002
-"""The rest after a step that is BLOCKED."""
 HAND_OVER_S: Final = 0.00005
 """The sleep of rule 4."""
 
@@ -49,10 +47,11 @@ MOST_STEP_ITEMS: Final = 4096
 
 
 class Priority(NamedTuple):
-    """The seconds of rest for each second of work, and the longest rest."""
+    """The seconds of rest for each second of work, the longest rest, and the rest after a BLOCKED step."""
 
     rest_per_work: float
     longest_s: float
+    blocked_s: float = 0.002
 
 
 NORMAL: Final = Priority(0.5, 0.1)
@@ -96,7 +95,7 @@ class Scheduler:
 
     def _charge(self, job: "Job", worked_s: float) -> None:
         """Apply rules 2 and 3 after a slice."""
-        share, longest_s = job.priority
+        share, longest_s, _ = job.priority
         now, rest_s = monotonic(), min(worked_s * share, longest_s)
         if job.priority is not NORMAL:
             job._rest_until = now + rest_s
@@ -190,7 +189,7 @@ class Job:
             self.scheduler._charge(self, self._slice.used_s)
             sleep(HAND_OVER_S)
             self._slice = Slice()
-        if rest_s := max(self.rest_s, BLOCKED_S * (cost == BLOCKED)):
+        if rest_s := max(self.rest_s, self.priority.blocked_s * (cost == BLOCKED)):
             sleep(rest_s)
         self.check()
 
@@ -241,7 +240,7 @@ class Job:
         if self.priority is not NORMAL or monotonic() >= ends_at:
             self.scheduler._charge(self, used.used_s)
         if cost == BLOCKED:
-            self._rest_until = max(self._rest_until, monotonic() + BLOCKED_S)
+            self._rest_until = max(self._rest_until, monotonic() + self.priority.blocked_s)
         return cost is not None
 
     @property

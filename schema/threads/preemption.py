@@ -1,8 +1,8 @@
 """Yield points, at which a statement can be paused or cancelled.
 
 Every loop whose length depends on data contains ``if preempted: give_way()``, or iterates over `yielding`. A yield
-point costs a few nanoseconds while nothing is requested. :mod:`exdbsql.scheduling.time_slices` requests pauses, and
-:mod:`exdbsql.common.cancellation` requests stops.
+point costs a few nanoseconds while nothing is requested. :mod:`exdbsql.schema.threads.time_slices` requests pauses, and
+:mod:`exdbsql.schema.threads.cancellation` requests stops.
 """
 
 import sys

@@ -22,7 +22,6 @@ from exdbsql.commands.copy.reading import RowReader, place, type_mismatch
 from exdbsql.commands.copy.writing import RowWriter
 from exdbsql.commands.planning.statement_cache import DefinitionsChanged, PlannedStatement
 from exdbsql.commands.syntax.copy_syntax import Copy
-from exdbsql.common.cancellation import StatementCancelled
 from exdbsql.common.result import Answer, Shape
 from exdbsql.engine.mvcc.base.row_sizes import refuse_for_lack_of_memory, refuse_growth, rows_size_function
 from exdbsql.engine.mvcc.base.versions import Row
@@ -46,6 +45,7 @@ from exdbsql.schema.isolation.lock_modes import ACCESS_SHARE_LOCK
 from exdbsql.schema.lexer.identifiers import did_you_mean, quote_names
 from exdbsql.schema.model.objects.table import REPLICATED, Column, Identity, Table
 from exdbsql.schema.model.row_security import is_restricted
+from exdbsql.schema.threads.cancellation import StatementCancelled
 from exdbsql.schema.types.wider_types import includes
 from exdbsql.schema.values.object_names import with_names
 

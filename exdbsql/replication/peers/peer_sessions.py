@@ -16,9 +16,9 @@ from exdbsql.cluster.features import LEVEL_5_FORMS
 from exdbsql.cluster.host.peer_calls import PeerService
 from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.cluster.threads.waits import wait_checking
-from exdbsql.common.workers import Workers
 from exdbsql.schema.errors import ClusterError, Error, ProtocolError
 from exdbsql.schema.threads.supervisor import Supervisor
+from exdbsql.schema.threads.workers import Workers
 from exdbsql.schema.types import codec
 
 log = logging.getLogger("exdbsql.cluster")

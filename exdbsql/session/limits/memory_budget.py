@@ -16,8 +16,8 @@ from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.schema.memory.allocator import TRIM, release_free_memory, release_when_quiet
 from exdbsql.schema.memory.caches import evict_caches
 from exdbsql.schema.memory.collector import COLLECTION, collect_all
-from exdbsql.schema.memory.housekeeping import run_if_due
 from exdbsql.schema.threads.jobs import IDLE, PROCESS_JOBS, Priority
+from exdbsql.schema.threads.on_demand import run_if_due
 from exdbsql.session.limits.process_memory import IS_MEASURABLE, resident_bytes
 
 log = logging.getLogger("exdbsql.service")

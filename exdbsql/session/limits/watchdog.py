@@ -22,12 +22,12 @@ from math import inf
 from queue import Empty
 from typing import Final
 
-from exdbsql.common.cancellation import Cancellation, StatementCancelled, executing
 from exdbsql.engine.mvcc.base.atomic import copy_of
 from exdbsql.engine.mvcc.base.row_sizes import MAKING_ROOM
 from exdbsql.schema.memory.size_limits import MEMORY_CHECKS
 from exdbsql.schema.sqlstate import OUT_OF_MEMORY
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.threads.cancellation import Cancellation, StatementCancelled, executing
 from exdbsql.schema.threads.locks import new_lock
 from exdbsql.schema.threads.preemption import unpatched
 from exdbsql.schema.threads.supervisor import PROCESS, Supervisor

@@ -20,7 +20,6 @@ from exdbsql.cluster.features import SYSTEM_ROWS
 from exdbsql.cluster.locks.server import RECONNECT_S
 from exdbsql.cluster.locks.table import LockRequest, Space
 from exdbsql.commands.configuration.settings import Settings
-from exdbsql.common.cancellation import Cancellation
 from exdbsql.common.notifications import Notification
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.system.update_counts import can_count, is_counted
@@ -29,6 +28,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ClusterError, ConflictError, Error, NoQuorumError, OperationalError
 from exdbsql.schema.isolation import lock_modes as modes
 from exdbsql.schema.model.objects.table import REPLICATED
+from exdbsql.schema.threads.cancellation import Cancellation
 from exdbsql.schema.values.input_clock import at_time
 from exdbsql.session.locking.locks import SessionLocks
 from exdbsql.session.locking.long_waits import POLL_S

@@ -22,7 +22,6 @@ from exdbsql.cluster.locks.table import BUSY, DEADLOCK, GRANTED, LockRequest, Sp
 from exdbsql.cluster.locks.weak import WeakHolder
 from exdbsql.cluster.replica.lock_epochs import NO_EPOCH, Epoch
 from exdbsql.cluster.threads.request_queue import Call
-from exdbsql.common.cancellation import Cancellation
 from exdbsql.engine.database import Database as Engine
 from exdbsql.monitoring.statistics import DatabaseCounters
 from exdbsql.schema import sqlstate
@@ -31,6 +30,7 @@ from exdbsql.schema.isolation.lock_modes import ACCESS_SHARE_LOCK, EXPLICIT, IMP
 from exdbsql.schema.memory.lazy_free import add_keys
 from exdbsql.schema.model.objects.table import REPLICATED
 from exdbsql.schema.model.partitioning.partition_tree import ancestors_of
+from exdbsql.schema.threads.cancellation import Cancellation
 from exdbsql.session.locking.lock_manager import LockManager, Locks
 from exdbsql.session.locking.long_waits import POLL_S, wait_long
 

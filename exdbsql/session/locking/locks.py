@@ -17,7 +17,6 @@ from exdbsql.cluster.locks.table import IMPLICIT_WAIT_S, is_guarded
 from exdbsql.cluster.threads import fibers
 from exdbsql.commands.configuration.setting_definitions import milliseconds
 from exdbsql.commands.configuration.settings import Settings
-from exdbsql.common.cancellation import Cancellation
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.overlay import changed_among
@@ -31,6 +30,7 @@ from exdbsql.schema.errors import ClusterError, ConflictError
 from exdbsql.schema.isolation import lock_modes as modes
 from exdbsql.schema.isolation.lock_modes import CLAIM, COMMIT, IMPLICIT, KEY_SHARE, PRIORITY
 from exdbsql.schema.model.objects.table import REPLICATED, TableKind
+from exdbsql.schema.threads.cancellation import Cancellation
 from exdbsql.session.locking.lock_manager import LockManager
 from exdbsql.session.locking.notifications import SessionNotifications
 from exdbsql.session.locking.ordered_sequences import OrderedSequences

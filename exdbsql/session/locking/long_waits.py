@@ -11,7 +11,7 @@ from time import perf_counter
 from typing import Final
 
 from exdbsql.cluster.threads.request_queue import Call
-from exdbsql.common.cancellation import Cancellation
+from exdbsql.schema.threads.cancellation import Cancellation
 
 POLL_S: Final = 0.05
 

@@ -23,7 +23,6 @@ from typing import Any, Final
 from exdbsql.cluster.locks.overlap import ALL
 from exdbsql.cluster.locks.table import LockRequest
 from exdbsql.commands.planning.statement_cache import PlannedStatement
-from exdbsql.common.cancellation import Cancellation
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.tables.table import StoredTable
@@ -37,6 +36,7 @@ from exdbsql.schema.isolation import lock_modes as modes
 from exdbsql.schema.isolation.lock_modes import CLAIM, KEY_SHARE, SHARED
 from exdbsql.schema.model.objects.table import REPLICATED, TableKind
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.threads.cancellation import Cancellation
 from exdbsql.session.locking.lock_manager import LockManager
 from exdbsql.session.locking.lock_owner import LockOwner, lock_timeout
 

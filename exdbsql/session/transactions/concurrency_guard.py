@@ -12,13 +12,13 @@ from typing import Any
 
 from exdbsql.cluster.threads import callbacks
 from exdbsql.commands.planning.statement_cache import DefinitionsChanged
-from exdbsql.common.cancellation import BUSY, Cancellation, StatementCancelled, executing
 from exdbsql.common.forking import hint_after_fork
 from exdbsql.common.result import Answer
 from exdbsql.engine.query.codegen.function import with_exact_numerics
 from exdbsql.engine.query.semantics.single_flight import is_cancellable
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, InterfaceError, InternalError, OperationalError
+from exdbsql.schema.threads.cancellation import BUSY, Cancellation, StatementCancelled, executing
 from exdbsql.schema.threads.decimal_context import SessionContext
 from exdbsql.schema.values import array_bounds, input_clock, object_names
 from exdbsql.schema.values.date_style import DEFAULT, DateStyle

@@ -11,7 +11,6 @@ import pytest
 from typed_samples import SAMPLES
 
 import exdbsql
-from exdbsql.common.cancellation import executing
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.mvcc.disk import contents
@@ -19,6 +18,7 @@ from exdbsql.engine.placement import settings
 from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.engine.query.runtime.spilling import row_file
 from exdbsql.engine.txn import serializable
+from exdbsql.schema.threads.cancellation import executing
 
 pytestmark = pytest.mark.memory_store  # The tests move their own tables.
 

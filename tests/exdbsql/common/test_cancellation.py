@@ -7,8 +7,8 @@ import pytest
 from greenlet import getcurrent, greenlet
 
 import exdbsql
-from exdbsql.common.cancellation import Cancellation
 from exdbsql.engine.query.runtime.ordering import sorted_in_runs
+from exdbsql.schema.threads.cancellation import Cancellation
 from exdbsql.schema.threads.preemption import STRIDE, give_way, preempted, yielding
 from exdbsql.schema.values.interval import Interval
 

@@ -12,9 +12,9 @@ import pytest
 import exdbsql
 from exdbsql.cluster.threads.fibers import Fibers, offload
 from exdbsql.common.address import Address
-from exdbsql.scheduling import loop_budget
 from exdbsql.scheduling.executors import Executor
 from exdbsql.scheduling.loop_budget import PROBATION_RUNS
+from exdbsql.schema.threads import jobs, time_slices
 from exdbsql.schema.threads.preemption import is_scheduled, preempted
 from exdbsql.server.request_handler import RequestHandler
 from exdbsql.server.service import SqlService
@@ -50,8 +50,9 @@ def runner(service):
 
 @pytest.fixture
 def run(service, monkeypatch):
-    monkeypatch.setattr(loop_budget, "thread_time", float)
-    monkeypatch.setattr(loop_budget, "perf_counter", float)
+    monkeypatch.setattr(jobs, "thread_time", float)
+    monkeypatch.setattr(time_slices, "thread_time", float)
+    monkeypatch.setattr(time_slices, "perf_counter", float)
     return runner(service)
 
 
@@ -138,11 +139,11 @@ def test_savepoints_and_settings_stay_in_the_loop(run):
 def test_a_slow_query_returns_to_the_pool(run, monkeypatch):
     run(RANGE, 3)
     for clock in ("perf_counter", "thread_time"):
-        monkeypatch.setattr(loop_budget, clock, itertools.count().__next__)
-    monkeypatch.setattr(loop_budget, "_is_overdue", lambda start: False)
+        monkeypatch.setattr(time_slices, clock, itertools.count().__next__)
+    monkeypatch.setattr(time_slices, "_is_overdue", lambda start: False)
     assert run(RANGE) == "loop"
     for clock in ("perf_counter", "thread_time"):
-        monkeypatch.setattr(loop_budget, clock, float)
+        monkeypatch.setattr(time_slices, clock, float)
     assert run(RANGE, PROBATION_RUNS) == "pool"
     assert run(RANGE) == "loop"
 
@@ -165,7 +166,7 @@ def test_a_query_that_turns_out_long_starts_again_in_the_pool(run, monkeypatch, 
             eventually(lambda: threading.get_ident() in preempted)
         return run_statement(*arguments)
 
-    monkeypatch.setattr(loop_budget, "_is_overdue", lambda start: True)
+    monkeypatch.setattr(time_slices, "_is_overdue", lambda start: True)
     monkeypatch.setattr(run.executor, "_run", run_late)
     assert (run(sql), run.rows) == ("pool", [(50 + in_transaction,)])
     assert run.session.transaction_state == ("open" if in_transaction else "idle")

@@ -8,10 +8,10 @@ import psycopg
 import pytest
 
 import exdbsql
-from exdbsql.common.cancellation import BUSY, Cancellation
-from exdbsql.scheduling import time_slices
-from exdbsql.scheduling.time_slices import YIELD_TIMEOUT_S, Task, choose
+from exdbsql.schema.threads import time_slices
+from exdbsql.schema.threads.cancellation import BUSY, Cancellation
 from exdbsql.schema.threads.preemption import preempted
+from exdbsql.schema.threads.time_slices import YIELD_TIMEOUT_S, Task, choose
 from exdbsql.server.service import RESERVED_CONNECTIONS
 from waiting import DEADLINE_S, eventually
 

@@ -10,10 +10,10 @@ import psycopg
 import pytest
 
 import exdbsql as exdb
-from exdbsql.common.cancellation import Cancellation
 from exdbsql.daemon.config import load_config
 from exdbsql.daemon.serve import open_configured
 from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.threads.cancellation import Cancellation
 from exdbsql.session.limits import memory_budget, watchdog
 from exdbsql.session.limits.process_memory import IS_MEASURABLE
 from exdbsql.session.limits.watchdog import DeleteTooLarge, NodeOutOfMemory, StatementTooLarge, Watchdog

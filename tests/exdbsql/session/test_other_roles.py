@@ -2,9 +2,9 @@
 
 import pytest
 
-from exdbsql.common.cancellation import StatementCancelled
 from exdbsql.schema.errors import Error, NotSupportedError
 from exdbsql.schema.lexer.stored_names import stored_name
+from exdbsql.schema.threads.cancellation import StatementCancelled
 
 
 @pytest.fixture

@@ -4,7 +4,7 @@ import weakref
 
 import pytest
 
-from exdbsql.common.cancellation import Cancellation
+from exdbsql.schema.threads.cancellation import Cancellation
 from exdbsql.session.limits.watchdog import Limits, Watchdog
 
 pytestmark = pytest.mark.threads

@@ -7,7 +7,7 @@ import pytest
 
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.threads import jobs
-from exdbsql.schema.threads.jobs import BLOCKED_S, BUSY_S, LOW, NORMAL, SLICE_S, Scheduler
+from exdbsql.schema.threads.jobs import BUSY_S, LOW, NORMAL, SLICE_S, Scheduler
 from exdbsql.schema.threads.steps import BLOCKED
 from waiting import eventually
 
@@ -60,8 +60,8 @@ def test_jobs_rest_together_until_the_commits_end(clock):
 def test_a_blocked_job_does_not_spin(clock):
     job = Scheduler().job("test")
     job.run(BLOCKED for _ in range(3))
-    assert clock.slept == pytest.approx(3 * BLOCKED_S)
-    assert job.turn(repeat(BLOCKED)) and job.rest_s == pytest.approx(BLOCKED_S)
+    assert clock.slept == pytest.approx(3 * NORMAL.blocked_s)
+    assert job.turn(repeat(BLOCKED)) and job.rest_s == pytest.approx(NORMAL.blocked_s)
 
 
 def test_a_job_is_listed_while_it_runs():

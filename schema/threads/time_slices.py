@@ -1,4 +1,4 @@
-"""Shares the interpreter between the statements of the thread pool, so that new and short work goes first.
+"""Shares the interpreter between the statements of a server, so that new and short work goes first.
 
 A thread needs the GIL again after each system call, and then waits for every thread that computes. Dozens of such
 threads would delay a login or a heartbeat by seconds. The rules:
@@ -15,6 +15,7 @@ threads would delay a login or a heartbeat by seconds. The rules:
 7. A statement that starts while more than `CROWD` others compete pauses at its first yield point.
 8. A statement that sends a streamed result takes one request for each chunk. It can pause between its batches, and
    all those requests count as one statement.
+9. A query in the event loop cannot pause. After `QUICK_S`, its next yield point raises instead.
 """
 
 import threading
@@ -23,13 +24,15 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
 from queue import SimpleQueue
-from time import monotonic, sleep
+from time import monotonic, perf_counter, sleep, thread_time
 from typing import Final, TypeVar
 
-from exdbsql.common.cancellation import Cancellation
-from exdbsql.common.workers import Workers
+from greenlet import getcurrent, greenlet
+
+from exdbsql.schema.threads.cancellation import Cancellation
 from exdbsql.schema.threads.locks import new_lock
 from exdbsql.schema.threads.preemption import current, preempted
+from exdbsql.schema.threads.workers import Workers
 
 Result = TypeVar("Result")
 
@@ -39,6 +42,9 @@ YIELD_TIMEOUT_S: Final = 0.1
 LONG_S: Final = 0.5
 NEW_S: Final = 1.0
 CROWD: Final = 4
+QUICK_S: Final = 0.002
+_IDLE_TICKS: Final = 20
+"""The timer ticks every `QUICK_S` until it has seen no query in the loop so many times in a row."""
 
 
 @dataclass(slots=True, eq=False)
@@ -89,11 +95,20 @@ def choose(tasks: list[Task], is_aging: bool, stalled_s: float) -> list[Task]:
     return [*chosen, newest] if newest.total_s < NEW_S else chosen
 
 
-class TimeSlicer:
-    """Schedules the requests of one pool. Its timer has a thread, because the event loop may wait for a paused one."""
+def _is_overdue(began: float) -> bool:
+    return perf_counter() - began > QUICK_S
 
-    def __init__(self, pool: Workers) -> None:
-        self._pool = pool
+
+class TimeSlicer:
+    """Schedules the requests of one pool. Its timer has a thread, because the event loop may wait for a paused one.
+
+    `overrun` is the exception of rule 9.
+    """
+
+    def __init__(self, pool: Workers, overrun: type[BaseException]) -> None:
+        self._pool, self._overrun = pool, overrun
+        self._in_loop: dict[greenlet, float] = {}
+        self._loop_thread = self._quick_ticks = 0
         self._tasks: dict[int, Task] = {}
         self._lock = new_lock()
         self._has_tasks = threading.Event()
@@ -137,6 +152,33 @@ class TimeSlicer:
             if self._has_paused:
                 self._schedule()
 
+    def run_in_loop(self, overran: Callable[..., object], work: Callable[..., Result], *arguments: object) -> Result:
+        """Call `work` under rule 9. If it takes more processor time than `QUICK_S`, `overran` gets that and the arguments."""
+        fiber, used_s = getcurrent(), thread_time()
+        self._in_loop[fiber] = began = perf_counter()
+        try:
+            if self._quick_ticks < _IDLE_TICKS:
+                self._loop_thread, self._quick_ticks = threading.get_ident(), _IDLE_TICKS
+                self._has_tasks.set()
+            return work(*arguments)
+        finally:
+            del self._in_loop[fiber]
+            if perf_counter() - began > QUICK_S and (used_s := thread_time() - used_s) > QUICK_S:
+                overran(used_s, *arguments)  # The time includes other fibers if the query has waited.
+
+    def _watch_loop(self) -> None:
+        if any(map(_is_overdue, self._in_loop.copy().values())):
+            preempted[self._loop_thread], self._quick_ticks = self._stop_if_overdue, _IDLE_TICKS
+        else:
+            preempted.pop(self._loop_thread, None)
+            self._quick_ticks = max(self._quick_ticks - 1, len(self._in_loop) > 0)
+
+    def _stop_if_overdue(self) -> None:
+        """Runs at a yield point. That may belong to another fiber, if the overdue query waits."""
+        began = self._in_loop.get(getcurrent())
+        if began is not None and _is_overdue(began):
+            raise self._overrun
+
     def _on_blocking(self, task: Task, is_blocked: bool) -> None:
         task.is_blocked = is_blocked
         self._pool.set_exempt(task, is_blocked or task.is_long)
@@ -152,13 +194,16 @@ class TimeSlicer:
         slices = 0
         while self._has_tasks.wait() and not self._has_ended:
             began = monotonic()
-            sleep(SLICE_S)
+            while (left_s := began + SLICE_S - monotonic()) > 0:
+                sleep(QUICK_S if self._quick_ticks else left_s)
+                self._watch_loop()
             slices += 1
             self._pool.supervisor.attempt("time-slices", self._end_slice, began, slices)
-            if not self._tasks:
+            if not (self._tasks or self._quick_ticks):
                 self._has_tasks.clear()
-                if self._tasks or self._has_ended:
+                if self._tasks or self._in_loop or self._quick_ticks or self._has_ended:
                     self._has_tasks.set()
+        preempted.pop(self._loop_thread, None)
 
     def _end_slice(self, began: float, number: int) -> None:
         self._account(began)

@@ -5,12 +5,12 @@ from unittest.mock import Mock
 
 import pytest
 
-from exdbsql.schema.memory import housekeeping
-from exdbsql.schema.memory.housekeeping import OnDemand, run_if_due
+from exdbsql.schema.threads import on_demand
 from exdbsql.schema.threads.jobs import NORMAL, Priority, Scheduler, Slice
+from exdbsql.schema.threads.on_demand import OnDemand, run_if_due
 
 
-def on_demand(work=bool):
+def new_job(work=bool):
     """The job, and the mock that stands for the start of its thread."""
 
     def steps():
@@ -22,7 +22,7 @@ def on_demand(work=bool):
 
 
 def test_a_request_during_a_run_causes_one_more():
-    job, start = on_demand(lambda: start.call_count == 1 and [job.request(), job.request()])
+    job, start = new_job(lambda: start.call_count == 1 and [job.request(), job.request()])
     job.request()
     job.request()
     for expected in (1, 2):
@@ -33,13 +33,13 @@ def test_a_request_during_a_run_causes_one_more():
 
 
 def test_a_thread_starts_after_failed_starts_and_after_a_fork(monkeypatch):
-    job, start = on_demand()
+    job, start = new_job()
     start.side_effect = [RuntimeError, KeyboardInterrupt, None, None]
     job.request()
     with pytest.raises(KeyboardInterrupt):
         job.request()
     job.request()
-    monkeypatch.setattr(housekeeping, "os", Mock())
+    monkeypatch.setattr(on_demand, "os", Mock())
     job.request()
     assert start.call_count == 4
 

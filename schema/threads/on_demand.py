@@ -1,9 +1,8 @@
-"""Runs the work that frees memory as jobs (:mod:`exdbsql.schema.threads.jobs`)."""
+"""Runs a job (:mod:`.jobs`) again whenever there is work for it."""
 
 import os
 from collections.abc import Callable
 from contextlib import suppress
-from time import sleep
 
 from exdbsql.schema.threads.jobs import PROCESS_JOBS, Job, Priority, Scheduler
 from exdbsql.schema.threads.steps import Steps
@@ -34,9 +33,8 @@ class OnDemand:
                     self._running.pop(process, None)
                 raise
 
-    def await_others(self, seconds: float) -> bool:
-        """In a step, give other threads time to drop their references. Take any new request, and return True for it."""
-        sleep(seconds)
+    def take_request(self) -> bool:
+        """In a step, return whether a new request has come. The present run then serves it."""
         if is_requested := self._is_requested:
             self._is_requested = False
         return is_requested

@@ -9,8 +9,8 @@ from queue import Empty, SimpleQueue
 import advisory_failures
 import pytest
 
-from exdbsql.common.cancellation import StatementCancelled
-from exdbsql.common.workers import Work, Workers
+from exdbsql.schema.threads.cancellation import StatementCancelled
+from exdbsql.schema.threads.workers import Work, Workers
 from waiting import eventually
 
 PATIENT_S = 60.0
@@ -165,7 +165,7 @@ def test_what_was_not_begun_can_be_forgotten() -> None:
 
 
 def test_blocked_tasks_do_not_starve_the_task_that_releases_them(monkeypatch):
-    monkeypatch.setattr("exdbsql.common.workers.LINGER_S", 0)
+    monkeypatch.setattr("exdbsql.schema.threads.workers.LINGER_S", 0)
     workers = Workers(1, "blocked")
     released, outcomes = threading.Event(), []
 
