@@ -100,6 +100,8 @@ def _chunks(
         yield pack(["head", FORMAT, transaction.position, dictionary_to_wire(dictionary)])
         sent = 0
         live = [store for store in tables if store.kind is TableKind.REPLICATED]
+        # A dropped table loses its `touched` once `exported_rows` has ended the transaction.
+        remembered = {id(store.touched) for store in live}
         has_columns = {
             one: by_column and suits_columns(min(one.count(), max_rows), len(one.definition.columns))
             for one in live
@@ -111,7 +113,7 @@ def _chunks(
                 row_ids = None if store.key_of is not None else keys
                 yield from _row_chunks(store.definition.id, row_ids, rows, max_bytes, has_columns[store])
         yield from (pack([kind, content]) for kind, content in sequences.items() if content)
-        for entries in _memory_batches(memory, {id(store.touched) for store in live}, KEYS_PER_ROW * max_rows):
+        for entries in _memory_batches(memory, remembered, KEYS_PER_ROW * max_rows):
             yield from _memory_chunks(entries, max_bytes)
         yield from claims
         yield pack(["end", sent])

@@ -11,7 +11,9 @@ from exdbsql.database import reclaimer
 from exdbsql.engine.ddl import truncation
 from exdbsql.engine.ddl.definitions import adopt
 from exdbsql.engine.mvcc.tables.overlay import Overlay
+from exdbsql.engine.replication.replicated_state import export_replicated
 from exdbsql.schema.memory.lazy_free import LazyFree
+from exdbsql.schema.types.codec import unpack
 from waiting import eventually
 
 ROWS = 300
@@ -327,3 +329,22 @@ def test_a_node_can_still_save_the_rows_of_its_own_dropped_table(nodes, kind):
     eventually(lambda: not shared.count())
     with nodes[0].engine.commit_lock:
         assert len(own.rows_at()) == ROWS
+
+
+@pytest.mark.parametrize("storage", ["memory", pytest.param("disk", marks=pytest.mark.rocksdb)])
+def test_a_snapshot_in_transfer_keeps_the_rows_and_the_certification_history_of_a_freed_table(nodes, storage):
+    con, engine = nodes[0].connect(), nodes[0].engine
+    con.autocommit = True
+    con.execute(f"CREATE TABLE big {COLUMNS} WITH (storage = {storage})")
+    con.execute(LOAD)
+    con.execute("CREATE SEQUENCE numbers")
+    con.execute("SELECT nextval('numbers')")  # Its chunk follows the rows.
+    table, expected = engine.table("big"), list(map(unpack, export_replicated(engine, 100)))
+    chunks, sent = map(unpack, export_replicated(engine, 100)), []
+    while engine.snapshots.holders:
+        sent.append(next(chunks))
+    con.execute("DROP TABLE big")
+    eventually(lambda: not table.count())
+    sent += chunks
+    for kind in ("rows", "memory"):
+        assert [one for one in sent if one[0] == kind] == [one for one in expected if one[0] == kind] != []
