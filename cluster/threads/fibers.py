@@ -364,7 +364,7 @@ def within_statement(work: Callable[[], T]) -> T:
 
 
 def holding(lock: threading.Lock) -> AbstractContextManager[object]:
-    """Return what holds a lock under which :func:`within_statement` is called."""
+    """Return what holds a lock under which a fiber may call :func:`within_statement` or read from a table on disk."""
     fiber = current()
     return lock if fiber is None or not fiber.is_detached else _held_by_fiber(lock)
 

@@ -3,8 +3,9 @@
 A read is *cold* if it needs a block that RocksDB has not cached. It then releases the GIL. A pool thread also gives up
 its time slice, and a server's event loop passes the read to a thread (:mod:`exdbsql.scheduling.disk_waits`).
 
-Other sessions therefore run during any read by key, even in the same thread. A statement must not hold a thread lock
-during such a read, except the commit lock.
+Other sessions therefore run during any read by key, even in the same thread. A statement or a commit that holds a thread
+lock during such a read must take it through `fibers.holding`. The commit lock is the exception: its holder is never
+suspended.
 """
 
 import threading

@@ -15,6 +15,7 @@ from itertools import chain, compress
 from pathlib import Path
 from typing import Final
 
+from exdbsql.cluster.threads.fibers import holding
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.definition_changes import checked_indexes
 from exdbsql.engine.ddl.node_local_rows import another_origin, is_recorded, successors
@@ -65,7 +66,7 @@ class Detachment:
 
     def commit(self, transaction: Transaction) -> None:
         """Commit locally; errors as ``Transaction.commit``."""
-        with self._lock:
+        with holding(self._lock):  # A read of the original rows can suspend a fiber.
             if self._is_over:
                 transaction.rollback()
                 raise OperationalError(
