@@ -6,6 +6,7 @@ tables that DDL has derived from it, which refer to its store and can no longer 
 
 The table's transactions must have ended. The planner and a query's short form need none, and may still come. They find
 a table that has changed after every snapshot, and start over. A read of a snapshot fails instead of finding no rows.
+The newest rows, `count` and `touched` are empty without an error.
 """
 
 from collections.abc import Collection, Sequence

@@ -14,7 +14,8 @@ def exported_rows(
     """Yield each table of `batch_rows` with its rows, in batches of at most that size. A batch can be empty.
 
     The caller reads all batches of a table before it asks for the next. Commits keep versions for the transaction, so
-    it ends before the tables on disk, which are pinned instead.
+    it ends before the tables on disk, which are pinned instead. From then on, a dropped table may be emptied
+    (:mod:`exdbsql.engine.mvcc.freeing`), so the caller must take all else that it needs from the tables beforehand.
     """
     pinned = {}
     for store, size in batch_rows.items():

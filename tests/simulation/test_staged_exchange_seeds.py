@@ -12,6 +12,10 @@ def test_exchanges_in_steps_are_atomic(kind):
     assert sum(run_kind(seed, kind).ended[True] for seed in (37, 2 * ROUND - 2)) > 0
 
 
+def test_an_outdated_scan_is_found():
+    assert first_broken([37, 2 * ROUND - 2], "scans-stay-cached", "outdated scan", "staged") is not None
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("kind", "command", "phase", "role"),

@@ -14,6 +14,7 @@ from exdbsql.engine.durability import image
 from exdbsql.engine.log.redo import Redo
 from exdbsql.engine.mvcc.base.reservations import Reservations
 from exdbsql.engine.mvcc.dots.dot_moves import DotsMove
+from exdbsql.engine.mvcc.memory.store import MemoryStore
 from exdbsql.engine.mvcc.staged_batch import StagedBatch
 from exdbsql.engine.txn.reading.reads import Reads
 
@@ -48,6 +49,7 @@ BUGS = {
     "cancel-hides-the-targets": lambda: patch.object(Scatter, "_stop_waiting", _forget_the_targets),
     "no-version-gap": lambda: patch.object(installation, "VERSION_GAP", 1),
     "preimages-are-pruned": _without_snapshot,
+    "scans-stay-cached": lambda: patch.object(MemoryStore, "note_unordered_changes", _nothing),
     "dots-are-not-allocated": lambda: patch.object(Installation, "_allocate_dots", _nothing),
     "keys-are-not-reserved": lambda: patch.object(MergeTarget, "reserve", _nothing),
     "ships-the-newest-rows": lambda: patch.object(Reads, "get_each", lambda _, store, keys: [*map(store.newest, keys)]),

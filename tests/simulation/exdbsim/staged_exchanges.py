@@ -4,6 +4,7 @@ Origins, targets and leaders are killed in each phase. In addition to the checks
 
 1. No snapshot sees a row of an exchange before its last step.
 2. At rest, no task or reservation is left.
+3. A scan between two steps leaves no outdated list in the scan cache.
 """
 
 from functools import partial
@@ -19,6 +20,8 @@ from exdbsql.cluster.exchange.gather import Gather
 from exdbsql.cluster.exchange.scatter import Scatter
 from exdbsql.engine.distributed.installation import Installation
 from exdbsql.engine.distributed.prepared_exchange import PreparedExchange
+from exdbsql.engine.mvcc.base.versions import ROWS
+from exdbsql.engine.mvcc.tables.storage import NEWEST
 from exdbsql.schema.errors import ProtocolError
 
 ROLES = ("origin", "peer", "leader")
@@ -91,6 +94,7 @@ class StagedExchanges(ExchangeWorld):
             coordinator.tasks.work()
         except ProtocolError as error:
             raise error.__cause__ or error from None
+        self._check_scans(node)
         self.run_tasks(node)
         self.turn(node)
         self._may_kill()
@@ -107,6 +111,13 @@ class StagedExchanges(ExchangeWorld):
             reader.end()
             if early:
                 raise Violation(f"node {node.id} shows a part of an exchange: {early}")
+
+    def _check_scans(self, node):
+        engine = node.machine.engine
+        for store in filter(None, map(engine.tables.get, TABLES)):
+            cached = store.storage.cached_columns(NEWEST, (ROWS,), None, None)
+            if cached and store not in engine.installing and cached != [list(store.rows_at().values())]:
+                raise Violation(f"node {node.id} has an outdated scan of {store.name}")
 
     def _may_kill(self):
         if not self.faults or len(self.kills) == 3:
