@@ -37,6 +37,8 @@ _MUCH_REUSABLE: Final = 0.1
 """While so much of the budget is free for reuse, INSERT needs more memory only while it runs."""
 
 _TRIM_PRIORITY: Final = Priority(20, inf)
+_UNWIND_S: Final = 1.0
+"""A failing statement has dropped its references after this time."""
 _WARNING_PAUSE_S: Final = 60.0
 
 
@@ -56,7 +58,7 @@ class MemoryBudget:
         self.statement_bytes = total_bytes // 4
         self._engine, self._total_bytes, self._full_bytes = engine, total_bytes, int(total_bytes * _FULL)
         self._collection, self._trim = PROCESS_JOBS.job(COLLECTION, IDLE), PROCESS_JOBS.job(TRIM, _TRIM_PRIORITY)
-        self._warn_at = 0.0
+        self._warn_at, self._unwound_at = 0.0, inf
         self._has_much_reusable = False
         self._room_for_rows = self._resident_with_room = 0
 
@@ -67,11 +69,14 @@ class MemoryBudget:
 
     def release_soon(self) -> None:
         """Return the memory of a failing statement to the system, once the statement has freed it."""
+        self._unwound_at = min(self._unwound_at, monotonic() + _UNWIND_S)
         release_when_quiet()
 
     def enforce(self) -> int:
         """Restrict the engine's writes according to the size of the process, and return that size."""
         engine, resident, now = self._engine, resident_bytes(), monotonic()
+        if now >= self._unwound_at:  # A new job has no rest, so the statement's garbage refuses no later write.
+            self._collection, self._unwound_at = PROCESS_JOBS.job(COLLECTION, IDLE), inf
         if resident > self._full_bytes:
             if not run_if_due(self._collection, self._collect):
                 run_if_due(self._trim, release_free_memory)  # Memory that is already free must refuse no write.

@@ -190,6 +190,17 @@ def test_a_full_node_reuses_the_memory_of_removed_rows(monkeypatch, samples, all
         assert budget.is_scarce(samples[-1][0] * MB, "INSERT") == (allowed <= 1)
 
 
+def test_a_full_node_collects_after_a_failed_statement_without_its_rest(monkeypatch):
+    size, engine = [850 * MB], SimpleNamespace(memory=SimpleNamespace(used=0))
+    monkeypatch.setattr(memory_budget, "resident_bytes", lambda: size[-1])
+    monkeypatch.setattr(memory_budget, "_UNWIND_S", 0)
+    budget = memory_budget.MemoryBudget(engine, 1000 * MB)
+    budget._collection._rest_until, budget._collect = float("inf"), lambda: size.append(500 * MB)
+    assert budget.enforce() == 850 * MB
+    budget.release_soon()
+    assert budget.enforce() == 500 * MB
+
+
 def test_free_memory_is_returned_between_two_collections(monkeypatch):
     size, engine = [850 * MB], SimpleNamespace(memory=SimpleNamespace(used=0))
     monkeypatch.setattr(memory_budget, "resident_bytes", lambda: size[-1])
