@@ -215,8 +215,8 @@ class DistributedTables(Protocol):
             OperationalError: the disk refuses the rows. What is kept stays prepared.
         """
 
-    def free_garbage(self) -> None:
-        """Free a part of the memory that finished operations have left. Called ten times a second."""
+    def record_abandoned_dots(self) -> None:
+        """Record some of the dots that an interrupted large commit has left. Called ten times a second."""
 
     def has_tombstones(self, table: str) -> bool:
         """Whether deleted rows of a table are remembered. Cheap."""

@@ -264,7 +264,7 @@ class ExchangeCoordinator:
         What has waited very long is asked for in the same way, for its verdict may have passed in a snapshot.
         """
         self._turns += 1
-        self._store.free_garbage()
+        self._store.record_abandoned_dots()
         if self._turns % SWEEP_EVERY == 0 and self._turns >= self._next_sweep:
             self._next_sweep = self._turns + len(self._host.connected()) // SWEPT_NODES * SWEEP_EVERY
             self.sweep()

@@ -421,7 +421,7 @@ class Exchange:
                 self._drop(operation)
         self._database.pruner.prune()
 
-    def free_garbage(self) -> None:
+    def record_abandoned_dots(self) -> None:
         """Record and release the dots that an interrupted large commit has left."""
         if self._database.late_dots.runs and not self._database.late_dots.committers:  # after an interrupt
             with self._database.commit_lock:

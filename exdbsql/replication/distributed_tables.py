@@ -48,7 +48,7 @@ class EngineTables:
         self.replaced = exchange.replaced
         self.quarantined = exchange.quarantined
         self.prepare_quarantined = exchange.prepare_quarantined
-        self.free_garbage = exchange.free_garbage
+        self.record_abandoned_dots = exchange.record_abandoned_dots
         self.is_confined = exchange.is_confined
         self.read_keys = exchange.read_keys
         self.kept = exchange.kept

@@ -209,7 +209,7 @@ class ModelStore:
     def map_on_disk(self, table: str, cost: int) -> None:
         return None
 
-    def free_garbage(self) -> None:
+    def record_abandoned_dots(self) -> None:
         pass
 
     def is_confined(self, node_id: int) -> bool:

@@ -49,7 +49,6 @@ class Node:
 
     def assert_clean(self):
         self.engine.pruner.prune()
-        self.exchange.free_garbage()
         assert not (self.exchange._pending or self.engine.snapshots.holders)
         for store in self.engine.tables.values():
             store.check()
