@@ -8,7 +8,7 @@ therefore makes jobs rest:
 
 1. A job takes steps for one slice of `SLICE_S`.
 2. It then rests in proportion to the processor time that it has used. Its `Priority` gives the proportion.
-3. A job of `NORMAL` priority rests only while the database is busy, which means that others commit. All such jobs
+3. A job that somebody awaits rests only while the database is busy, which means that others commit. All such jobs
    then rest together, so the commits keep their share however many jobs run.
 4. Every slice ends with a very short sleep. Locks are not fair, so a waiter for the commit lock might otherwise starve.
 
@@ -16,7 +16,7 @@ Jobs have no queue and no common thread, so a slow step delays no other job. Ste
 
 - `Job.run` takes them in the calling thread. Work that is no generator calls `Job.pause` between its steps.
 - `Job.start` gives them a thread.
-- `Job.turn` takes one slice for a caller that must not sleep, such as the event loop. The next is due in `rest_s`.
+- `Job.turn` takes one slice for a caller that cannot rest, such as the event loop. The next is due in `rest_s`.
 """
 
 from collections.abc import Callable, Iterator
@@ -27,7 +27,7 @@ from time import monotonic, sleep, thread_time, time
 from typing import Final, NamedTuple, Self, TypeVar, cast
 from weakref import ref
 
-from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.errors import Error, OperationalError
 from exdbsql.schema.sqlstate import QUERY_CANCELED
 from exdbsql.schema.threads.preemption import give_way
 from exdbsql.schema.threads.steps import BLOCKED, Steps
@@ -40,6 +40,7 @@ BUSY_S: Final = 0.5
 """The database counts as busy for this long after a commit."""
 HAND_OVER_S: Final = 0.00005
 """The sleep of rule 4."""
+_CANCEL_POLL_S: Final = 0.25
 
 STEP_S: Final = 0.002
 FIRST_STEP_ITEMS: Final = 8
@@ -47,15 +48,22 @@ MOST_STEP_ITEMS: Final = 4096
 
 
 class Priority(NamedTuple):
-    """The seconds of rest for each second of work, the longest rest, and the rest after a BLOCKED step."""
+    """How a job rests.
+
+    Attributes:
+        rest_per_work: the seconds of rest for each second of work, within `shortest_s` and `longest_s`.
+        blocked_s: the rest after a BLOCKED step.
+        is_awaited: whether somebody waits for the result (rule 3).
+    """
 
     rest_per_work: float
     longest_s: float
+    shortest_s: float = 0.0
     blocked_s: float = 0.002
+    is_awaited: bool = False
 
 
-NORMAL: Final = Priority(0.5, 0.1)
-"""Somebody waits for the result."""
+NORMAL: Final = Priority(0.5, 0.1, is_awaited=True)
 LOW: Final = Priority(10, inf)
 """Housekeeping whose steps stop all threads."""
 IDLE: Final = Priority(50, 10.0)
@@ -86,7 +94,7 @@ class Scheduler:
 
     @property
     def is_contended(self) -> bool:
-        """Whether a job of `NORMAL` priority has lately run beside commits."""
+        """Whether an awaited job has lately run beside commits."""
         return monotonic() < self._busy_until
 
     def close(self) -> None:
@@ -95,15 +103,15 @@ class Scheduler:
 
     def _charge(self, job: "Job", worked_s: float) -> None:
         """Apply rules 2 and 3 after a slice."""
-        share, longest_s, _ = job.priority
-        now, rest_s = monotonic(), min(worked_s * share, longest_s)
-        if job.priority is not NORMAL:
+        priority, now = job.priority, monotonic()
+        rest_s = min(max(worked_s * priority.rest_per_work, priority.shortest_s), priority.longest_s)
+        if not priority.is_awaited:
             job._rest_until = now + rest_s
             return
         if job._last_commit != (latest := self.last_commit()):
             job._last_commit, self._busy_until = latest, now + BUSY_S
         if now < self._busy_until:
-            self._rest_until = min(max(self._rest_until, now) + rest_s, now + longest_s)
+            self._rest_until = min(max(self._rest_until, now) + rest_s, now + priority.longest_s)
 
 
 PROCESS_JOBS: Final = Scheduler()
@@ -189,8 +197,10 @@ class Job:
             self.scheduler._charge(self, self._slice.used_s)
             sleep(HAND_OVER_S)
             self._slice = Slice()
-        if rest_s := max(self.rest_s, self.priority.blocked_s * (cost == BLOCKED)):
-            sleep(rest_s)
+        rest_s = max(self.rest_s, self.priority.blocked_s * (cost == BLOCKED))
+        while rest_s > 0 and not self.is_cancelled:
+            sleep(min(rest_s, _CANCEL_POLL_S))
+            rest_s -= _CANCEL_POLL_S
         self.check()
 
     def run(self, steps: Steps[T]) -> T:
@@ -221,14 +231,15 @@ class Job:
         self._slice = Slice()
         try:
             self.run(steps)
-        except Exception:
+        except Error:  # A closing database also fails the step that is running.
             if not self.is_cancelled:
                 raise
 
     def turn(self, steps: Iterator[int]) -> bool:
         """Take steps for one slice, and set `rest_s`. Return False if none is left, or the job is cancelled.
 
-        Waits for the disk count towards this slice, because the caller has other work.
+        Waits for the disk count towards this slice, because the caller has other work. An awaited job does not rest
+        after less than a slice.
         """
         used, ends_at = Slice(), monotonic() + SLICE_S
         cost: int | None
@@ -237,7 +248,7 @@ class Job:
             if monotonic() >= ends_at:
                 sleep(HAND_OVER_S)
                 break
-        if self.priority is not NORMAL or monotonic() >= ends_at:
+        if not self.priority.is_awaited or monotonic() >= ends_at:
             self.scheduler._charge(self, used.used_s)
         if cost == BLOCKED:
             self._rest_until = max(self._rest_until, monotonic() + self.priority.blocked_s)
@@ -246,7 +257,7 @@ class Job:
     @property
     def rest_s(self) -> float:
         """The seconds until the next step is due."""
-        common = self.scheduler._rest_until if self.priority is NORMAL else -inf
+        common = self.scheduler._rest_until if self.priority.is_awaited else -inf
         return max(max(self._rest_until, common) - monotonic(), 0.0)
 
 

@@ -33,6 +33,7 @@ from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.lexer.stored_names import split_name, without_prefixes
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.sqlstate import IO_ERROR
+from exdbsql.schema.threads.jobs import Job
 from exdbsql.schema.threads.locks import new_lock
 
 log = logging.getLogger("exdbsql.cluster")
@@ -111,13 +112,17 @@ class _Script:
                 return
             except RuntimeError:
                 engine.unsaved_drops.remove(self._name)
-        with self._job:
+        with self._running():
             self._write(lambda: None)
+
+    def _running(self) -> Job:
+        self._job.report("saving unshipped rows", 0, sum(one.total for one in self._tables))
+        return self._job
 
     def _write_beside_commits(self) -> None:
         engine = self._engine
         try:
-            with self._job:
+            with self._running():
                 self._write(self._job.pause)
         except Exception as error:  # noqa: BLE001  # The drop stays unsaved, so no checkpoint can lose its rows.
             folder = self._record.parent
@@ -144,7 +149,6 @@ class _Script:
             write_durably(self._record, [*_handled(self._record), self._name][-MAX_HANDLED:])
 
     def _changes(self, pause: Callable[[], None]) -> Iterator[LocalChange]:
-        self._job.report("saving unshipped rows", 0, sum(one.total for one in self._tables))
         for (store, _, _, columns), rows, _, _ in self._tables:
             for key, row in _paced(rows, pause):
                 self._job.advance(1)

@@ -16,7 +16,7 @@ from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.schema.memory.allocator import TRIM, release_free_memory, release_when_quiet
 from exdbsql.schema.memory.caches import evict_caches
 from exdbsql.schema.memory.collector import COLLECTION, collect_all
-from exdbsql.schema.threads.jobs import IDLE, PROCESS_JOBS, Priority
+from exdbsql.schema.threads.jobs import PROCESS_JOBS, Priority
 from exdbsql.schema.threads.on_demand import run_if_due
 from exdbsql.session.limits.process_memory import IS_MEASURABLE, resident_bytes
 
@@ -36,7 +36,8 @@ _EXHAUSTED: Final = 0.95
 _MUCH_REUSABLE: Final = 0.1
 """While so much of the budget is free for reuse, INSERT needs more memory only while it runs."""
 
-_TRIM_PRIORITY: Final = Priority(20, inf)
+_COLLECTING: Final = Priority(20, inf, shortest_s=1.0)
+_TRIMMING: Final = Priority(20, inf, shortest_s=0.05)
 _UNWIND_S: Final = 1.0
 """A failing statement has dropped its references after this time."""
 _WARNING_PAUSE_S: Final = 60.0
@@ -57,7 +58,7 @@ class MemoryBudget:
     def __init__(self, engine: EngineState, total_bytes: int) -> None:
         self.statement_bytes = total_bytes // 4
         self._engine, self._total_bytes, self._full_bytes = engine, total_bytes, int(total_bytes * _FULL)
-        self._collection, self._trim = PROCESS_JOBS.job(COLLECTION, IDLE), PROCESS_JOBS.job(TRIM, _TRIM_PRIORITY)
+        self._collection, self._trim = PROCESS_JOBS.job(COLLECTION, _COLLECTING), PROCESS_JOBS.job(TRIM, _TRIMMING)
         self._warn_at, self._unwound_at = 0.0, inf
         self._has_much_reusable = False
         self._room_for_rows = self._resident_with_room = 0
@@ -76,7 +77,7 @@ class MemoryBudget:
         """Restrict the engine's writes according to the size of the process, and return that size."""
         engine, resident, now = self._engine, resident_bytes(), monotonic()
         if now >= self._unwound_at:  # A new job has no rest, so the statement's garbage refuses no later write.
-            self._collection, self._unwound_at = PROCESS_JOBS.job(COLLECTION, IDLE), inf
+            self._collection, self._unwound_at = PROCESS_JOBS.job(COLLECTION, _COLLECTING), inf
         if resident > self._full_bytes:
             if not run_if_due(self._collection, self._collect):
                 run_if_due(self._trim, release_free_memory)  # Memory that is already free must refuse no write.

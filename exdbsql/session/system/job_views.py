@@ -50,13 +50,14 @@ class JobViews:
         """``exdb_cancel_job``. Return whether the job was running."""
         for job, owner in self._running():
             if job.id == job_id:
-                if owner is not None and _is_cancellable(job, owner):
+                if not _is_cancellable(job, owner):
+                    raise OperationalError(
+                        f"job {job_id} cannot be cancelled", sqlstate=OBJECT_NOT_IN_PREREQUISITE_STATE
+                    )
+                if owner is not None:
                     return self._cancel_statement(owner.pid)
                 self._session.require_superuser("cancel this job")
-                if not job.cancel():
-                    message = f"job {job_id} ({job.kind}) cannot be cancelled"
-                    raise OperationalError(message, sqlstate=OBJECT_NOT_IN_PREREQUISITE_STATE)
-                return True
+                return job.cancel()
         return False
 
 
