@@ -26,10 +26,10 @@ def delegate_cold_reads(run: Callable[[Read], Any]) -> None:
 
 def read_cold(read: Read) -> Any:
     """Call a function that may wait for the disk without the GIL."""
+    if (run := getattr(_thread, "run", None)) is not None:
+        return run(read)
     try:
-        if (run := getattr(_thread, "run", None)) is not None:
-            return run(read)
         with blocking():
             return read()
-    except RuntimeError:  # The pool has ended or cannot grow, which must not fail a commit.
+    except RuntimeError:  # The pool cannot grow, which must not fail a commit.
         return read()

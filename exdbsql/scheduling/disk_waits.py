@@ -4,12 +4,15 @@
    does the node's own work.
 2. A change starts in the loop only while the commit lock is free. After a read, it waits for that again.
 3. A cancellation takes effect after the read. The memory that other fibers take meanwhile is not charged.
+4. Reads start at the end of the loop's turn. Their threads would otherwise take the GIL at each of its system calls.
 """
 
 from collections.abc import Callable
+from functools import partial
 from typing import Any, cast
 
 from exdbsql.cluster.threads import fibers
+from exdbsql.cluster.threads.event_loop import Selector
 from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.database.database import Database
 from exdbsql.engine.disk.cold_reads import Read
@@ -21,11 +24,12 @@ from exdbsql.schema.threads.workers import Workers
 class DiskWaits:
     """The cold reads of one event loop.
 
-    It makes the commit lock record its owner. A database without a server saves that cost.
+    It replaces the commit lock with a handle that records its owner. A database without a server saves that cost.
+    Earlier references still exclude other holders, but a fiber must enter ``with engine.commit_lock`` itself.
     """
 
-    def __init__(self, database: Database, threads: Workers) -> None:
-        self._database, self._threads = database, threads
+    def __init__(self, database: Database, threads: Workers, selector: Selector) -> None:
+        self._database, self._threads, self._selector = database, threads, selector
         lock: Any = database.engine.commit_lock
         self._commit_lock = lock if isinstance(lock, OwnedLock) else OwnedLock(lock)
         database.engine.commit_lock = cast(Any, self._commit_lock)
@@ -54,5 +58,11 @@ class DiskWaits:
 
     def _in_thread(self, work: Callable[[], Any]) -> Any:
         call = Call()
-        self._threads.submit(lambda: call.settle_by(work))
+        self._selector.at_end.append(partial(self._submit, partial(call.settle_by, work)))
         return call.outcome()
+
+    def _submit(self, work: Callable[[], None]) -> None:
+        try:
+            self._threads.submit(work)
+        except RuntimeError:  # The pool has ended or cannot grow.
+            work()

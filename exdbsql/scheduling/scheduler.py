@@ -72,7 +72,7 @@ class Scheduler:
         self.loop = EventLoop()
         self.selector = self.loop.selector
         self.fibers = Fibers(self.loop)
-        self.in_loop(delegate_cold_reads, DiskWaits(database, pools.calls).run)
+        self.in_loop(delegate_cold_reads, DiskWaits(database, pools.calls, self.selector).run)
 
     def in_loop(self, callback: Callable[..., None], *arguments: Any) -> None:
         """Schedule a function on the event loop from any thread."""

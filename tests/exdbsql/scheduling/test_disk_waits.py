@@ -149,6 +149,15 @@ def test_a_fiber_is_suspended_unless_it_holds_the_commit_lock_itself(disk, datab
     assert disk.threads == ["service", "call"]
 
 
+def test_the_loop_reads_if_the_pool_has_ended(client, disk, service):
+    con = client()
+    for key in range(1, 9):
+        con.execute(LOOKUP.format(key))
+    service.pools.calls.end(wait=True)
+    assert con.execute(LOOKUP.format(100)).fetchall() == [(100,)]
+    assert disk.threads[-1] == "service"
+
+
 def test_a_cancelled_change_ends_after_its_read(client, disk):
     con, other = client(), client()
     rows = disk.hold(con, UPDATE, 100)
