@@ -57,6 +57,7 @@ class Task:
         ran_at: when the request was last seen computing.
         used_s: the request's share of the time during which it computed.
         total_s: the same for all requests of the connection.
+        waits: the number of `blocking` blocks that it is in. A wait can include a read from disk.
         is_overdue: whether it has run for a whole slice after it was asked to pause (rule 4).
         is_long: whether it has left the pool's limit (rule 5).
         wakeups: resumes the paused thread.
@@ -71,10 +72,15 @@ class Task:
     used_s: float = 0.0
     total_s: float = 0.0
     is_paused: bool = False
-    is_blocked: bool = False
+    waits: int = 0
     is_overdue: bool = False
     is_long: bool = False
     wakeups: SimpleQueue[None] = field(default_factory=SimpleQueue)
+
+    @property
+    def is_blocked(self) -> bool:
+        """Whether it waits."""
+        return self.waits > 0
 
     @property
     def is_preemptible(self) -> bool:
@@ -148,7 +154,7 @@ class TimeSlicer:
                 del self._tasks[thread]
                 preempted.pop(thread, None)
             self._pool.set_exempt(task, False)
-            task.is_long = task.is_blocked = task.is_overdue = False
+            task.is_long, task.is_overdue, task.waits = False, False, 0
             if self._has_paused:
                 self._schedule()
 
@@ -180,8 +186,8 @@ class TimeSlicer:
             raise self._overrun
 
     def _on_blocking(self, task: Task, is_blocked: bool) -> None:
-        task.is_blocked = is_blocked
-        self._pool.set_exempt(task, is_blocked or task.is_long)
+        task.waits += 1 if is_blocked else -1
+        self._pool.set_exempt(task, task.is_blocked or task.is_long)
 
     def _pause(self, task: Task) -> None:
         """Runs at a yield point."""

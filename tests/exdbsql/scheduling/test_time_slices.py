@@ -3,6 +3,7 @@
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, contextmanager
+from unittest.mock import Mock
 
 import psycopg
 import pytest
@@ -10,7 +11,7 @@ import pytest
 import exdbsql
 from exdbsql.schema.threads import time_slices
 from exdbsql.schema.threads.cancellation import BUSY, Cancellation
-from exdbsql.schema.threads.preemption import preempted
+from exdbsql.schema.threads.preemption import blocking, preempted
 from exdbsql.schema.threads.time_slices import YIELD_TIMEOUT_S, Task, choose
 from exdbsql.server.service import RESERVED_CONNECTIONS
 from waiting import DEADLINE_S, eventually
@@ -220,3 +221,16 @@ def test_only_superusers_get_the_reserved_connections(service, protocol):
                 continue
             with pytest.raises((psycopg.Error, exdbsql.Error), match="too many connections: the limit is 2"):
                 connect(service, protocol, user)
+
+
+def test_a_wait_outlasts_one_within_it():
+    task = Task(Cancellation())
+
+    def work():
+        with blocking():
+            with blocking():
+                pass
+            is_blocked = task.is_blocked
+        return is_blocked, task.is_blocked
+
+    assert time_slices.TimeSlicer(Mock(), Exception).run(task, work) == (True, False)
