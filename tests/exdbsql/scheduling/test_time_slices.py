@@ -201,7 +201,7 @@ def test_statements_that_have_not_paused_delay_the_next_one_for_a_limited_time()
     [(7, False, False, True), (BUSY, False, False, False), (7, True, False, False), (7, False, True, False)],
 )
 def test_commits_waits_and_cancelled_statements_are_not_paused(thread, is_cancelled, is_blocked, expected):
-    task = Task(Cancellation(), is_blocked=is_blocked)
+    task = Task(Cancellation(), waits=int(is_blocked))
     task.running.thread, task.running.started = thread, 1.0
     if is_cancelled:
         task.running.cancel()
