@@ -356,7 +356,7 @@ class Database:
             session.autocommit = True
             session.run(ddl.text)
 
-    def prepare_bulk(self, transaction: Transaction) -> None:
+    def rehearse(self, transaction: Transaction) -> None:
         """Build the tables and indexes of a transaction's DDL on all nodes, ahead of its commit (R15)."""
         spill_for_commit(transaction)
         if self.replication is None:

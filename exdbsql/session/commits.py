@@ -174,7 +174,7 @@ class Committer:
                 transaction.execute_ddl(step)
             if transaction.catalog is not None and transaction.catalog.merged_from is not None:
                 rebase(self._engine, transaction, transaction.catalog)
-            self._database.prepare_bulk(transaction)
+            self._database.rehearse(transaction)
 
         try:
             self._locks.run_ddl(transaction, prepare)
