@@ -294,7 +294,7 @@ class CommandDatabase(Protocol):
     def open_session(self) -> Any:
         """Open a session of the built-in superuser."""
 
-    def prepare_bulk(self, transaction: Transaction) -> None:
+    def rehearse(self, transaction: Transaction) -> None:
         """Build the tables and indexes of a transaction's DDL on all nodes, ahead of its commit."""
 
     def catch_up(self) -> None:

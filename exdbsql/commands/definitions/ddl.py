@@ -168,7 +168,7 @@ def _execute_alone(session: CommandSession, statement: DdlStatement, transaction
     while True:
         try:
             transaction.execute_ddl(statement)
-            session.database.prepare_bulk(transaction)  # here it counts towards the statement's timeout
+            session.database.rehearse(transaction)  # here it counts towards the statement's timeout
             break
         except ConflictError:
             snapshot = transaction.snapshot
