@@ -5,8 +5,9 @@ that. It does its work as the steps of a job, between which others commit, and b
 It comes from DML, from DDL, or from an exchange of DISTRIBUTED rows, and it takes these stages:
 
 1. **Choose** (:mod:`.costs`). Steps cost several times as much as a plain commit. Rows in memory therefore take them
-   only if they would keep the lock for more than about 2 s. The chosen writes *spill*: they become sorted key spaces
-   (:mod:`exdbsql.engine.mvcc.spill.spilled_writes`), unless their statements have spilled them already.
+   only if they would keep the lock for more than about 2 s, or if a node lacks the memory for a plain commit. The
+   chosen writes *spill*: they become sorted key spaces (:mod:`exdbsql.engine.mvcc.spill.spilled_writes`), unless their
+   statements have spilled them already.
 2. **Prepare** (:mod:`.preparation`). Online builds make the tables and indexes of the DDL. Each store turns its spilled
    writes into a *staged batch* (:mod:`exdbsql.engine.mvcc.staged_batch`).
 3. **Validate** (:mod:`.validation`). One walk checks all constraints in batches. Its result must outlast the commits

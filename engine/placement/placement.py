@@ -27,7 +27,7 @@ from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.placement import settings
 from exdbsql.engine.placement.settings import StorageSettings
-from exdbsql.engine.placement.sizes import added_bytes, bytes_in_memory
+from exdbsql.engine.placement.sizes import Demand, added_bytes, bytes_in_memory
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.objects.system_tables import SYSTEM_TABLES
 from exdbsql.schema.model.objects.table import StorageOption, Table
@@ -146,6 +146,10 @@ class Placement:
         """Whether the memory limit leaves room for so many bytes."""
         return (limit := self._database.memory.limit) is None or self._database.memory.used + size <= limit
 
+    def fits_entry(self, demand: Demand) -> bool:
+        """Whether a cluster node has room for all copies of a commit that it applies in one step."""
+        return demand.encoded <= self.spill_bytes and self.fits(demand.decoded + STAGED_COPIES * demand.encoded)
+
     def open_files(self) -> bool:
         """Try to provide files for a commit whose copies do not fit in memory. A member cannot refuse it later."""
         disk = self._database.disk
@@ -158,9 +162,13 @@ class Placement:
 
     def wants_disk(self, table: Table, more_bytes: int = 0) -> bool:
         """Whether a table belongs on disk if it gains so many bytes."""
-        option, budget = self.option_of(table), self.budget
-        if option != "auto" or budget is None:
-            return option == "disk"
+        return self.wants_any_on_disk((table,), more_bytes)
+
+    def wants_any_on_disk(self, tables: Iterable[Table | None], more_bytes: int) -> bool:
+        """Like `wants_disk`, for tables that gain the bytes together. None stands for one that does not exist yet."""
+        options = {self.settings.default if table is None else self.option_of(table) for table in tables}
+        if "disk" in options or "auto" not in options or (budget := self.budget) is None:
+            return "disk" in options
         return sum(self._in_memory().values()) + more_bytes > budget
 
     def _in_memory(self) -> dict[StoredTable, int]:

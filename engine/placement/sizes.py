@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Sequence
 from itertools import islice
-from typing import Final
+from typing import Final, NamedTuple
 
 from exdbsql.engine.mvcc.base.advisory_work import size_estimate
 from exdbsql.engine.mvcc.base.row_sizes import KEY_ENTRY_BYTES, rows_size_function
@@ -12,6 +12,14 @@ from exdbsql.engine.mvcc.tables.table import StoredTable
 
 _SAMPLED_ROWS: Final = 32
 _DOT_BYTES: Final = 180
+
+
+class Demand(NamedTuple):
+    """The estimated bytes of a commit: the growth of its tables, its rows as objects, and its log entry."""
+
+    added: int
+    decoded: int
+    encoded: int
 
 
 @size_estimate

@@ -186,6 +186,7 @@ class Replication:
         self.sql_addresses = SqlAddresses(self.peer_sessions)
         self._ranges: RangeKeeper | None = None
         engine.sequence_log = LoggedSequences(self.ask)
+        engine.hooks.members_have_room = self._builds.members_have_room
         engine.expects_staged = self.log.has_stages
         engine.sequences.holding = holding
         engine.enter_cluster(node_id, secrets.randbits(32))

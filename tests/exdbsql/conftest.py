@@ -166,7 +166,14 @@ class ModelNode:
     def status(self) -> SimpleNamespace:
         """No other member is active, so these nodes build at the entry."""
         return SimpleNamespace(
-            node_id=self.node_id, leader=None, awaited=set(), sites=set(), learners=set(), confined=set(), health={}
+            node_id=self.node_id,
+            leader=None,
+            members=(),
+            awaited=set(),
+            sites=set(),
+            learners=set(),
+            confined=set(),
+            health={},
         )
 
     def read_mark(self) -> None:

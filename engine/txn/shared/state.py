@@ -35,6 +35,7 @@ from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.placement.placement import Placement
 from exdbsql.engine.placement.settings import StorageSettings
+from exdbsql.engine.placement.sizes import Demand
 from exdbsql.engine.txn import commits
 from exdbsql.engine.txn.altering.doubtful_rows import DoubtfulRows
 from exdbsql.engine.txn.certifying.certification import CertificationHistory
@@ -399,13 +400,21 @@ class Hooks:
 
     Attributes:
         has_other_writers: whether a long commit could delay another session or node.
+        members_have_room: whether the other nodes can apply writes to these table ids in one step. It waits for them.
         on_database_removed: called under the commit lock with the name of a dropped or renamed database.
         on_discarded: called with storage and dropped tables that no new snapshot can read. It must not block.
         on_doubtful_rows: called with definitions and node-local rows, before DDL or a snapshot may discard these.
         after_schema_change: called under the commit lock, with the definitions that were replaced.
     """
 
-    __slots__ = ("after_schema_change", "has_other_writers", "on_database_removed", "on_discarded", "on_doubtful_rows")
+    __slots__ = (
+        "after_schema_change",
+        "has_other_writers",
+        "members_have_room",
+        "on_database_removed",
+        "on_discarded",
+        "on_doubtful_rows",
+    )
 
     def __init__(self) -> None:
         self.on_database_removed: Callable[[str], None] = lambda name: None
@@ -413,3 +422,4 @@ class Hooks:
         self.on_doubtful_rows: Callable[[Dictionary, list[DoubtfulRows]], None] = lambda definitions, rows: None
         self.after_schema_change: Callable[[Definitions], None] = lambda before: None
         self.has_other_writers: Callable[[], bool] = bool
+        self.members_have_room: Callable[[list[int], Demand], bool] = lambda table_ids, demand: True

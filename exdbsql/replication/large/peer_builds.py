@@ -15,6 +15,8 @@ Nothing here can change an outcome. A node that misses the preparation runs it w
 
 A member discards its builds when the origin says so. Unless the entry is being applied, it also does when the origin
 disconnects before they are finished, or is silent for 30 seconds.
+
+A long commit in memory needs no preparation if all members confirm that they have room for it (`members_have_room`).
 """
 
 import logging
@@ -27,7 +29,9 @@ from exdbsql.cluster.features import RELAYED_BUILDS
 from exdbsql.cluster.host.peer_calls import PeerService
 from exdbsql.engine.builds.builder import AbandonedError, Builds, OnlineBuilder
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.placement.sizes import Demand
 from exdbsql.schema.errors import Error
+from exdbsql.schema.threads.preemption import blocking
 
 log = logging.getLogger("exdbsql.cluster")
 
@@ -53,6 +57,7 @@ ATTEMPTS: Final = 3
 FAILURES: Final = Error, RecursionError, MemoryError, ImportError
 """These end only a member's preparation. The entry then does the work, and decides."""
 
+_ROOM: Final = "has room"
 _START: Final = "start builds"
 _FETCH: Final = "fetch plan"
 _POLL: Final = "poll builds"
@@ -104,8 +109,10 @@ class BuildService:
         self._jobs: dict[bytes, _Job] = {}
 
     def answer(self, node_id: int, arguments: list[Any]) -> Any:
-        """Return a slice of a plan, or whether a preparation is ready and its rows done and in total, or else None."""
+        """See PeerService. A start or a poll returns whether a preparation is ready, and its rows done and in total."""
         match arguments:
+            case [str(kind), [*table_ids], int(added), int(decoded), int(encoded)] if kind == _ROOM:
+                return self._has_room(table_ids, Demand(added, decoded, encoded))
             case [str(kind), bytes(key), int(position), bytes(plan)] if kind == _START:
                 if key not in self._jobs:
                     job = self._jobs[key] = _Job(node_id, position, Builds(self._engine.jobs))
@@ -126,6 +133,25 @@ class BuildService:
                     ending.ends_at = position
                 return None
         return self._fallback.answer(node_id, arguments)
+
+    def members_have_room(self, table_ids: list[int], demand: Demand) -> bool:
+        """Ask all other members. One that is absent, confined, silent or of an older release may have no room."""
+        node, end = self._node(), monotonic() + SILENCE_S
+        status = node.status()
+        others = {member.node_id for member in status.members} - {status.node_id}
+        if not others <= status.awaited:
+            return False
+        requests = [node.send_to_peer(one, [_ROOM, table_ids, *demand]) for one in others]
+        with blocking():
+            return all(one.wait(max(0, end - monotonic())) and one.result is True for one in requests)
+
+    def _has_room(self, table_ids: list[int], demand: Demand) -> bool:
+        engine = self._engine
+        stores = list(map(engine.tables_by_id.get, table_ids))
+        if engine.memory.allowed_growth is not None or any(one and one.is_on_disk for one in stores):
+            return False
+        tables = [None if one is None else one.definition for one in stores]
+        return engine.placement.fits_entry(demand) and not engine.placement.wants_any_on_disk(tables, demand.added)
 
     def _state(self, key: bytes) -> list[object] | None:
         job = self._jobs.get(key)

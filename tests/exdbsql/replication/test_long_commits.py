@@ -1,4 +1,4 @@
-"""A commit that keeps the commit lock for seconds costs no node its health or its leadership (R19)."""
+"""A commit that keeps the commit lock for seconds costs no node its health, its leadership (R19) or its memory."""
 
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -8,11 +8,20 @@ import pytest
 from exdbsql.cluster.core.health import Health
 from exdbsql.cluster.threads.strand import WATCHDOG_TICK_S
 from exdbsql.engine.bulk import costs
+from exdbsql.engine.placement.settings import StorageSettings
+from exdbsql.replication.large import peer_builds
 from waiting import DEADLINE_S
 
 from ..real_nodes import nodes
 
 pytestmark = [pytest.mark.slow, pytest.mark.memory_store]
+
+
+@pytest.fixture(autouse=True)
+def few_rows_are_long(monkeypatch):
+    monkeypatch.setattr(costs, "MOST_ON_DISK", 100)
+    monkeypatch.setattr(costs, "LONG_COMMIT", 100)
+    monkeypatch.setattr(peer_builds, "SILENCE_S", DEADLINE_S)
 
 
 def prolong_next_commit(made, node_id, table):
@@ -37,8 +46,6 @@ def prolong_next_commit(made, node_id, table):
 @pytest.mark.parametrize(("table", "origin", "slow"), [("t", 1, 0), ("t", 0, 1), ("l", 0, 0)])
 def test_no_node_falls_sick_and_the_leader_stays(tmp_path, monkeypatch, table, origin, slow):
     """`origin` and `slow` count from the leader."""
-    monkeypatch.setattr(costs, "MOST_ON_DISK", 100)
-    monkeypatch.setattr(costs, "LONG_COMMIT", 100)
     with nodes(tmp_path, ranks=(1, 1, 1)) as made, ThreadPoolExecutor() as threads:
         made.databases[0].replication.prefer_level(4)
         made.connect(0).execute("CREATE TABLE other (n int)")
@@ -55,3 +62,34 @@ def test_no_node_falls_sick_and_the_leader_stays(tmp_path, monkeypatch, table, o
         assert made.connect(slow).execute(f"SELECT count(*) FROM {table}, other").fetchone() == (200,)
         assert {made.node(one).status().term for one in range(3)} == {before.term}
         assert not sick
+
+
+@pytest.mark.rocksdb
+def test_one_step_needs_room_on_every_member(tmp_path, monkeypatch):
+    spilled, spill = [], costs.spill_table
+    monkeypatch.setattr(costs, "spill_table", lambda txn, store: spilled.append(store.name) or spill(txn, store))
+    with nodes(tmp_path, ranks=(1, 0), is_disk=True) as made:
+        made.databases[0].replication.prefer_level(4)
+        con, engine, service = made.connect(0), made.databases[1].engine, made.databases[1].replication._builds
+
+        def is_prepared(text):
+            spilled.clear()
+            con.execute(text)
+            made.databases[0].replication.wait_applied_everywhere()
+            return bool(spilled)
+
+        assert not is_prepared("INSERT INTO t SELECT generate_series(1, 200)")
+        older_release = service, "answer", service._fallback.answer
+        for lack in (engine.placement, "spill_bytes", 100), (engine.memory, "allowed_growth", 0), older_release:
+            with monkeypatch.context() as patch:
+                patch.setattr(*lack)
+                assert is_prepared("UPDATE t SET name = 'a'"), lack
+        assert not is_prepared("UPDATE t SET name = 'b'")
+        engine.placement.move_to_disk(engine.tables["t"])
+        assert is_prepared("UPDATE t SET name = 'c'")
+        assert not is_prepared("CREATE TABLE fits AS TABLE t")
+        engine.placement.settings = StorageSettings(budget=1000)
+        assert is_prepared("CREATE TABLE exceeds AS TABLE t")
+        made.crash(1)
+        assert is_prepared("UPDATE fits SET name = 'd'")
+        assert not is_prepared("INSERT INTO l SELECT id FROM t")
