@@ -92,8 +92,7 @@ def late_run_to_await(database: EngineState, transaction: Transaction) -> DotRun
                 costs.spill_for_commit(transaction)
                 if not overlay.is_spilled:
                     return run
-            if (
-                len(overlay.writes) > costs.MOST_ON_DISK
-            ):  # Few writes may commit in the event loop, which must not sleep.
+            # Few writes may commit in the event loop, which must not sleep.
+            if len(overlay.writes) > costs.MOST_ON_DISK:
                 job.pause()
     return None

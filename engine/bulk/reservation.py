@@ -165,7 +165,7 @@ class ReservingValidation(Validation):
         """`gone` has the key of each value's parent. No new row can reference the value, because that key is reserved."""
         reference, changed = removal.reference, removal.children
         child, read = reference.child, reference.child_value
-        if removal.has_index:
+        if removal.has_index:  # Padded text has none, so `lost` gives the values of `gone`.
             for batch in self._batches(reference.parent):
                 for value, parent in removal.lost(batch).items():
                     keys = [key for _, key in reference.newest_children({value: None})]

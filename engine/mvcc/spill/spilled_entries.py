@@ -24,7 +24,7 @@ def identity_of(index: Index) -> object:
 
 
 class SpilledEntries:
-    """A key space of entries (:mod:`.encoding.entry_keys`).
+    """A key space of entries (:mod:`..encoding.entry_keys`).
 
     Attributes:
         inputs: the positions of the columns on which an entry depends.

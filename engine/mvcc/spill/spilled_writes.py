@@ -1,7 +1,7 @@
 """The writes of a large transaction to one table, on disk or in :mod:`.memory_spaces`.
 
-Rows and index entries have the stored form of a table (:mod:`.disk.contents`), so a commit need not encode them
-again (:mod:`.staged_batch`). In a log, the writes are a series of *parts*::
+Rows and index entries have the stored form of a table (:mod:`..disk.contents`), so a commit need not encode them
+again (:mod:`..staged_batch`). In a log, the writes are a series of *parts*::
 
     [codec, key positions, stored keys, stored rows, deleted keys]
 """
@@ -80,7 +80,7 @@ class SpilledWrites(LargeWrites):
         widest: the bytes of the largest row that was ever stored.
         changes: counts the calls that have changed it.
         origins: see :mod:`exdbsql.engine.txn.certifying.moved_rows`.
-        staged: the `StagedBatch` that a preparation has prepared for the commit, or None.
+        staged: the `StagedBatch` that a preparation has made for the commit, or None.
         prevalidations: the checks of the commit that it has made, by subject, and the batch for a table in memory.
         edits: `DotRun.edits`, valid while ``is_prevalidated(Counters)``.
         reserved: the commit's reservations by `StoredTable.reserved`, valid while ``is_prevalidated(store.reserved)``.
