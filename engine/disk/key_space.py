@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.disk.range_cache import Batch
 from exdbsql.engine.disk.readable import Gap, around_gaps, readable
-from exdbsql.engine.disk.rocks import FEW_KEYS, Cursor
+from exdbsql.engine.disk.rocks import BATCH_BYTES, FEW_KEYS, Cursor
 from exdbsql.schema.files.bad_sectors import Retries
 from exdbsql.schema.files.faults import is_unreadable
 from exdbsql.schema.threads.locks import new_lock
@@ -22,6 +22,8 @@ BATCH_KEYS: Final = 512
 _WRITTEN_AT_ONCE: Final = 2048
 """A write holds the GIL."""
 _LONG_READ_KEYS: Final = 128
+_PREFETCHED_AT_ONCE: Final = 32
+"""A multi-get returns all its values, which may be far larger than the average."""
 
 
 def prefix_of(number: int) -> bytes:
@@ -96,9 +98,11 @@ class KeySpace:
         return self.disk.is_open and self.disk.failure is None and self.disk.rocks.is_cold(self._prefix + key)
 
     def prefetch(self, keys: Sequence[bytes]) -> None:
-        """Have RocksDB cache the blocks of some keys."""
+        """Have RocksDB cache the blocks of some keys. Like `read`, it ends after `BATCH_BYTES` of values."""
+        rest, room = map(self._prefix.__add__, keys), BATCH_BYTES
         with suppress(DiskError):  # A read that needs the block raises it.
-            self.disk.rocks.get_many(list(map(self._prefix.__add__, keys)))
+            while room > 0 and (some := list(islice(rest, _PREFETCHED_AT_ONCE))):
+                room -= sum(map(len, filter(None, self.disk.rocks.get_many(some))))
 
     def _get_nearby(self, keys: Sequence[bytes]) -> list[Any]:
         """Read one batch from the lowest key on, and seek only the keys beyond it. A frozen handle has no multi-get."""

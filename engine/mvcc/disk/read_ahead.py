@@ -30,4 +30,5 @@ def read_ahead(contents: Contents, bounds: tuple[bytes, bytes], reverse: bool, c
     step = max(1, _STEP_BYTES // row_bytes)
     probes = (high, low) if high - low <= 2 * step else (high, (low + high) // 2, low + 2 * step, low)
     if low <= high and any(map(contents.rows.is_cold, map(encode_key, probes))):
-        contents.rows.prefetch([*map(encode_key, range(low, high, step)), encode_key(high)])
+        keys = [*map(encode_key, range(low, high, step)), encode_key(high)]
+        contents.rows.prefetch(keys[::-1] if reverse else keys)
