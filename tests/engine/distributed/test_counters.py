@@ -298,7 +298,7 @@ def test_a_node_finds_the_same_edits_ahead_as_in_its_commit(tmp_path, monkeypatc
     matches, dot_run = [], commit_dots.dot_run
 
     def compared(store, origin, first, writes, provenance):
-        matches.append(writes.proven_edits() == edits_of(store, writes))
+        matches.append(writes.prevalidated_edits() == edits_of(store, writes))
         return dot_run(store, origin, first, writes, provenance)
 
     with nodes(tmp_path, (1, 0), TABLE.format("int", ""), is_disk=True) as made:

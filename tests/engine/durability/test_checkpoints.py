@@ -11,6 +11,7 @@ from exdbsql.engine.durability import checkpoints
 from exdbsql.engine.durability.storage import Storage
 from exdbsql.engine.placement import settings
 from exdbsql.schema.threads import jobs
+from job_patches import replace_clock
 
 RECORDS = 16
 
@@ -23,7 +24,7 @@ RECORDS = 16
 def test_a_brief_step_ends_after_a_slice(tmp_path, monkeypatch, is_brief, record_s, written):
     file, records = Mock(), (bytes(checkpoints.BRIEF // RECORDS) for _ in range(2 * RECORDS))
     monkeypatch.setattr(checkpoints, "Ticker", Mock(Ticker))
-    monkeypatch.setattr(jobs, "monotonic", lambda: file.write.call_count * record_s)
+    replace_clock(monkeypatch, "monotonic", lambda: file.write.call_count * record_s)
     with closing(Storage.open(tmp_path / "db")) as storage:
         storage._checkpoints.begin(lambda: (file, b"head", records))
         storage._checkpoints.advance(is_brief=is_brief, least_bytes=checkpoints.BRIEF)
@@ -60,8 +61,8 @@ def test_a_long_step_is_followed_by_a_pause(tmp_path, monkeypatch, passed_s, log
     monkeypatch.setattr("exdbsql.engine.disk.reserve._NEARLY_FULL_BYTES", 0)
     monkeypatch.setattr(checkpoints, "SMALL_LOG", checkpoints.BRIEF // 2)
     monkeypatch.setattr(checkpoints, "Ticker", Mock(Ticker))
-    monkeypatch.setattr(jobs, "thread_time", lambda: file.write.call_count)
-    monkeypatch.setattr(jobs, "monotonic", lambda: file.write.call_count + sum(idle))
+    replace_clock(monkeypatch, "thread_time", lambda: file.write.call_count)
+    replace_clock(monkeypatch, "monotonic", lambda: file.write.call_count + sum(idle))
     with closing(Storage.open(tmp_path / "db")) as storage:
         writer = storage._checkpoints
         storage.engine.jobs.last_commit = object

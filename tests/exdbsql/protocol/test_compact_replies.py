@@ -2,6 +2,7 @@
 
 from contextlib import suppress
 from unittest import mock
+from unittest.mock import Mock
 
 import pytest
 
@@ -52,7 +53,7 @@ def test_which_replies_are_compact(handler, sql, page_rows, is_compact):
 
 
 def test_the_loop_encodes_only_small_pages(handler, monkeypatch):
-    monkeypatch.setattr("exdbsql.schema.threads.jobs.thread_time", float)
+    monkeypatch.setattr("exdbsql.server.request_handler.Slice", lambda: Mock(used_s=0))
     sql = "SELECT repeat('x', CASE WHEN i > 6 THEN 200000 ELSE 1 END) FROM generate_series(1, 12) i"
     ask(handler, "execute", sql, None, 2)
     replies = [ask(handler, "next", 1, 2) for _ in range(4)]

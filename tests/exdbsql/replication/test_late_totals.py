@@ -8,7 +8,7 @@ from tiny_batches import stage_above
 
 import exdbsql as exdb
 from exdbsql.engine.txn.large import late_dots
-from exdbsql.schema.threads.jobs import Job
+from job_patches import replace_bulk_pause
 from waiting import DEADLINE_S, eventually
 
 from .. import real_nodes
@@ -38,7 +38,7 @@ def test_a_writer_of_a_row_waits(tmp_path, monkeypatch, beside):
                 reached.set()
                 assert released.wait(DEADLINE_S)
 
-        monkeypatch.setattr(Job, "pause", pause)
+        replace_bulk_pause(monkeypatch, pause)
         large = pool.submit(write, "UPDATE t SET n = n + 1")
         try:
             assert reached.wait(DEADLINE_S)

@@ -7,7 +7,7 @@ import pytest
 
 import exdbsql as exdb
 from exdbsql.replication.detached import local_changes
-from exdbsql.schema.threads.jobs import Job
+from job_patches import replace_bulk_pause
 from waiting import DEADLINE_S, eventually
 
 from .. import real_nodes
@@ -125,7 +125,7 @@ def test_the_statement_reports_a_failed_write(pair, released):
 def test_the_progress_is_shown(pair, released, monkeypatch):
     shown, con = [], pair.connect(0)
     query = "SELECT phase, rows_total FROM exdb_ddl_progress() WHERE phase LIKE 'saving%'"
-    monkeypatch.setattr(Job, "pause", lambda *_: shown.extend(con.execute(query).fetchall()))
+    replace_bulk_pause(monkeypatch, lambda *_: shown.extend(con.execute(query).fetchall()))
     released.set()
     pair.connect(0).execute("DROP TABLE d")
     assert set(shown) == {("saving unshipped rows", 30)}

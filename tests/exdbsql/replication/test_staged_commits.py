@@ -29,6 +29,7 @@ from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error
 from exdbsql.schema.threads.jobs import Job
 from exdbsql.schema.threads.preemption import give_way
+from job_patches import replace_bulk_pause
 from waiting import DEADLINE_S, eventually
 
 from ..real_nodes import nodes
@@ -434,7 +435,7 @@ def test_a_node_without_the_plan_takes_local_commits_while_it_prepares_an_entry(
                 threads.submit(local.execute, f"INSERT INTO l VALUES ({next(numbers)})").result(DEADLINE_S)
             pause(job, *cost)
 
-        monkeypatch.setattr(Job, "pause", commit_locally)
+        replace_bulk_pause(monkeypatch, commit_locally)
         con.execute(text)
         assert count(made) == ROWS
         assert local.execute("SELECT count(*) > 0 FROM l").fetchone() == (True,)
@@ -463,7 +464,7 @@ def test_an_entry_waits_for_a_late_preparation_outside_the_commit_lock(made, mon
         return [one for one in poll(announcement) if one[0] != 1 or not is_held.is_set()]
 
     monkeypatch.setattr(peer_builds, "SILENCE_S", DEADLINE_S)
-    monkeypatch.setattr(Job, "pause", hold)
+    replace_bulk_pause(monkeypatch, hold)
     monkeypatch.setattr(peer_builds.Announcement, "poll", poll_until_held)
     monkeypatch.setattr(peer_builds.Announcement, "end", lambda *_: None)
     try:

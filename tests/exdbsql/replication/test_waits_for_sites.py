@@ -19,6 +19,7 @@ from exdbsql.replication.large.site_lag import LAG_S, SITE_GRACE_S, LagService, 
 from exdbsql.replication.large.stage_sender import LAG_PARTS
 from exdbsql.schema.errors import ClusterError
 from exdbsql.schema.threads.jobs import Job
+from job_patches import replace_bulk_pause
 from waiting import DEADLINE_S, eventually
 
 from ..real_nodes import nodes
@@ -311,7 +312,7 @@ def test_a_site_commits_replicated_rows_while_it_prepares_a_large_commit(linked,
 
     await_sites_for(monkeypatch, DEADLINE_S)
     monkeypatch.setattr(preparations, "_prepare_now", lambda *given: late.append(given))
-    monkeypatch.setattr(Job, "pause", sell)
+    replace_bulk_pause(monkeypatch, sell)
     con.execute(text)
     eventually(lambda: have_equal_rows(linked))
     assert sales and not late
@@ -332,7 +333,7 @@ def test_the_leader_waits_for_a_hung_site_for_a_limited_time(linked, monkeypatch
             hangs.wait(DEADLINE_S)
         pause(job, *cost)
 
-    monkeypatch.setattr(Job, "pause", hang)
+    replace_bulk_pause(monkeypatch, hang)
     try:
         linked.connect(3).execute(text)
         assert hangs.is_set()

@@ -1,20 +1,17 @@
 """The scheduler's rules on a simulated clock, and the life of a job."""
 
-import threading
 from itertools import repeat
 
 import pytest
 
 from exdbsql.schema.errors import OperationalError
-from exdbsql.schema.threads import jobs
 from exdbsql.schema.threads.jobs import BUSY_S, LOW, NORMAL, SLICE_S, Scheduler
 from exdbsql.schema.threads.steps import BLOCKED
+from job_patches import replace_clock
 from waiting import eventually
 
 
-class Clock(threading.local):
-    """The threads that other tests have left get their own time."""
-
+class Clock:
     worked = slept = 0.0
 
     def sleep(self, seconds):
@@ -29,9 +26,9 @@ class Clock(threading.local):
 @pytest.fixture
 def clock(monkeypatch):
     made = Clock()
-    monkeypatch.setattr(jobs, "sleep", made.sleep)
-    monkeypatch.setattr(jobs, "thread_time", lambda: made.worked)
-    monkeypatch.setattr(jobs, "monotonic", lambda: made.worked + made.slept)
+    replace_clock(monkeypatch, "sleep", made.sleep)
+    replace_clock(monkeypatch, "thread_time", lambda: made.worked)
+    replace_clock(monkeypatch, "monotonic", lambda: made.worked + made.slept)
     return made
 
 
