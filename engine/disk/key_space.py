@@ -98,11 +98,13 @@ class KeySpace:
         return self.disk.is_open and self.disk.failure is None and self.disk.rocks.is_cold(self._prefix + key)
 
     def prefetch(self, keys: Sequence[bytes]) -> None:
-        """Have RocksDB cache the blocks of some keys. Like `read`, it ends after `BATCH_BYTES` of values."""
-        rest, room = map(self._prefix.__add__, keys), BATCH_BYTES
+        """Have RocksDB cache the blocks of some keys. Like `read`, it ends once it has seen `BATCH_BYTES` of values."""
+        rest, room, count = map(self._prefix.__add__, keys), BATCH_BYTES, 1
         with suppress(DiskError):  # A read that needs the block raises it.
-            while room > 0 and (some := list(islice(rest, _PREFETCHED_AT_ONCE))):
-                room -= sum(map(len, filter(None, self.disk.rocks.get_many(some))))
+            while room > 0 and (some := list(islice(rest, count))):
+                sizes = list(map(len, filter(None, self.disk.rocks.get_many(some))))
+                room -= sum(sizes)
+                count = min(1 + room // max(sizes, default=1), _PREFETCHED_AT_ONCE)
 
     def _get_nearby(self, keys: Sequence[bytes]) -> list[Any]:
         """Read one batch from the lowest key on, and seek only the keys beyond it. A frozen handle has no multi-get."""

@@ -116,3 +116,9 @@ threading.Event().wait(0.02)
 def test_the_interpreter_can_end_while_threads_read():
     done = subprocess.run([sys.executable, "-c", READS_AT_EXIT], capture_output=True, timeout=60, check=False)
     assert (done.returncode, done.stderr) == (0, b"")
+
+
+def test_a_prefetch_of_wide_values_ends_with_the_batch(space, monkeypatch):
+    monkeypatch.setattr("exdbsql.engine.disk.key_space.BATCH_BYTES", 1200)
+    space.prefetch(keys := list(PAIRS)[::20])
+    assert [key for key in keys if not space.is_cold(key)] == keys[:3]
