@@ -69,10 +69,17 @@ def spill_for_commit(transaction: Transaction) -> bool:
         else:
             in_memory[store] = _cost_in_memory(database, overlay, factor)
     _spill_beyond(transaction, on_disk, MOST_ON_DISK, is_on_disk=True)
-    most, overlays = MOST_IN_MEMORY, [transaction.by_table[store] for store in in_memory]
-    if sum(in_memory.values()) > LONG_COMMIT and not _all_have_room(database, overlays):
-        most = min(most, LONG_COMMIT)
-    return _spill_beyond(transaction, in_memory, most, is_on_disk=False) > LONG_COMMIT
+    total = _spill_beyond(transaction, in_memory, MOST_IN_MEMORY, is_on_disk=False)
+
+    def spill_without_room() -> None:
+        nonlocal total
+        left = {store: cost for store, cost in in_memory.items() if not transaction.by_table[store].is_spilled}
+        if not _all_have_room(database, [transaction.by_table[store] for store in left]):
+            total = _spill_beyond(transaction, left, LONG_COMMIT, is_on_disk=False)
+
+    if total > LONG_COMMIT:
+        run_cancellable(transaction, spill_without_room)
+    return total > LONG_COMMIT
 
 
 def _spill_beyond(transaction: Transaction, costs: Mapping[StoredTable, int], most: int, *, is_on_disk: bool) -> int:

@@ -31,7 +31,7 @@ from exdbsql.engine.builds.builder import AbandonedError, Builds, OnlineBuilder
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.placement.sizes import Demand
 from exdbsql.schema.errors import Error
-from exdbsql.schema.threads.preemption import blocking
+from exdbsql.schema.threads.preemption import blocking, give_way
 
 log = logging.getLogger("exdbsql.cluster")
 
@@ -143,7 +143,12 @@ class BuildService:
             return False
         requests = [node.send_to_peer(one, [_ROOM, table_ids, *demand]) for one in others]
         with blocking():
-            return all(one.wait(max(0, end - monotonic())) and one.result is True for one in requests)
+            for request in requests:
+                while not request.wait(POLL_S) and monotonic() < end:
+                    give_way()
+                if request.result is not True:
+                    return False
+        return True
 
     def _has_room(self, table_ids: list[int], demand: Demand) -> bool:
         engine = self._engine

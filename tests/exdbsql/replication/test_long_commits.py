@@ -2,9 +2,11 @@
 
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from unittest.mock import Mock
 
 import pytest
 
+from exdbsql import OperationalError
 from exdbsql.cluster.core.health import Health
 from exdbsql.cluster.threads.strand import WATCHDOG_TICK_S
 from exdbsql.engine.bulk import costs
@@ -93,3 +95,20 @@ def test_one_step_needs_room_on_every_member(tmp_path, monkeypatch):
         made.crash(1)
         assert is_prepared("UPDATE fits SET name = 'd'")
         assert not is_prepared("INSERT INTO l SELECT id FROM t")
+
+
+def test_the_wait_for_a_silent_member_can_be_cancelled(tmp_path, monkeypatch):
+    with nodes(tmp_path, ranks=(1, 0)) as made, monkeypatch.context() as patch:
+        made.databases[0].replication.prefer_level(4)
+        con, send = made.connect(0), made.node(0).send_to_peer
+
+        def cancel_instead(node_id, arguments):
+            if arguments[0] != peer_builds._ROOM:
+                return send(node_id, arguments)
+            con.session.cancellation.cancel()
+            return Mock(wait=Mock(side_effect=[False]))  # A second wait fails the test.
+
+        patch.setattr(made.node(0), "send_to_peer", cancel_instead)
+        with pytest.raises(OperationalError, match="canceling statement"):
+            con.execute("INSERT INTO t SELECT generate_series(1, 200)")
+        assert con.execute("SELECT count(*) FROM t").fetchone() == (0,)
