@@ -4,6 +4,7 @@ import asyncio
 import socket
 import time
 from collections.abc import Awaitable, Callable
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -200,6 +201,26 @@ def test_a_peer_that_is_no_longer_wanted_is_dialled_back_while_it_is_there(monke
         monkeypatch.setattr(a, "admitted", lambda hello: a.transport.forget(1))
         b.transport.connect_to(0, a.addr)
         await until(lambda: a.transport.is_up(1) and b.transport.is_up(0))
+
+    play(scenario)
+
+
+def test_a_member_at_its_listed_address_outlasts_another_holder_of_its_id() -> None:
+    async def scenario(start: Callable[..., Awaitable[Owner]], ports: list[int]) -> None:
+        a, other = await start(0), await start(1, incarnation=999, port=ports[3])
+        other.transport.connect_to(0, a.addr)
+        await until(lambda: a.transport.is_up(1))
+        member = await start(1)
+        hello = member.own_hello
+        member.own_hello = lambda channel: replace(hello(channel), cluster_id=77)
+        own = a.own_hello
+        a.own_hello = lambda channel: replace(own(channel), cluster_id=77, running=True)
+        a.transport.connect_to(1, member.addr)
+        member.transport.connect_to(0, a.addr)
+        await until(lambda: member.refusals)
+        assert member.refusals[0].reason == "duplicate" and not member.refusals[0].fatal
+        await other.transport.close()
+        await until(lambda: member.transport.is_up(0))
 
     play(scenario)
 
