@@ -146,7 +146,7 @@ def test_an_inverted_index_follows_commits(make_database):
         made = db.dictionary.with_all(parse_ddl("CREATE INDEX i ON t USING gin (word, (ARRAY[few, many]))"))
         reader = db.begin()
         writer.write()
-        index = prepared(db, writer, lambda builder: build_index(store, made.indexes["i"], made, builder=builder))  # noqa: B023
+        index = prepared(db, writer, lambda builder: build_index(store, made.indexes["i"], made, builder=builder))  # noqa: B023 - called at once
         index.check(index.store.rows_at())
         found = reader.search(store, [(index, [(1, Term(1))])], 1000, False)
         assert {row for row in store.rows_at(reader.snapshot).values() if row[1] == 1} <= set(found), seed
