@@ -6,15 +6,27 @@ its time slice, and a server's event loop passes the read to a thread (:mod:`exd
 Other sessions therefore run during any read by key, even in the same thread. A statement or a commit that holds a thread
 lock during such a read must take it through `fibers.holding`. The commit lock is the exception: its holder is never
 suspended.
+
+RocksDB reads the blocks of a multi-get one after another. On a slow disk, several threads therefore share a long one.
 """
 
 import threading
 from collections.abc import Callable
+from contextlib import suppress
+from time import monotonic
 from typing import Any, Final
 
+from exdbsql.schema.threads.locks import new_lock
 from exdbsql.schema.threads.preemption import blocking
+from exdbsql.schema.threads.supervisor import PROCESS
 
 Read = Callable[[], Any]
+MultiGet = Callable[[list[bytes]], list[Any]]
+
+SAMPLE_KEYS: Final = 16
+SLOW_SAMPLE_S: Final = 0.004
+"""The disk is slow if `SAMPLE_KEYS` take this long. From the page cache, they take a small fraction of it."""
+MOST_READERS: Final = 16
 
 _thread: Final = threading.local()
 
@@ -33,3 +45,42 @@ def read_cold(read: Read) -> Any:
             return read()
     except RuntimeError:  # The pool cannot grow, which must not fail a commit.
         return read()
+
+
+def read_overlapped(multi_get: MultiGet, keys: list[bytes]) -> list[Any]:
+    """Return the result of `multi_get`. If a sample of the keys is slow, threads read the others at the same time."""
+    readers = min(len(keys) // SAMPLE_KEYS, MOST_READERS)
+    if readers < 3:
+        return multi_get(keys)
+    began, values, rest = monotonic(), multi_get(keys[:SAMPLE_KEYS]), keys[SAMPLE_KEYS:]
+    if monotonic() - began < SLOW_SAMPLE_S:
+        return values + multi_get(rest)
+    size = -(-len(rest) // readers)
+    for share in [_Share(multi_get, rest[at : at + size]) for at in range(0, len(rest), size)]:
+        values += share.values()
+    return values
+
+
+class _Share:
+    """Reads some keys in its own thread. That thread is native, so the wait for it lets no greenlet of gevent run."""
+
+    def __init__(self, multi_get: MultiGet, keys: list[bytes]) -> None:
+        self._multi_get, self._keys, self._running = multi_get, keys, new_lock(is_native=True)
+        self._values: list[Any] | None = None
+        self._running.acquire()
+        try:
+            PROCESS.start_bare("read", self._read, is_native=True)
+        except RuntimeError:
+            self._running.release()
+
+    def _read(self) -> None:
+        try:
+            with suppress(Exception):  # `values` repeats the read, and raises the error.
+                self._values = self._multi_get(self._keys)
+        finally:
+            self._running.release()
+
+    def values(self) -> list[Any]:
+        """Wait for the thread. If it has failed or could not start, read the keys here."""
+        with self._running:
+            return self._values or self._multi_get(self._keys)

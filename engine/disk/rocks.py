@@ -23,7 +23,7 @@ from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.disk import forks
 from exdbsql.engine.disk.binding import HAS_ROCKSDB
-from exdbsql.engine.disk.cold_reads import read_cold
+from exdbsql.engine.disk.cold_reads import read_cold, read_overlapped
 from exdbsql.engine.disk.damage import DamagedFiles, table_file_in
 from exdbsql.engine.disk.errors import DiskError, disk_error, is_damage
 from exdbsql.engine.disk.manifest import Listed, write_manifest, write_sequences
@@ -264,7 +264,7 @@ class Rocks:
 
     def _read(self, keys: list[bytes]) -> list[Any]:
         try:
-            values: list[Any] = read_cold(partial(self._multi_get, keys))
+            values: list[Any] = read_cold(partial(read_overlapped, self._multi_get, keys))
         except Exception as problem:  # noqa: BLE001  # as in `Cursor.read`
             raise self.error(problem, keys[0]) from None
         return values
