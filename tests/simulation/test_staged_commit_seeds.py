@@ -367,7 +367,7 @@ def test_batches_in_memory_change_no_outcome(monkeypatch, seeds):
         ("memory.staged_rows.StagedRows.holds", lambda *_: True),
         ("memory.staged_rows._IndexChange.compare", lambda *_: None),
         ("memory.staged_rows.StagedRows._merge_into", lambda *_: None),
-        ("memory.bulk_links.BulkLinks.apply", lambda *_: None),
+        ("memory.store.MemoryStore._lengthen_chains", lambda *_: None),
     ],
 )
 def test_a_broken_batch_in_memory_is_found(monkeypatch, target, broken):

@@ -6,7 +6,7 @@ preimages, newest first. The link ``(version, preimage, older, depth)`` means th
 
 A stored chain never changes and is replaced as a whole, so concurrent readers are safe. A bulk commit shares one link
 between many keys. That link's preimage is a read-only dict of rows, which may contain extra keys. A missing key means
-that no row existed. A shared link may be a list instead of a tuple (:mod:`..memory.bulk_links`).
+that no row existed.
 
 Rows contain no version fields, because queries return the stored tuples and most tables have no chains.
 """

@@ -14,7 +14,6 @@ from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.builds.build import FixedRows, Source
 from exdbsql.engine.mvcc.builds.journal import Journal
 from exdbsql.engine.mvcc.builds.slices import untracked_list
-from exdbsql.engine.mvcc.memory.bulk_links import BulkLinks
 from exdbsql.engine.mvcc.memory.index_build import IndexBuild
 from exdbsql.engine.mvcc.memory.scan_cache import forget
 from exdbsql.engine.mvcc.memory.store import MemoryStore
@@ -76,8 +75,8 @@ class StagedRows:
         self._store, self._table, self._source, self._rows = store, store.table, source, source.followed()
         self._journal: Journal | None = source.new_journal()
         self._changes = list(map(_IndexChange, indexes))
-        self._old: list[dict[Key, Row]] = []
-        self._links = BulkLinks()
+        self._keys: dict[Key, None] = {}
+        self._old: list[tuple[list[Key], dict[Key, Row]]] = []  # the keys and the replaced rows of each batch
         self._new: dict[Key, Row] = {}
         self._deleted: list[Key] = untracked_list(())
         self.growth = 0
@@ -110,8 +109,8 @@ class StagedRows:
             change.compare(old, batch)
         self._new.update(new)
         untrack_each(chain(batch, new.values(), (old, self._new)))
-        self._old.append(old)
-        self._links.add(self._store, batch, old)
+        self._keys.update(dict.fromkeys(batch))
+        self._old.append((list(batch), old))
         self._deleted += [key for key in old if key not in new]
         self.growth += self._table.size_of_rows(new.values()) - self._table.size_of_rows(old.values())
 
@@ -142,7 +141,7 @@ class StagedRows:
             self.close()
             return False
         old = {key: journal.former.pop(key) for key in list(islice(journal.former, most))}
-        if self._links.keys().isdisjoint(old):
+        if self._keys.keys().isdisjoint(old):
             with suppress(Error):
                 for change in self._changes:
                     if change.build is not None:
@@ -158,9 +157,9 @@ class StagedRows:
         return rows is self._rows or not (rows or self._rows)
 
     def changes_for(self, table: StoredTable) -> dict[Index, _IndexChange] | None:
-        """Return the change of each index, or None if the batch is for other rows, chains or indexes."""
+        """Return the change of each index, or None if the batch is for other rows or indexes."""
         left, found = list(self._changes), {}
-        if not self.has_rows_of(table) or (table.storage is not self._store and table.version_count()):
+        if not self.has_rows_of(table):
             return None
         for index in table._all_indexes():
             if (change := next((one for one in left if one.is_for(index)), None)) is None:
@@ -173,11 +172,13 @@ class StagedRows:
         """Take the steps of a commit (:mod:`.rows`), and return the growth in estimated bytes."""
         table, count = store.table, store.count()
         table.changed_at = max(version, table.changed_at)
-        table._journals.note(self._links.keys())
+        table._journals.note(self._keys)
         forget(store, version)
         store._has_gone = True
-        self._links.apply(store, version)
-        store._spent.append((version, LazyFree([*self._old, *(one.lost for one in changes.values())])))
+        for keys, old in self._old:
+            store._lengthen_chains(version, keys, old)
+        spent = [*(old for _, old in self._old), *(one.lost for one in changes.values())]
+        store._spent.append((version, LazyFree(spent)))
         for index, change in changes.items():
             if change.lost and not index.is_primary:
                 index.note_all_gone(change.lost, version)

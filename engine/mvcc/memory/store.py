@@ -19,13 +19,13 @@ from exdbsql.engine.mvcc.base.versions import (
     row_before,
     thinned,
     trimmed,
+    wants_thinning,
 )
 from exdbsql.engine.mvcc.builds.build import Build, Source
 from exdbsql.engine.mvcc.builds.journal import Journal
 from exdbsql.engine.mvcc.builds.table_build import Conversion, TableBuild
 from exdbsql.engine.mvcc.memory import estimates, history, index_reads, scan_cache, searches, short_scan, table_scans
 from exdbsql.engine.mvcc.memory.apply_code import compile_and_apply
-from exdbsql.engine.mvcc.memory.bulk_links import BulkLinks
 from exdbsql.engine.mvcc.memory.converting_rows import ConvertingRows
 from exdbsql.engine.mvcc.memory.index_build import IndexBuild
 from exdbsql.engine.mvcc.memory.inverted_build import InvertedBuild
@@ -231,11 +231,18 @@ class MemoryStore(MemoryRows):
             index.move_many(found, version)
         return inserted
 
-    def _lengthen_chains(self, version: int, keys: Mapping[Key, object], preimage: Preimage) -> None:
-        """Store a preimage of many keys."""
-        links = BulkLinks()
-        links.add(self, keys, preimage)
-        links.apply(self, version)
+    def _lengthen_chains(self, version: int, keys: Collection[Key], preimage: Preimage) -> None:
+        """Store a preimage of many keys. Those that share a chain, or have none, go on to share one."""
+        chains = self._chains
+        if not chains:
+            self._chains = dict.fromkeys(keys, longer(None, version, preimage))
+            return
+        former = list(map(chains.get, keys))
+        distinct = dict(zip(map(id, former), former, strict=True))
+        links = {identity: longer(chain, version, preimage) for identity, chain in distinct.items()}
+        chains.update(zip(keys, map(links.__getitem__, map(id, former)), strict=True))
+        if any(map(wants_thinning, links.values())):
+            self._deep += [key for key in keys if wants_thinning(chains[key])]
 
     # New definitions
 

@@ -15,7 +15,6 @@ from exdbsql.engine.disk.rocks import Rocks
 from exdbsql.engine.mvcc import staged_batch
 from exdbsql.engine.mvcc.builds.table_build import Conversion
 from exdbsql.engine.mvcc.memory import staged_rows
-from exdbsql.engine.mvcc.memory.bulk_links import BulkLinks
 from exdbsql.engine.mvcc.memory.store import MemoryStore
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.index import Index
@@ -250,7 +249,7 @@ def test_staged_entries_follow_other_commits(sessions, commit, index):
 @in_memory
 @pytest.mark.parametrize(
     ("owner", "step"),
-    [(BulkLinks, "apply"), (Index, "note_all_gone"), (MemoryStore, "note_growth")],
+    [(MemoryStore, "_lengthen_chains"), (Index, "note_all_gone"), (MemoryStore, "note_growth")],
 )
 def test_an_interrupted_commit_in_memory_is_completed(sessions, commit, monkeypatch, owner, step):
     def interrupt():
@@ -467,18 +466,15 @@ def test_unrelated_ddl_causes_no_check_of_earlier_orphans(sessions):
 
 @in_memory
 @pytest.mark.parametrize("meanwhile", ["", "COMMIT; UPDATE p SET n = 0 WHERE id = 120"])
-def test_keys_with_different_chains_are_linked_ahead(sessions, commit, monkeypatch, meanwhile):
+def test_keys_with_different_chains_keep_their_versions(sessions, commit, meanwhile):
     """Each snapshot keeps its rows, also if the oldest one ends between the staging and the commit."""
-    (con, oldest), seen, add = sessions, {}, BulkLinks.add
+    (con, oldest), seen = sessions, {}
     engine = con.session.engine
     run(oldest, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM p")
     for condition in ("id % 2 = 0", "id % 3 = 0", "id = 7", "id > 90"):
         con.execute(f"UPDATE p SET n = n + 1 WHERE {condition}")
         seen[engine.begin()] = engine.table("p").rows_at()
-    locked = []
-    monkeypatch.setattr(BulkLinks, "add", lambda *given: locked.append(engine.commit_lock.locked()) or add(*given))
     commit(RENAME, meanwhile)
-    assert set(locked) == {False}
     for reader, rows in seen.items():
         assert engine.table("p").rows_at(reader.snapshot) == rows
         reader.end()
@@ -486,7 +482,6 @@ def test_keys_with_different_chains_are_linked_ahead(sessions, commit, monkeypat
 
 @in_memory
 def test_the_history_before_a_truncation_is_not_restored_under_a_staged_batch(sessions, monkeypatch):
-    """The batch has put all keys into one group, but only some of them have such a history."""
     monkeypatch.setattr("exdbsql.engine.ddl.truncation.FEW_ROWS", 0)
     con, other = sessions
     engine, rows = con.session.engine, con.session.engine.table("p").rows_at()
@@ -523,16 +518,13 @@ def test_a_first_load_replaces_the_empty_dict_unless_a_build_follows_it(sessions
 
 
 @in_memory
-def test_a_batch_does_not_fit_another_empty_table_with_old_versions(sessions):
-    """Its links were made for keys without chains."""
+def test_a_first_load_keeps_the_old_versions_of_an_emptied_table(sessions, commit):
     con, reader = sessions
-    run(con, "CREATE TABLE e (id int PRIMARY KEY); CREATE TABLE f (id int PRIMARY KEY)")
-    staged_for, other = map(con.session.engine.table, "ef")
-    batch = staged_rows.StagedRows(staged_for.storage, staged_for, [other.primary])
-    assert batch.changes_for(other) is not None
-    run(reader, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM f")
-    run(con, "INSERT INTO f VALUES (1); DELETE FROM f")
-    assert batch.changes_for(other) is None
+    run(reader, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM p")
+    con.execute("DELETE FROM c")
+    assert commit(f"{LOAD}; CREATE INDEX ON c (p)") == 0
+    assert con.execute("SELECT count(*) FROM c").fetchone() == (100,)
+    assert reader.execute("SELECT id, p FROM c").fetchall() == [(0, 1)]
 
 
 @pytest.mark.parametrize("sessions", ["memory"], indirect=True)
