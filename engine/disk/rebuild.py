@@ -97,7 +97,7 @@ class Rebuild:
                 self._steps = self._copy(disk, disk.rocks)
                 disk.damaged_files.has_copy_failed = False
                 self._job.report("replacing damaged table files")
-            if self._steps is not None and self._job.turn(self._steps):
+            if self._steps is not None and (self._job.rest_s or self._job.turn(self._steps)):
                 return True
         except DiskError as error:
             self._retry_at = monotonic() + RETRY_S

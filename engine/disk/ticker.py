@@ -9,7 +9,7 @@ TICK_S: Final = 0.5
 
 
 class Ticker(Task):
-    """A task that never rests. Its method returns whether it has more work."""
+    """A task that runs until it is stopped. Its method returns whether a job is under way, which it then polls."""
 
     def start(self, delay_s: float = 0.0) -> None:
         """The first call comes after one tick at the earliest."""
