@@ -7,6 +7,7 @@ acknowledgements also limit the sender to its own speed.
 from collections.abc import Iterator
 from functools import partial
 from time import monotonic
+from typing import Final
 
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.progress import INTERVAL_S, log
@@ -15,6 +16,9 @@ from exdbsql.engine.replication.snapshot_import import SnapshotImport, is_head
 from exdbsql.replication.large.large_rows import Joiner
 from exdbsql.replication.large.stages import Stages
 from exdbsql.schema.threads.decimal_context import in_own_context
+
+SNAPSHOT: Final = "snapshot"
+"""The kind of the jobs that send and receive one. They never rest, because the receiver sets the speed."""
 
 
 class IncomingState:
@@ -31,7 +35,7 @@ class IncomingState:
         self.records: list[bytes] = []
         self.tables = SnapshotImport(engine)
         self._joiner = Joiner()
-        self._size, self._logged_at = 0, monotonic()
+        self._job, self._size, self._logged_at = engine.jobs.job(SNAPSHOT), 0, monotonic()
 
     @classmethod
     def of(cls, engine: Engine, chunks: Iterator[bytes], *, is_local: bool = False) -> "IncomingState":
@@ -58,14 +62,16 @@ class IncomingState:
 
     @in_own_context
     def append(self, chunk: bytes, /) -> None:
-        """Call `add` from any thread, and log the progress."""
+        """Call `add` from any thread, and report the progress."""
         self.add(chunk)
         self._size += len(chunk)
+        self._job.report("receiving", self._size)
         if monotonic() >= self._logged_at + INTERVAL_S:
             self._logged_at = monotonic()
             log.info("receiving the snapshot of log position %d: %.0f MB", self.tables.position, self._size / 1e6)
 
     def __iter__(self) -> Iterator[bytes]:
+        self._job.end()
         reference = _Reference()
         reference.state = self
         yield reference

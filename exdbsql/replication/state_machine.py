@@ -57,7 +57,7 @@ from exdbsql.replication.durability.lost_rows import rewrite_damaged
 from exdbsql.replication.durability.node_local_writes import OWN_PART, LocalWriteTokens, command_in
 from exdbsql.replication.durability.node_storage import NodeStorage
 from exdbsql.replication.event_keys import EVENT_KEY, split_event_key
-from exdbsql.replication.incoming_state import IncomingState
+from exdbsql.replication.incoming_state import SNAPSHOT, IncomingState
 from exdbsql.replication.large import early_data, preparations
 from exdbsql.replication.large.large_rows import ROW_PIECES, in_pieces
 from exdbsql.replication.large.staged_rows import IncomingRows, OutgoingRows, add_staged_rows
@@ -458,7 +458,14 @@ class ReplicatedStateMachine:
 
     def snapshot(self) -> Iterator[bytes]:
         """The replicated state in chunks of bounded size."""
-        return in_pieces(self._chunks()) if self.level >= ROW_PIECES else self._chunks()
+        return self._reported(in_pieces(self._chunks()) if self.level >= ROW_PIECES else self._chunks())
+
+    def _reported(self, chunks: Iterator[bytes]) -> Iterator[bytes]:
+        with self._engine.jobs.job(SNAPSHOT) as job:
+            job.report("sending")
+            for chunk in chunks:
+                job.advance(len(chunk))
+                yield chunk
 
     def local_snapshot(self) -> Iterator[bytes]:
         """The state for this node's checkpoint, which refers to the tables on disk instead of repeating their rows."""

@@ -86,3 +86,15 @@ def test_a_cancelled_backup_leaves_no_file(made, tmp_path):
     con.execute(FILL)
     assert sqlstate_of(con.backup, path, progress=lambda *_: cancel(admin, "backup")) == "57014"
     assert not path.exists() and not cancel(admin, "backup")
+
+
+def test_a_snapshot_is_a_job_on_both_nodes(made):
+    made.connect(0).execute(FILL)
+    query = "SELECT phase, done FROM exdb_jobs WHERE kind = 'snapshot'"
+    chunks, spool = made.databases[0].replication.log.snapshot(), made.databases[1].replication.log.new_spool()
+    spool.append(first := next(chunks))
+    listed = [made.connect(node).execute(query).fetchall() for node in (0, 1)]
+    assert listed == [[("sending", len(first))], [("receiving", len(first))]]
+    del chunks
+    assert len(list(spool)) == 1
+    assert [made.connect(node).execute(query).fetchall() for node in (0, 1)] == [[], []]
