@@ -27,7 +27,6 @@ from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.cluster.replica.lock_epochs import NO_EPOCH, Epoch
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.schema.isolation.lock_modes import AWAIT_WRITERS, CONFLICTS, PROBE, RELATIONS
-from exdbsql.schema.memory.lazy_free import add_keys, free_lazily
 
 _IN_DOUBT: Final = 2**62
 """Added to the number of an in-doubt proposal, it gives the session number under which its locks are held."""
@@ -244,8 +243,7 @@ class LockClient:
     def release(self, owner: Owner, session_ends: bool = False) -> None:
         """See :meth:`LockTable.release`."""
         self._withdraw(owner)
-        for keys in self._held.pop((owner, False), {}).values():
-            free_lazily(keys)
+        self._held.pop((owner, False), None)
         if session_ends:
             self._held.pop((owner, True), None)
         origin = self._committing.pop(owner, None)
@@ -266,7 +264,7 @@ class LockClient:
         for request in requests:
             if not (request.lease_s or request.mode & (PROBE | AWAIT_WRITERS)):
                 held = self._held.setdefault((request.owner, request.for_session), {})
-                add_keys(held.setdefault((request.space, request.mode), set()), request.keys)
+                held.setdefault((request.space, request.mode), set()).update(request.keys)
 
     def _forget(self, request: LockRequest) -> None:
         held = self._held.get((request.owner, request.for_session), {})

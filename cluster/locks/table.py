@@ -45,7 +45,6 @@ from exdbsql.schema.isolation.lock_modes import (
     STRONG,
     UNREPORTED,
 )
-from exdbsql.schema.memory.lazy_free import add_keys, free_lazily
 
 Owner = tuple[int, int]
 """A node id and a session number."""
@@ -308,7 +307,7 @@ class LockTable:
         hold = (owner, request.mode, request.for_session)
         holds = self._held.get(space) or {}
         if hold in holds:
-            add_keys(holds[hold], request.keys)
+            holds[hold].update(request.keys)
         else:
             self._owned.setdefault(owner, {})[space, hold] = None  # First, so that `release` cleans up after Ctrl-C.
             holds[hold] = request.keys.copy()
@@ -450,8 +449,7 @@ class LockTable:
 
     def _drop(self, space: Space, hold: Hold) -> None:
         holds, owned = self._held.get(space, {}), self._owned[hold[0]]
-        if keys := holds.pop(hold, None):
-            free_lazily(keys)
+        holds.pop(hold, None)
         if not holds:
             self._held.pop(space, None)
         if self._leases:

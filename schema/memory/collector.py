@@ -30,10 +30,6 @@ FREEZES_PER_THAW: Final = 4
 MOST_FREEZES: Final = 16
 REST_PER_WORK: Final = 100
 POLL_S: Final = 0.25
-BURST: Final = 3
-"""With so many collections of the middle generation since the last poll, a statement is probably gathering rows. A full
-collection would visit them all, so the collector postpones it for up to `MOST_SKIPS` polls."""
-MOST_SKIPS: Final = 20
 MANY_OBJECTS: Final = 10_000
 
 _NEVER: Final = 2**31 - 1
@@ -46,23 +42,17 @@ class Collector:
         self._threshold = gc.get_threshold()[2]
         self._collection = PROCESS_JOBS.job(COLLECTION, Priority(REST_PER_WORK, FIRST_SLOW_S * REST_PER_WORK))
         self._thawing = PROCESS_JOBS.job(COLLECTION, Priority(REST_PER_WORK, inf))
-        self._count = self._skips = 0
         self._freezes, self._was_slow, self._slow_s = 0, False, FIRST_SLOW_S
         self._freeze()
 
     def poll(self) -> float:
         """Collect after as many collections of the middle generation as Python would. Return the next pause."""
-        before, self._count = self._count, gc.get_count()[2]
-        if self._count > self._threshold and not self._collection.rest_s:
-            if self._count - before >= BURST and self._skips < MOST_SKIPS:
-                self._skips += 1
-            else:
-                run_if_due(self._collection, self.collect)
+        if gc.get_count()[2] > self._threshold:
+            run_if_due(self._collection, self.collect)
         return POLL_S
 
     def collect(self, made_since: float = inf) -> None:
         """Collect what is not frozen. Thaw first if that is due, or if something newer than `made_since` is frozen."""
-        self._count = self._skips = 0
         is_due = self._freezes >= (MOST_FREEZES if self._was_slow else FREEZES_PER_THAW)
         if made_since <= self._frozen_at:
             self._thaw()

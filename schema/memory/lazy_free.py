@@ -1,4 +1,4 @@
-"""Frees large containers gradually: the rows and index entries of a table, and the locks of a transaction.
+"""Frees large containers gradually: the rows, the versions and the index entries of a table.
 
 Freeing a dict frees all its contents in one call, which keeps the GIL. A job therefore takes a second
 reference to each item, drops the container, and then drops the items in small groups. It never changes the container,
@@ -69,13 +69,6 @@ class _Finalizer:
                 _enqueue(containers)
         except (TypeError, AttributeError):  # the interpreter is exiting, or `__init__` was interrupted
             pass
-
-
-def add_keys(keys: set[Any], more: set[Any]) -> None:
-    """Extend a set of plain keys. The garbage collector does not visit a large one, which would stop all threads."""
-    keys.update(more)
-    if len(keys) >= LARGE:
-        untrack(keys)
 
 
 def free_lazily(*containers: Collection[Any]) -> None:

@@ -17,10 +17,9 @@ count towards the memory limit, are cached only if they fit, and are evicted whe
 """
 
 from array import array
-from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Mapping, Sequence
 from contextlib import suppress
 from decimal import Decimal
-from itertools import islice
 from math import isnan
 from operator import itemgetter
 from typing import Any, Final
@@ -31,7 +30,7 @@ from exdbsql.engine.mvcc.base.versions import ROWS, Key, Row
 from exdbsql.engine.mvcc.memory.rows import MemoryRows
 from exdbsql.engine.mvcc.memory.scan_replay import NUMBER_BYTES, ScanCache, applied, replayed
 from exdbsql.engine.mvcc.tables.storage import Writes
-from exdbsql.schema.memory.gc_untracking import MANY, untrack, untrack_each
+from exdbsql.schema.memory.gc_untracking import untrack
 from exdbsql.schema.memory.size_limits import POINTER_BYTES
 
 MOST_CHANGES: Final = 256
@@ -167,7 +166,7 @@ def _shared(
         else:
             try:
                 rows = store._rows.values()
-                made = _listed(store, rows) if position == ROWS else list(map(itemgetter(position), rows))
+                made = list(rows if position == ROWS else map(itemgetter(position), rows))
             except RuntimeError:  # a commit came between the making of the iterator and the first row
                 return None
             if store.table.changed_at != changed_at:
@@ -180,18 +179,6 @@ def _shared(
             scans.lists[position] = len(scans.steps), made
         found.append(made)
     return scans, found
-
-
-def _listed(store: MemoryRows, rows: Iterable[Row]) -> list[Row]:
-    """Rows that are converted on reading are new objects, which each full collection would visit."""
-    if type(store._rows) is dict:
-        return list(rows)
-    made, rest = list[Row](), iter(rows)
-    untrack(made)
-    while batch := list(islice(rest, MANY)):
-        untrack_each(batch)
-        made += batch
-    return made
 
 
 def _keep_keys(store: MemoryRows, scans: ScanCache, room: int | None) -> None:

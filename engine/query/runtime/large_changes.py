@@ -15,7 +15,6 @@ from exdbsql.engine.txn.large import pending_rows
 from exdbsql.engine.txn.large.backlog import Backlog, room_for
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.writes.rows import Changed
-from exdbsql.schema.memory.gc_untracking import untrack
 
 
 def all_found(txn: Transaction, store: StoredTable | None, items: Iterator[Any]) -> list[Any] | RowFile:
@@ -24,7 +23,6 @@ def all_found(txn: Transaction, store: StoredTable | None, items: Iterator[Any])
     if len(first) < few:
         return first
     if not pending_rows.may_spill(txn, store):
-        untrack(first)  # A collection would stop all threads while it reads the list.
         first += items
         return first
     return buffered(work_area(txn), chain(first, items))

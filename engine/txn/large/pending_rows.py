@@ -17,8 +17,6 @@ from exdbsql.engine.txn.large.spilling import (
     spill_table,
 )
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.memory.gc_untracking import untrack
-from exdbsql.schema.memory.lazy_free import free_lazily
 from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.threads.preemption import give_way, preempted
 from exdbsql.schema.types.column_batches import BATCH_ROWS, pack_batches, unpack_batch
@@ -56,7 +54,6 @@ class PendingRows:
 
     def add(self, rows: list[Row], size: int, labels: Sequence[Any] | None = None) -> None:
         """Take over a batch of rows."""
-        untrack(rows)
         self._held.append((rows, labels))
         self._count += len(rows)
         self.size += size
@@ -72,7 +69,6 @@ class PendingRows:
         """Yield rows with their labels, in their order. All rows in memory are one batch."""
         if self._file is None:
             rows = list(chain.from_iterable(rows for rows, _ in self._held))
-            untrack(rows)
             yield rows, chain.from_iterable(labels or () for _, labels in self._held)
             return
         for labels, columns in map(unpack_batch, self._file):
@@ -106,12 +102,9 @@ def _batch_rows(store: StoredTable | None) -> int:
 
 def target_batches(txn: Transaction, store: StoredTable | None, items: Iterable[Any]) -> Iterator[Iterable[Any]]:
     """Divide the items of a change into batches that write about `BATCH_BYTES`. No item is read before its turn."""
-    yield from _bounded_batches(txn, store, items) if may_spill(txn, store) else (items,)
-    if type(items) is list:
-        free_lazily(items)
-
-
-def _bounded_batches(txn: Transaction, store: StoredTable | None, items: Iterable[Any]) -> Iterator[Iterable[Any]]:
+    if not may_spill(txn, store):
+        yield items
+        return
     rest, count = iter(items), min(_FIRST_ROWS, ONE_BATCH)
     for first in rest:
         give_way()

@@ -27,7 +27,6 @@ from exdbsql.monitoring.statistics import DatabaseCounters
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ClusterError, Error, OperationalError
 from exdbsql.schema.isolation.lock_modes import ACCESS_SHARE_LOCK, EXPLICIT, IMPLICIT, PROBE, TableLocks
-from exdbsql.schema.memory.lazy_free import add_keys
 from exdbsql.schema.model.objects.table import REPLICATED
 from exdbsql.schema.model.partitioning.partition_tree import ancestors_of
 from exdbsql.schema.threads.cancellation import Cancellation
@@ -267,11 +266,7 @@ class LockOwner:
             if mode != PROBE:
                 keys = tuple(request.keys if request.most else request.order)
                 self._granted.append((locks is not self._local, space, mode, keys))
-                held = self._held.setdefault(space, {})
-                if mode in held:
-                    add_keys(held[mode], request.keys)
-                else:
-                    held[mode] = {*request.keys}
+                self._held.setdefault(space, {}).setdefault(mode, set()).update(request.keys)
 
     def call_sequence_server(self, cluster: LockCalls, wanted: SequenceCall) -> Any:
         """Return the leader's answer, and keep the locks that come with it. Errors are those of `acquire`."""

@@ -1,4 +1,4 @@
-"""The collector does not visit what a large change holds, and no single call frees it. Either would stop all threads."""
+"""The collector does not visit a large cache of rows, and no single call frees it. Either would stop all threads."""
 
 import gc
 from contextlib import closing
@@ -10,8 +10,6 @@ import exdbsql
 from exdbsql.cluster.locks.overlap import OverlappingKeys
 from exdbsql.engine.mvcc.disk import row_cache
 from exdbsql.engine.placement import settings
-from exdbsql.engine.query.runtime.spilling import work_area
-from exdbsql.engine.txn.large import pending_rows
 from exdbsql.schema.memory import lazy_free
 
 ROWS = 5000
@@ -19,8 +17,7 @@ ROWS = 5000
 
 @pytest.fixture
 def con(tmp_path, monkeypatch):
-    for module in lazy_free, work_area:
-        monkeypatch.setattr(module, "LARGE", 100)
+    monkeypatch.setattr(lazy_free, "LARGE", 100)
     with closing(exdbsql.connect(tmp_path / "db")) as made:
         made.autocommit = True
         made.execute("CREATE TYPE mood AS ENUM ('a')")
@@ -29,19 +26,10 @@ def con(tmp_path, monkeypatch):
         yield made
 
 
-def test_a_large_set_of_keys_is_untracked(monkeypatch):
-    monkeypatch.setattr(lazy_free, "LARGE", 3)
-    keys = {1}
-    lazy_free.add_keys(keys, {2})
-    assert gc.is_tracked(keys)
-    lazy_free.add_keys(keys, {3})
-    assert keys == {1, 2, 3} and not gc.is_tracked(keys)
-
-
 def test_added_keys_reach_the_index_of_overlapping_keys():
     keys = OverlappingKeys(["="], [(1,), (2,)])
     assert keys.isdisjoint([(3,)])
-    lazy_free.add_keys(keys, {(3,)})
+    keys.update({(3,)})
     assert not keys.isdisjoint([(3,)])
 
 
@@ -49,14 +37,6 @@ def test_the_number_of_row_locks_is_bounded_without_a_memory_limit(monkeypatch, 
     monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings())
     with closing(exdbsql.connect(tmp_path / "db")) as con:
         assert con.session.coordination._most_keys == 500_000
-
-
-@pytest.mark.rocksdb
-def test_the_target_rows_are_untracked_and_freed_gradually(con, monkeypatch):
-    monkeypatch.setattr(pending_rows, "free_lazily", disposed := Mock())
-    con.execute("UPDATE t SET n = 1")
-    (rows,) = disposed.call_args.args
-    assert len(rows) == ROWS and not any(map(gc.is_tracked, (rows, *rows[ROWS // 2 :])))
 
 
 @pytest.mark.rocksdb

@@ -75,8 +75,8 @@ def test_old_and_frozen_cycles_are_freed():
     subprocess.run([sys.executable, "-c", SCRIPT], check=True, timeout=120)
 
 
-@pytest.mark.parametrize(("growth", "polls"), [(1, 11), (11, collector.MOST_SKIPS + 1)])
-def test_a_burst_of_allocations_puts_off_a_collection_for_a_limited_time(monkeypatch, growth, polls):
+@pytest.mark.parametrize(("growth", "polls"), [(1, 11), (11, 1)])
+def test_a_full_collection_follows_as_many_middle_ones_as_in_python(monkeypatch, growth, polls):
     middle = []
     fake = Mock(get_threshold=lambda: (700, 10, 10), get_count=lambda: (0, 0, sum(middle)), collect=middle.clear)
     monkeypatch.setattr(collector, "gc", fake)

@@ -11,8 +11,6 @@ from exdbsql.engine.disk.temporary_files import FileUsage
 from exdbsql.engine.txn.session_sequences import SessionValues
 from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.memory.gc_untracking import untrack, untrack_each
-from exdbsql.schema.memory.lazy_free import LARGE
 from exdbsql.schema.threads.preemption import give_way, preempted
 from exdbsql.schema.types.value_size import (
     FIXED_BYTES,
@@ -67,9 +65,6 @@ class WorkArea(NamedTuple):
         held, room, chunks = list[Any](), self.size_bytes, self.chunks(rest := iter(rows))
         for chunk, size in chunks:
             held += chunk
-            if len(held) >= LARGE:  # A collection would stop all threads while it visits the rows.
-                untrack(held)
-                untrack_each(chunk)
             if (room := room - size) < 0:
                 return chain(iter(held), rest)  # An exhausted iterator frees its list.
         return held

@@ -51,14 +51,13 @@ def run(database: Database, sql: str) -> list[tuple[object, ...]]:
     return rows
 
 
-def test_converted_rows_in_a_list_are_untracked(database: Database) -> None:
+def test_a_list_has_converted_rows(database: Database) -> None:
     write(database, [(i, 0, 0.0) for i in range(20, 20_000)])
     database.execute_ddl(*parse_ddl("ALTER TABLE t ADD c integer"))
     store = database.table("t")
     assert store.storage.is_converting
     rows = shared_rows(store, database.head[0])
     assert max(rows) == (19_999, 0, 0.0, None) and len(rows) == 20_000
-    assert not any(map(gc.is_tracked, rows))
 
 
 def test_a_list_is_kept_until_a_commit_changes_the_table(database: Database) -> None:
