@@ -3,7 +3,7 @@
 These modules implement the rules of docs/internals/consensus.md:
 
 - R5, committed-log preservation: follower.py
-- R6, diskless recovery: (a) recovery.py, (b) and (b') ballot.py and elections.py, (c) leader.py, (d) watermarks.py
+- R6, diskless recovery: (a) recovery.py, (b) and (b') elections.py, (c) leader.py, (d) watermarks.py
 - R7, joint membership change: membership.py and quorum.py
 - R8, single bootstrap: bootstrap.py
 - R12, current reads: read_index.py and leases.py

@@ -1,22 +1,22 @@
-"""Runs the lock protocol (cluster/locks/) on a node's replica and transport."""
+"""Runs the lock protocol (cluster/locks/) and its sequence server (R13) on a node's replica and transport."""
 
 import time
 from collections.abc import Callable, Collection
 from contextlib import suppress
+from functools import partial
 from typing import Any
 
 from exdbsql.cluster.core.entries import COMMAND, Proposal
 from exdbsql.cluster.features import LEVEL_5_FORMS, LOCK_EPOCHS
 from exdbsql.cluster.host.advisory_watch import AdvisoryWatch
 from exdbsql.cluster.host.ready_loop import ReadyLoop
-from exdbsql.cluster.host.sequence_host import NodeSequenceHost
 from exdbsql.cluster.locks.channel import Message
 from exdbsql.cluster.locks.client import CommitLocks
 from exdbsql.cluster.locks.loans import FAR_MS
 from exdbsql.cluster.locks.sequences import SequenceServer
 from exdbsql.cluster.locks.service import LockService
 from exdbsql.cluster.locks.weak import WeakLocks
-from exdbsql.cluster.replica.lock_epochs import Epoch, locks_lost, with_epoch
+from exdbsql.cluster.replica.lock_epochs import Epoch, locks_lost, split_epoch, with_epoch
 from exdbsql.cluster.state_machine import Origin, SequenceState
 from exdbsql.cluster.transport.frames import LOCKS
 from exdbsql.schema.errors import ClusterStoppedError, Error
@@ -148,7 +148,7 @@ class NodeLockHost:
         """A new sequence server, if this node leads."""
         if self._sequences is None or self._core.leader != self._core.id:
             return None
-        host = NodeSequenceHost(self._ready_loop, self._sequences, self.now, self.service.flush)
+        host = _NodeSequenceHost(self._ready_loop, self._sequences, self.now, self.service.flush)
         return SequenceServer(term, self._sequences, host)
 
     def return_values(self, *, at_once: bool = True) -> None:
@@ -191,3 +191,50 @@ class NodeLockHost:
         transport = self._ready_loop.transport
         if transport is not None:
             transport.send(node_id, [LOCKS, *packet])
+
+
+class _NodeSequenceHost:
+    """The :class:`~exdbsql.cluster.locks.sequences.SequenceHost` of one term. `flush` follows each callback."""
+
+    def __init__(
+        self, ready_loop: ReadyLoop, store: SequenceState, clock: Callable[[], float], flush: Callable[[], None]
+    ) -> None:
+        self._ready_loop, self._store, self._clock, self._flush = ready_loop, store, clock, flush
+        self._core = ready_loop.replica.core
+        self._scanned = self._last_change = 0
+
+    def now(self) -> float:
+        """A monotonic time in seconds."""
+        return self._clock()
+
+    def accepts(self, term: int) -> bool:
+        """Whether this node believes that it leads in `term`, and is not handing over."""
+        return self._core.term == term and self._core.leading.accepts() and not self._ready_loop.ended
+
+    def is_current(self) -> bool:
+        """Whether this node surely leads, and has applied every entry that may affect a sequence."""
+        return self._ready_loop.reads.leads() and self._has_applied_changes()
+
+    def _has_applied_changes(self) -> bool:
+        """A follower may have reported an entry as committed before the leader knows that it is."""
+        log, applied = self._core.log, self._core.applied
+        for index in range(max(self._scanned, applied) + 1, log.last_index + 1):
+            entry = log.entry(index)
+            if entry.kind == COMMAND and self._store.may_change(split_epoch(entry.data)[1]):
+                self._last_change = index
+        self._scanned = log.last_index
+        return self._last_change <= applied
+
+    def confirm(self, settle: Callable[[object], None]) -> None:
+        """Report None once this node has applied all that is committed now, or report an error."""
+        self._ready_loop.reads.confirm(partial(self._report, settle))
+
+    def propose(self, command: bytes, settle: Callable[[object], None]) -> None:
+        """Propose a command, and report its outcome."""
+        ready_loop = self._ready_loop
+        ready_loop.proposals.ask(partial(ready_loop.replica.submit, command), partial(self._report, settle))
+        ready_loop.schedule_run()
+
+    def _report(self, settle: Callable[[object], None], outcome: object) -> None:
+        settle(outcome)
+        self._flush()

@@ -11,19 +11,19 @@ the commit index. A node of release 0.2.0 may commit a statement without taking 
 commit only if they are free, and later grants name the position of that entry.
 """
 
-from collections import Counter
-from collections.abc import Callable, Collection, Iterable
+from collections import Counter, deque
+from collections.abc import Callable, Collection, Hashable, Iterable
 from functools import partial
+from itertools import takewhile
 from typing import Final, Protocol
 
 from exdbsql.cluster.locks import messages
 from exdbsql.cluster.locks.channel import Message
 from exdbsql.cluster.locks.loans import Lender
-from exdbsql.cluster.locks.released_keys import ReleasedKeys
 from exdbsql.cluster.locks.sequences import UNORDERED, Answer, Drawn, SequenceServer
 from exdbsql.cluster.locks.table import BUSY, GRANTED, WAITING, LockRequest, LockTable, Owner, Space
 from exdbsql.cluster.state_machine import Origin
-from exdbsql.schema.isolation.lock_modes import ADVISORY, RELATIONS
+from exdbsql.schema.isolation.lock_modes import ADVISORY, CONFLICTS, RELATIONS
 
 GRACE_S: Final = 2.0
 """How long a connected node has to reclaim its locks."""
@@ -36,6 +36,12 @@ FIRST_CONNECT_S: Final = 0.3
 
 LINGER_S: Final = GRACE_S + 0.5 - RECONNECT_S
 """How long revoked advisory locks stay unavailable. By then, their holders no longer rely on them."""
+
+WATCH_S: Final = 2.0
+"""How long a space is watched after its last request with `most`."""
+
+_MOST_LOCKS: Final = 4096
+_MOST_KEYS: Final = 512
 
 
 class LeaderLog(Protocol):
@@ -326,3 +332,44 @@ class LockServer:
             self.loans.begin()
         while self._deferred and not self._awaited:
             self.receive(*self._deferred.pop(0))
+
+
+class ReleasedKeys:
+    """The row locks that recent commits have released, in the tables that SKIP LOCKED reads.
+
+    Workers near the leader finish jobs while the request of a distant worker travels. The first free candidate of each
+    request would be such a job, so the distant worker would never get one. Its next request therefore names a position
+    that includes an earlier grant to the same statement. A lock that was released after that position was held while
+    the statement ran, so the statement may skip its row. Forgetting a release costs only another request.
+
+    Attributes:
+        watched: the spaces whose releases are recorded, with the time at which that ends.
+    """
+
+    def __init__(self, table: LockTable) -> None:
+        self.watched: dict[Space, float] = {}
+        self._table = table
+        self._locks: deque[tuple[int, Space, int, tuple[Hashable, ...]]] = deque(maxlen=_MOST_LOCKS)
+
+    def record(self, owner: Owner, position: int) -> None:
+        """Remember the locks that an owner is about to release, when the server has applied `position`."""
+        for space, mode, keys in self._table.held_by(owner):
+            if space in self.watched and len(keys) <= _MOST_KEYS:
+                self._locks.append((position, space, mode, tuple(keys)))
+
+    def omit_from(self, request: LockRequest) -> bool:
+        """Remove the candidates that were released after `request.after`. Return whether any remain."""
+        self.watched[request.space] = self._table.now + WATCH_S
+        if request.after:
+            released: set[Hashable] = set()
+            for _, space, mode, keys in takewhile(lambda lock: lock[0] > request.after, reversed(self._locks)):
+                if space == request.space and mode & CONFLICTS[request.mode]:
+                    released.update(keys)
+            request.order = [key for key in request.order if key not in released]
+        return bool(request.order)
+
+    def expire(self) -> None:
+        """Stop watching the spaces whose time has passed."""
+        self.watched = {space: end for space, end in self.watched.items() if end > self._table.now}
+        if not self.watched:
+            self._locks.clear()

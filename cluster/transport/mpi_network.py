@@ -2,7 +2,7 @@
 
 MPI offers no pollable descriptor, and its blocking calls spin. Messages are detected as follows:
 
-1. A sender on the same machine wakes the receiver after each message (process_wakeup.py).
+1. A sender on the same machine wakes the receiver after each message (`_ProcessWakeup`).
 2. While connections to other machines exist, the loop polls. After an idle time t it waits t/:data:`EAGERNESS`, bounded
    by :data:`SHORTEST_S` and :data:`LONGEST_S`. This limits the added latency to that fraction.
 3. The loop always polls every :data:`REST_S`, and every :data:`LONGEST_S` while a message is in flight.
@@ -11,16 +11,18 @@ MPI offers no pollable descriptor, and its blocking calls spin. Messages are det
 import asyncio
 import logging
 import secrets
+import socket
+import sys
 import time
 from collections import deque
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any, Final
 
 from exdbsql.cluster.parameters import rank_of
 from exdbsql.cluster.threads.event_loop import EventLoop
 from exdbsql.cluster.transport.mpi_job import PARTING_S, Arrival, MpiJob
 from exdbsql.cluster.transport.mpi_stream import ACCEPTED, DATA, END, GONE, HEADER, OPEN, MpiStream, read_header
-from exdbsql.cluster.transport.process_wakeup import ProcessWakeup
 
 log = logging.getLogger("exdbsql.cluster")
 
@@ -40,6 +42,8 @@ TURN_BYTES: Final = 4 * 1024 * 1024
 """So much is taken in before others in the event loop have their turn."""
 
 Make = Callable[[], Any]
+
+_SIZE: Final = 8
 
 
 class MpiNetwork:
@@ -76,7 +80,7 @@ class MpiNetwork:
         self._is_finished = False
         if isinstance(self.loop, EventLoop):
             self.loop.selector.is_precise = True
-        self._wakeup = ProcessWakeup(lambda: self._look(FETCHES))
+        self._wakeup = _ProcessWakeup(lambda: self._look(FETCHES))
         self._far: set[int] = set()
         """Ranks of other machines that there are connections with."""
         self._active_at = self._look_at = 0.0
@@ -286,3 +290,72 @@ class MpiNetwork:
 
     def _streams_with(self, rank: int) -> list[MpiStream]:
         return [stream for stream in self._streams.values() if stream.rank == rank]
+
+
+class _ProcessWakeup:
+    """Wakes another process on the same machine, because an MPI message does not wake its receiver.
+
+    Each process binds a uniquely named datagram socket in Linux's abstract namespace, which leaves no file behind. The
+    name is unreachable from other machines and network namespaces, so those peers must poll.
+
+    Attributes:
+        name: what others need to wake it; empty where there is none.
+    """
+
+    def __init__(self, heard: Callable[[], None]) -> None:
+        """Made in the running loop, where `heard` is called."""
+        self.name = b""
+        self._loop = asyncio.get_running_loop()
+        self._heard = heard
+        self._buttons: dict[int, socket.socket] = {}
+        self._wakeup: socket.socket | None = None
+        if sys.platform == "linux":
+            self.name = f"exdbsql-{secrets.token_hex(16)}".encode()
+            self._wakeup = _socket()
+            self._wakeup.bind(b"\0" + self.name)
+            self._loop.add_reader(self._wakeup, self._notify)
+
+    def _notify(self) -> None:
+        assert self._wakeup is not None
+        with suppress(OSError):
+            while self._wakeup.recv(_SIZE):
+                pass
+        self._heard()
+
+    def learn(self, rank: int, name: bytes) -> bool:
+        """Record a process's socket name, and return whether it is reachable on this machine."""
+        if rank in self._buttons:
+            self._buttons.pop(rank).close()
+        if not name or self._wakeup is None:
+            return False
+        button = _socket()
+        try:
+            button.connect(b"\0" + name)
+        except OSError:
+            button.close()
+            return False
+        self._buttons[rank] = button
+        return True
+
+    def notify(self, rank: int) -> bool:
+        """Wake a process, or return False if that is impossible. A process with pending wakeups needs no more."""
+        button = self._buttons.get(rank)
+        try:
+            return button is not None and button.send(b"!") > 0
+        except OSError as error:
+            return isinstance(error, BlockingIOError)
+
+    def close(self) -> None:
+        """Close the wakeup socket."""
+        if self._wakeup is not None:
+            self._loop.remove_reader(self._wakeup)
+            self._wakeup.close()
+        for button in self._buttons.values():
+            button.close()
+        self._buttons.clear()
+
+
+def _socket() -> socket.socket:
+    made = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+    made.setblocking(False)
+    return made

@@ -53,8 +53,8 @@ BROKEN = {
         "three/all/slow disk",
         "needless|too long",
     ),
-    "undelivered entries": ("delivery_watch.DeliveryWatch.tick", returns(None), "three/leader/slow bulk", "too long"),
-    "resigning in circles": ("delivery_watch.BACKOFF", 1, "three/all/slow bulk", "needless election"),
+    "undelivered entries": ("health.DeliveryWatch.tick", returns(None), "three/leader/slow bulk", "too long"),
+    "resigning in circles": ("health.BACKOFF", 1, "three/all/slow bulk", "needless election"),
     "no time for large rows": ("health.Health.pause_ms", 0, "three/all/large row", "need"),
     "no time for checkpoints": ("health.SERIES_SYNCS", 0, "three/all/slow checkpoints", "need"),
     "never lost": (

@@ -5,7 +5,7 @@ import pytest
 from exdbsim.checks import Violation
 from exdbsim.skip_world import SkipWorld
 from exdbsql.cluster.locks.client import LockClient
-from exdbsql.cluster.locks.released_keys import ReleasedKeys
+from exdbsql.cluster.locks.server import ReleasedKeys
 from exdbsql.cluster.locks.table import LockTable
 
 

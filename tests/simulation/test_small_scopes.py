@@ -10,7 +10,7 @@ from random import Random
 import pytest
 
 from exdbsim.explorer import Bounds, Explorer, Scope, scopes
-from exdbsql.cluster.core.ballot import Ballot
+from exdbsql.cluster.core.elections import Ballot
 from exdbsql.cluster.core.quorum import QuorumRule
 from exdbsql.cluster.core.recovery import Recovery
 

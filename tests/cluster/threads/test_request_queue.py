@@ -6,7 +6,7 @@ from functools import partial
 
 import pytest
 
-from exdbsql.cluster.host.window import Window
+from exdbsql.cluster.host.ready_loop import Window
 from exdbsql.cluster.parameters import ClusterWindow
 from exdbsql.cluster.threads.event_loop import poster
 from exdbsql.cluster.threads.request_queue import Request, RequestQueue, Submission, WakeupQueue

@@ -136,7 +136,7 @@ def test_a_query_without_a_limit_needs_one_request_for_each_batch(sessions, monk
 @pytest.mark.parametrize("change", [FINISH, DELETE], ids=["updated", "deleted"])
 def test_a_far_worker_gets_a_job_while_near_ones_finish_others(sessions, monkeypatch, change):
     near, far = sessions
-    monkeypatch.setattr("exdbsql.cluster.locks.released_keys.WATCH_S", 60)
+    monkeypatch.setattr("exdbsql.cluster.locks.server.WATCH_S", 60)
     requests = count_requests(monkeypatch, meanwhile=lambda: near.execute(change.format(NEXT.format(20))))
     assert far.execute(NEXT.format(1)).fetchall() == [(41,)]
     assert len(requests) == 2

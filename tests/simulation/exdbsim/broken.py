@@ -7,8 +7,8 @@ from typing import Any
 
 import msgpack
 
-from exdbsql.cluster.core.ballot import Ballot, Vote
 from exdbsql.cluster.core.configuration import Configuration, Member
+from exdbsql.cluster.core.elections import Ballot, Vote
 from exdbsql.cluster.core.entries import FENCE, Append, Entry
 from exdbsql.cluster.core.messages import Answer, Confirmation, ConfirmRequest, Found, Message, SnapshotChunk
 from exdbsql.cluster.core.messages import Vote as VoteMessage
