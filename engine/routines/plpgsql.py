@@ -7,15 +7,19 @@ A call reaches only a part of a long body, so each of its expressions is compile
 compiled whole, like a short body, unless each iteration runs an EXECUTE.
 """
 
-from collections.abc import Callable, Hashable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from decimal import getcontext
 from functools import partial
 from itertools import count
 from typing import Any, Final, NamedTuple
 
+from exdbsql.engine.query.bind_statement import bound_parts
 from exdbsql.engine.query.binder.declared_types import DeclaredTypes
 from exdbsql.engine.query.binder.row_types import routine_type
+from exdbsql.engine.query.binder.versions.version_check import mentions_versions
 from exdbsql.engine.query.codegen.function import in_numeric_context
+from exdbsql.engine.query.parser.nesting import deeply
 from exdbsql.engine.routines import errors
 from exdbsql.engine.routines.altered_rows import CURRENT
 from exdbsql.engine.routines.builder import Builder, Code, Facts
@@ -25,21 +29,24 @@ from exdbsql.engine.routines.control_flow import JUMP, ControlFlow
 from exdbsql.engine.routines.embedded import discard_outdated
 from exdbsql.engine.routines.inputs import Environment, Sites
 from exdbsql.engine.routines.returns import RESULTS, Result, Returns
-from exdbsql.engine.routines.validation import check_row_versions, check_signature, check_syntax, positions_in
 from exdbsql.engine.txn.routine_host import RoutineCall, RoutineFunction, RoutineHost, TriggerCall, TriggerFunction
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.errors import Error, NotSupportedError
+from exdbsql.schema import sqlstate
+from exdbsql.schema.ddl.parser import is_ddl, parse_ddl
+from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
+from exdbsql.schema.lexer.statements import first_keywords
 from exdbsql.schema.lexer.stored_names import bare_name, split_name
 from exdbsql.schema.model.names.search_path import Names
-from exdbsql.schema.model.objects.routines import Routine
+from exdbsql.schema.model.objects.routines import INVALID_DEFINITION, Routine
 from exdbsql.schema.plpgsql import nodes
 from exdbsql.schema.plpgsql.nodes import Variable
 from exdbsql.schema.plpgsql.parser import compilation_context, parse_body
 from exdbsql.schema.plpgsql.source import Heading
+from exdbsql.schema.syntax.parse import parse_statement
 from exdbsql.schema.threads.decimal_context import NumericContext
 from exdbsql.schema.types.catalog_types import CatalogType
 from exdbsql.schema.types.domain_types import base_and_domain
-from exdbsql.schema.types.pseudo_types import POLYMORPHIC, TRIGGER, VOID, is_polymorphic
+from exdbsql.schema.types.pseudo_types import POLYMORPHIC, TRIGGER, VOID, is_polymorphic, is_pseudo
 from exdbsql.schema.types.sql_types import BOOLEAN, INTEGER, NAME, OID, RECORD, TEXT, SqlType, array_of, record_of
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.array_bounds import zero_based
@@ -68,6 +75,8 @@ _TRIGGER_VARIABLES: Final = {
     "tg_argv": CatalogType("text[]", 1009, array_of(TEXT)),  # Its subscripts start at 0.
 }
 
+_OTHER_COMMANDS: Final = ("CLUSTER", "IMPORT", "LOAD", "MOVE", "REASSIGN", "SECURITY", "UNLISTEN", "ANALYSE")
+
 
 class _Options(NamedTuple):
     """What the code depends on in a session, besides names. A body can override the first two."""
@@ -88,7 +97,7 @@ class _Compiled(NamedTuple):
 
     def sites(self, host: RoutineHost, earlier: Sites | None = None) -> Sites:
         """The sites for a session and its present definitions. Those of `earlier` stay if they are still valid."""
-        check_command = check_row_versions(host, self.routine, self.body, self.environment.program.block)
+        check_command = _check_row_versions(host, self.routine, self.body, self.environment.program.block)
         if earlier is None or earlier.environment is not self.environment:
             return Sites(self.makers, self.environment, host, check_command)
         earlier.check_command = check_command
@@ -117,7 +126,7 @@ def compile_block(body: str, host: RoutineHost, setting: Setting) -> Callable[[T
     """Compile the body of DO."""
     frame = _Frame(_INLINE, (), VOID)
     frame.heading = frame.heading._replace(is_procedure=False)
-    code = frame.compile(body, host.names(), _options(host, setting), _INLINE.name, check_syntax)
+    code = frame.compile(body, host.names(), _options(host, setting), _INLINE.name, _check_syntax)
     return code.function_for(host, code.sites(host))
 
 
@@ -172,14 +181,14 @@ def _options(host: RoutineHost, setting: Setting | None) -> _Options:
 
 def validate_routine(routine: Routine, names: Names, statement: str) -> None:
     """Raise the errors that PostgreSQL finds in a body at CREATE. Positions refer to `statement`."""
-    with positions_in(statement, routine.body):
-        parse_routine(routine, names, check_syntax)
+    with _positions_in(statement, routine.body):
+        parse_routine(routine, names, _check_syntax)
 
 
 def parse_routine(routine: Routine, names: Names, check: Callable[[str], None]) -> nodes.Program:
     """Parse a PL/pgSQL routine without a call. `check` gets each embedded statement."""
     declared = [routine_type(names.dictionary, text) for text in (routine.result, *(a.type for a in routine.arguments))]
-    check_signature(routine, declared[0], declared[1:])
+    _check_signature(routine, declared[0], declared[1:])
     result, *types = [
         (array_of(INTEGER) if kind.name.endswith("array") and "non" not in kind.name else INTEGER)
         if is_polymorphic(kind)
@@ -189,6 +198,72 @@ def parse_routine(routine: Routine, names: Names, check: Callable[[str], None]) 
     values = dict.fromkeys(_TRIGGER_VARIABLES) if result == TRIGGER else None
     heading = _Frame(routine, types, RECORD if result == TRIGGER else result, values).heading
     return parse_body(routine.body, heading, DeclaredTypes(names), check)
+
+
+def _check_signature(routine: Routine, result: SqlType, arguments: Sequence[SqlType]) -> None:
+    """Refuse the pseudo-types that PL/pgSQL has no values of."""
+    for verb, allowed, types in (("return", (RECORD, VOID, TRIGGER), [result]), ("accept", (RECORD,), arguments)):
+        for kind in types:
+            if is_pseudo(kind) and kind not in allowed and not is_polymorphic(kind):
+                raise NotSupportedError(f"PL/pgSQL functions cannot {verb} type {kind}")
+    if result == TRIGGER and routine.arguments:
+        hint = "The arguments of the trigger can be accessed through TG_NARGS and TG_ARGV instead."
+        message, context = "trigger functions cannot have declared arguments", compilation_context(routine.name, 1)
+        raise ProgrammingError(message, sqlstate=INVALID_DEFINITION, hint=hint, context=context)
+
+
+def _check_syntax(text: str) -> None:
+    """Raise the syntax errors of an embedded statement. Any other error waits until it runs."""
+    words = first_keywords(text, 4)
+    try:
+        if is_ddl(words):
+            if "TABLE" not in words and "MATERIALIZED" not in words:  # with AS, the session parses these itself
+                parse_ddl(text)
+        elif not any(word in _OTHER_COMMANDS for word in words[:1]):
+            deeply(lambda: parse_statement(text, in_routine=True))
+    except Error as error:
+        if error.sqlstate == sqlstate.SYNTAX_ERROR:
+            raise
+
+
+def _check_row_versions(
+    host: RoutineHost, routine: Routine, body: str, block: nodes.Block
+) -> Callable[[nodes.Dynamic, str], None]:
+    """Raise 0A000 if a body misuses ``xmin`` in a variable. The result checks again with the text of an EXECUTE."""
+    checked: dict[int, str] = {}
+
+    def check(texts: dict[int, str]) -> None:
+        from exdbsql.engine.query.binder.versions.version_calls import check_block  # Few programs need it.
+
+        check_block(host.names(), routine, block, texts, bound_parts)
+        checked.update(texts)
+
+    def check_command(node: nodes.Dynamic, text: str) -> None:
+        # A check binds the whole body, which is too slow for each text of a loop.
+        if id(node) not in checked and (is_reader or checked or mentions_versions(host.names().dictionary, text)):
+            check({**checked, id(node): text})
+
+    if is_reader := mentions_versions(host.names().dictionary, body):
+        check({})
+    return check_command
+
+
+@contextmanager
+def _positions_in(statement: str, body: str) -> Iterator[None]:
+    """Make the position of an error in a body refer to the statement that contains it, or else to an internal query."""
+    try:
+        yield
+    except Error as error:
+        if error.position is not None:
+            quoted = body.replace("'", "''")
+            if body in statement:
+                error.position += statement.index(body)
+            elif quoted in statement:
+                error.position += statement.index(quoted) + body.count("'", 0, error.position)
+            else:
+                error.internal_query, error.internal_position, error.position = body, error.position, None
+            error.statement = None if error.position is None else statement
+        raise
 
 
 class _Frame:
@@ -237,7 +312,7 @@ class _Frame:
     def compile(
         self, body: str, names: Names, options: _Options, title: str, check: Callable[[str], None] | None = None
     ) -> _Compiled:
-        with positions_in("", body):
+        with _positions_in("", body):
             program = parse_body(body, self.heading, DeclaredTypes(names), check)
         on_conflict = program.options.get("variable_conflict") or options.variable_conflict
         prints = program.options.get("print_strict_params") or options.print_strict_params

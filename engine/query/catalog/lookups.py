@@ -3,18 +3,9 @@
 from collections.abc import Callable, Mapping
 from functools import partial, partialmethod
 from itertools import chain
-from typing import Any, TypeVar
+from typing import Any, Final, TypeVar
 
-from exdbsql.engine.query.catalog import (
-    definitions,
-    index_properties,
-    oids,
-    publications,
-    roles,
-    sizes,
-    triggers,
-    types,
-)
+from exdbsql.engine.query.catalog import definitions, oids, publications, roles, sizes, triggers, types
 from exdbsql.engine.query.catalog.definitions import exclusion_definition, exclusions
 from exdbsql.engine.query.catalog.object_descriptions import described_relation, descriptions_in
 from exdbsql.engine.query.catalog.partition_functions import PartitionLookups
@@ -42,6 +33,14 @@ from exdbsql.schema.types.standard_domains import STANDARD_DOMAIN_NAMES
 from exdbsql.schema.values.array import Array
 
 _T = TypeVar("_T")
+
+_METHODS_WITH: Final = {
+    "can_order": ("btree",),
+    "can_unique": ("btree",),
+    "can_multi_col": ("btree", "gist", "gin", "brin"),
+    "can_include": ("btree", "gist", "spgist"),
+    "can_exclude": ("btree", "hash", "gist", "spgist"),
+}
 
 
 class Lookups(PartitionLookups, ObjectFunctions):
@@ -250,16 +249,16 @@ class Lookups(PartitionLookups, ObjectFunctions):
     def pg_index_column_has_property(self, index: int | str, number: int, name: str) -> bool | None:
         """A property of an index column, such as ``desc``."""
         found = self._index(index)
-        return None if found is None else index_properties.of_column(found, number, name.lower())
+        return None if found is None else _index_column_property(found, number, name.lower())
 
     def pg_index_has_property(self, index: int | str, name: str) -> bool | None:
         """A property of an index, such as ``backward_scan``."""
-        return index_properties.of_index(found, name.lower()) if (found := self._index(index)) else None
+        return _index_property(found, name.lower()) if (found := self._index(index)) else None
 
     def pg_indexam_has_property(self, method: int, name: str) -> bool | None:
         """A property of an index method, such as ``can_order``."""
         methods = {one["oid"]: one["amname"] for one in named_rows("pg_am", self._source) if one["amtype"] == "i"}
-        return index_properties.of_method(methods[method], name.lower()) if method in methods else None
+        return _method_property(methods[method], name.lower()) if method in methods else None
 
     def pg_relation_is_publishable(self, relation: int | str) -> bool | None:
         """Whether a publication can have a relation."""
@@ -337,3 +336,33 @@ def _in_path(source: CatalogSource, catalog: str, column: str) -> dict[int, bool
 
 def _triggers(source: CatalogSource) -> dict[int, triggers.ListedTrigger]:
     return {one.oid: one for one in triggers.all_triggers(source, Procedures(source))}
+
+
+def _method_property(method: str, name: str) -> bool | None:
+    """A property of an access method (PostgreSQL's manual, 9.26). None if there is no such property."""
+    return method in _METHODS_WITH[name] if name in _METHODS_WITH else None
+
+
+def _index_property(index: IndexDef, name: str) -> bool | None:
+    """A property of an index. None if there is no such property."""
+    backward = index.method in ("btree", "hash")
+    return {"clusterable": False, "index_scan": True, "bitmap_scan": False, "backward_scan": backward}.get(name)
+
+
+def _index_column_property(index: IndexDef, number: int, name: str) -> bool | None:
+    """A property of the column with that number. None if either does not exist, or if the property does not apply."""
+    if not 0 < number <= len(index.columns) + len(index.include):
+        return None
+    common = {"distance_orderable": False, "returnable": True}
+    if number > len(index.columns):
+        return (common | {"orderable": False}).get(name)
+    part = index.columns[number - 1]
+    nulls_first = part.descending != part.nulls_swapped
+    order = {
+        "asc": not part.descending,
+        "desc": part.descending,
+        "nulls_first": nulls_first,
+        "nulls_last": not nulls_first,
+    }
+    found = (common | order | dict.fromkeys(("orderable", "search_array", "search_nulls"), True)).get(name)
+    return index.method in ("hnsw", "ivfflat") if name == "distance_orderable" else found and index.method == "btree"

@@ -7,7 +7,7 @@ A step that is off emits nothing (:mod:`.change_steps`). The rows are written to
 row can depend on an earlier one. The steps from *write* on are calls into :mod:`exdbsql.engine.txn.writes`.
 
 The steps from *compute* to *write* run for one batch of rows at a time. Between batches, what must wait for the end of
-the statement can move to disk (:mod:`exdbsql.engine.query.runtime.large_changes`). A small change has one batch.
+the statement can move to disk (:mod:`exdbsql.engine.query.runtime.changes`). A small change has one batch.
 """
 
 from collections.abc import Sequence

@@ -10,7 +10,7 @@ checks `changed_at` *afterwards*. It returns the rows visible to `snapshot`. The
 because older versions are never read. `own` has the caller's write buffers by table. The caller must not track reads.
 
 The rows may be joined by key, sorted and aggregated. Expressions must have no effects and read the session only
-as `session_constants` allows.
+through session constants (:mod:`exdbsql.engine.query.ir.session_constants`).
 
 `_in_single_leaf` gives the fast path of reads to an index scan whose equalities select one leaf of a partitioned table.
 The query is compiled for the first leaf. Its store and its index then become local variables, which pruning sets.
@@ -20,6 +20,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
+from types import SimpleNamespace
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.base.expression_errors import ROW_ERRORS
@@ -28,8 +29,8 @@ from exdbsql.engine.partitions.tree import tree_of
 from exdbsql.engine.query.codegen.harmless import HARMLESS, is_column, is_harmless
 from exdbsql.engine.query.codegen.index_reads import index_of, key_of
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
+from exdbsql.engine.query.codegen.operands import compile_tuple, reads_session
 from exdbsql.engine.query.codegen.rows import RowsCompiler
-from exdbsql.engine.query.codegen.session_constants import with_session_constants
 from exdbsql.engine.query.codegen.short_scans import NotShort, ShortScanCompiler
 from exdbsql.engine.query.functions.signatures import is_extension_type
 from exdbsql.engine.query.ir import plan as p
@@ -53,14 +54,18 @@ from exdbsql.engine.query.ir.plan import (
     SearchAccess,
     SeekAccess,
     Sort,
+    rewrite,
     walk,
 )
+from exdbsql.engine.query.ir.session_constants import is_session_constant
 from exdbsql.engine.query.ir.volatility import gives_the_same
 from exdbsql.engine.query.rules.access.partitions import leaf_paths
 from exdbsql.engine.query.rules.common import map_plans
 from exdbsql.engine.query.rules.indexes.index_searches import served_filters
 from exdbsql.engine.query.runtime.partition_scans import parts_in_key
 from exdbsql.engine.query.semantics.context import COMPARE, Slot
+from exdbsql.engine.txn.session_sequences import SessionValues
+from exdbsql.schema.errors import Error
 from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.syntax.parse import Placeholders
 from exdbsql.schema.types.sql_types import BOOLEAN
@@ -86,7 +91,7 @@ def compile_read(
     if plan is None or None in tests:
         return None
     module = Module(database)
-    plan, constants = with_session_constants(plan, len(slots), module)
+    plan, constants = _with_session_constants(plan, len(slots), module)
     plan, routing = _in_single_leaf(plan, module)
     if not _reads_few_rows(plan):
         return None
@@ -208,6 +213,34 @@ def _parameter_lines(placeholders: Placeholders, literals: int, tests: list[str 
     if any(tests):
         lines += [f"if not ({' and '.join(t for t in tests if t)}):", "    return None"]
     return lines
+
+
+def _with_session_constants(plan: Plan, first_slot: int, module: Module) -> tuple[Plan, list[str]]:
+    """The plan with new parameters in the place of session constants, and the lines that set them or return None."""
+    slots: dict[Expr, int] = {}
+
+    def parameter(expr: Expr) -> Expr | None:
+        if not is_session_constant(expr):
+            return None
+        return Param(expr.type, expr.nullable, slots.setdefault(expr, first_slot + len(slots)))
+
+    changed = rewrite(plan, parameter) if reads_session(plan) else plan
+    if not slots:
+        return plan, []
+    compute = module.bind("compute", compile_tuple(tuple(slots), module.database))
+    return changed, [
+        f"constants = session.constants.get({compute}) or {module.bind('computed', _computed)}(session, {compute})",
+        "if constants is None:",
+        "    return None",
+        f"{', '.join(f'p{slot}' for slot in slots.values())}, = constants",
+    ]
+
+
+def _computed(session: SessionValues, compute: Callable[..., tuple[Any, ...]]) -> tuple[Any, ...] | None:
+    try:
+        return session.keep_constants(compute, compute(SimpleNamespace(given_values=session), ()))
+    except (Error, *ROW_ERRORS):  # The general path reports it, if a row needs the value.
+        return None
 
 
 class _LookupWriter:

@@ -6,10 +6,10 @@ indexes store their values, which must be the same on every node. They must not 
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
-from exdbsql.engine.mvcc.indexing.index_methods import column_classes
+from exdbsql.engine.mvcc.indexing.index_methods import column_classes, find_class, missing_class
 from exdbsql.engine.query.binder.definitions import (
     IMMUTABLE_PLACES,
     ROW_REL,
@@ -20,7 +20,6 @@ from exdbsql.engine.query.binder.definitions import (
     stored_expression,
 )
 from exdbsql.engine.query.binder.row_types import routine_type
-from exdbsql.engine.query.definitions.exclusion_checks import check_exclusion
 from exdbsql.engine.query.definitions.index_functions import (
     bound_condition,
     bound_expression,
@@ -35,18 +34,22 @@ from exdbsql.engine.query.ir.volatility import called_routines, may_move
 from exdbsql.engine.query.semantics.operators import assigned, boolean
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError, invalid_object
+from exdbsql.schema.lexer.identifiers import quote_name
+from exdbsql.schema.lexer.stored_names import bare_name, split_name
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entries.dependencies import user_type
 from exdbsql.schema.model.objects.domains import as_table
 from exdbsql.schema.model.objects.routines import Routine, shown_type
-from exdbsql.schema.model.objects.table import Check, IndexDef, Table
+from exdbsql.schema.model.objects.table import BUILT_IN_METHODS, Check, Exclusion, IndexColumn, IndexDef, Table
 from exdbsql.schema.model.text.collate_clauses import collate_clauses
 from exdbsql.schema.model.text.expressions import referenced_columns
 from exdbsql.schema.model.text.references import referenced_types
 from exdbsql.schema.types.domain_types import Domain, base_and_domain
 from exdbsql.schema.types.nested_types import is_user_defined
 from exdbsql.schema.types.pseudo_types import POLYMORPHIC
+from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.session_zone import in_utc
+from exdbsql.schema.values.spans import OPERATORS
 from exdbsql.schema.versioning.overrides import overridable
 
 
@@ -146,9 +149,64 @@ def _check_index(index: IndexDef, dictionary: Dictionary) -> None:
         _require_immutable(value, index.where, "an index predicate")
     types = part_types(table, index, dictionary)
     if index.exclusion is not None:
-        check_exclusion(index, index.exclusion, types, dictionary)
+        _check_exclusion(index, index.exclusion, types, dictionary)
     column_classes(index, types)
     index_function(table, index, dictionary)
+
+
+def _check_exclusion(index: IndexDef, exclusion: Exclusion, types: Sequence[SqlType], dictionary: Dictionary) -> None:
+    """Check the method, operator classes and operators of a new EXCLUDE constraint, as PostgreSQL does.
+
+    It raises 0A000 for the method, 42704 for a missing class, and 42883 or 42809 for an operator.
+    """
+    if index.method not in BUILT_IN_METHODS:
+        column_classes(index, types)
+    if (feature := _missing_feature(index)) is not None:
+        raise NotSupportedError(f'access method "{index.method}" does not support {feature}')
+    for part, kind, operator in zip(index.columns, types, exclusion.operators, strict=True):
+        family, members = _family(index, part, kind, dictionary)
+        operand = f"({part.expression or quote_name(part.name)})"
+        new_expression(
+            f"{operand} {operator} {operand}", dictionary, dictionary.tables[index.table], ROW_REL, "EXCLUDE"
+        )
+        if operator in members:
+            continue
+        named = f"operator {operator}({kind.name},{kind.name})"
+        if operator in OPERATORS:
+            message = f'{named} is not a member of operator family "{family}"'
+            detail = "The exclusion operator must be related to the index operator class for the constraint."
+        else:
+            message = f"{named} is not commutative"
+            detail = "Only commutative operators can be used in exclusion constraints."
+        raise ProgrammingError(message, sqlstate=sqlstate.WRONG_OBJECT_TYPE, detail=detail)
+
+
+def _missing_feature(index: IndexDef) -> str | None:
+    method = index.method
+    for is_missing, feature in (
+        (method == "hash" and index.include, "included columns"),
+        (method in ("hash", "spgist") and len(index.columns) > 1, "multicolumn indexes"),
+        (method not in ("btree", "hash", "gist", "spgist"), "exclusion constraints"),
+        (method != "btree" and any(part.descending for part in index.columns), "ASC/DESC options"),
+        (method != "btree" and any(part.nulls_swapped for part in index.columns), "NULLS FIRST/LAST options"),
+    ):
+        if is_missing:
+            return feature
+    return None
+
+
+def _family(index: IndexDef, part: IndexColumn, kind: SqlType, dictionary: Dictionary) -> tuple[str, tuple[str, ...]]:
+    """The name of a part's operator class, and the operators that the constraint may use."""
+    if index.method in ("btree", "hash"):
+        return part.operator_class or f"{kind.name}_ops", ("=",)
+    database = None if dictionary.tables[index.table].is_temporary else split_name(index.table)[0]
+    installed = [bare_name(name) for name in dictionary.extensions if database in (None, split_name(name)[0])]
+    found = find_class(index.method, part.operator_class, kind, installed)
+    if found is None:
+        raise missing_class(index.method, part.operator_class, kind)
+    if not (found.excludes and kind.has_order):
+        raise NotSupportedError(f"an EXCLUDE constraint on the type {kind.name} is not supported with {index.method}")
+    return found.name, found.excludes
 
 
 @contextmanager

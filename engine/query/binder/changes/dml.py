@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import replace
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from exdbsql.engine.query.binder import literal_lists
 from exdbsql.engine.query.binder.changes.assignments import InsertedRows, Value, updated_row, values_of
 from exdbsql.engine.query.binder.changes.conflict_targets import arbiters
-from exdbsql.engine.query.binder.changes.current_of import current_of
 from exdbsql.engine.query.binder.changes.triggers import firing
 from exdbsql.engine.query.binder.changes.view_assignments import InsertedViewRows, base_names, updated_view_row
 from exdbsql.engine.query.binder.changes.view_targets import TargetViews
@@ -18,8 +17,9 @@ from exdbsql.engine.query.binder.definitions import bound_check, generated_colum
 from exdbsql.engine.query.binder.queries.from_clause import FromBinder
 from exdbsql.engine.query.binder.queries.query import QueryBinder
 from exdbsql.engine.query.binder.queries.select_list import bind_targets
-from exdbsql.engine.query.binder.system.system_columns import key_of, scan_of
-from exdbsql.engine.query.ir.expressions import Column, Const, Expr, conjuncts
+from exdbsql.engine.query.binder.system import system_columns
+from exdbsql.engine.query.binder.system.system_columns import key_of, leaf_oid, scan_of
+from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Const, Expr, conjuncts
 from exdbsql.engine.query.ir.plan import (
     Derived,
     Filter,
@@ -48,7 +48,10 @@ from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.outputs import convert_outputs
 from exdbsql.engine.query.semantics.scope import Scope, Source, SystemColumns, alias_of, table_source
 from exdbsql.engine.query.semantics.set_returning import SetCalls
+from exdbsql.engine.txn.routine_host import RoutineHost
+from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
+from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model.objects.domains import expanded
 from exdbsql.schema.model.objects.table import Table, View
 from exdbsql.schema.model.partitioning.partition_tree import subtree_of
@@ -275,7 +278,7 @@ class ChangeBinder:
             if self.views.layers or self.row.is_view:
                 raise self.context.unsupported(where, "WHERE CURRENT OF on a view")
             assigned = self.assigned(node.assignments) if isinstance(node, syntax.Update) else ()
-            return Filter(source, tuple(current_of(self.context, where, replace(self.target, on_read=None), assigned)))
+            return Filter(source, tuple(_current_of(self.context, where, replace(self.target, on_read=None), assigned)))
         conditions = self.views.guarded(
             conjuncts(self.queries.expressions(scope, "WHERE").condition(where)), self.target.rel
         )
@@ -328,3 +331,45 @@ def _checked_row(context: StatementContext, table: Table) -> CheckedRow:
         own = (check for check in partition.checks if check.expression not in known)
         checks += [(c.name, bound_check(context.dictionary, partition, c, context.new_rel())) for c in own]
     return CheckedRow(table, rel, tuple(checks), generated_columns(table, context.dictionary, rel))
+
+
+def _current_of(
+    context: StatementContext, node: syntax.CurrentOf, target: Source, assigned: Collection[str]
+) -> list[Expr]:
+    """Bind WHERE CURRENT OF as a comparison of the target's key with the key that the session's cursor is on.
+
+    `assigned` has the columns that SET names.
+    """
+    table, scope = target.table, Scope.of(context, target)
+    assert table is not None
+    if table.primary_key is None:
+        key: tuple[Expr, ...] = (system_columns.resolve(scope, syntax.ColumnRef(node.start, ("ctid",), node.start)),)
+        if table.partition_key is not None:  # Rows of different partitions can have the same ctid.
+            key += (leaf_oid(context, target, syntax.ColumnRef(node.start, ("tableoid",), node.start)),)
+    else:
+        key = tuple(map(target.implicit_column, table.key_positions))
+    columns = (one.columns[at] for one in subtree_of(context.dictionary, table) for at in one.key_positions)
+    changes_key = any(column.name in assigned or column.generated for column in columns)
+    args, names = (_cursor_name(context, node), Const(TEXT, False, table.name)), (("current_key", _current_key),)
+    template = f"current_key(txn, txn.given_values.host, {{0}}, {{1}}, {changes_key})"
+    values = (
+        Call(one.type, True, "current_of", f"{template}[{at}]", args, strict=False, names=names, volatility="stable")
+        for at, one in enumerate(key)
+    )
+    return [Compare(BOOLEAN, True, "==", one, value) for one, value in zip(key, values, strict=True)]
+
+
+def _cursor_name(context: StatementContext, node: syntax.CurrentOf) -> Expr:
+    """A cursor variable of a routine hides a cursor of its name."""
+    found = context.variables and context.variables.named((node.cursor,))
+    if found and found[0].type.name == "refcursor":
+        return context.variable(found[0])
+    return Const(TEXT, False, node.cursor)
+
+
+def _current_key(txn: Transaction, host: RoutineHost | None, cursor: str | None, table: str, changes_key: bool) -> Any:
+    if host is None:
+        raise NotSupportedError("WHERE CURRENT OF is not supported without a session")
+    if cursor is None:
+        raise ProgrammingError("the cursor variable of WHERE CURRENT OF is null", sqlstate=sqlstate.UNDEFINED_OBJECT)
+    return host.current_key(txn, cursor, table, changes_key)

@@ -2,8 +2,7 @@
 
 from exdbsql.engine.query.binder.changes.assignments import values_of
 from exdbsql.engine.query.binder.changes.dml import ChangeBinder
-from exdbsql.engine.query.binder.queries.from_clause import FromBinder
-from exdbsql.engine.query.binder.queries.joins import made_optional
+from exdbsql.engine.query.binder.queries.from_clause import FromBinder, made_optional
 from exdbsql.engine.query.ir.expressions import Column, conjuncts, true
 from exdbsql.engine.query.ir.plan import Derived, Join, OutputColumn, Plan, Values
 from exdbsql.engine.query.ir.statements import Merge, MergeWhen

@@ -16,11 +16,9 @@ from typing import Final, TypeAlias
 
 from exdbsql.engine.query.ir import expressions as e
 from exdbsql.engine.query.ir import plan as p
-from exdbsql.engine.query.ir.expressions import Column, Expr
-from exdbsql.engine.query.ir.plan import Join, Plan, Scan, holds_plan, used_rels, walk
+from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Expr, HasMatch, InSubquery, ScalarSubquery
+from exdbsql.engine.query.ir.plan import Join, Limit, Plan, Project, Scan, holds_plan, used_rels, walk
 from exdbsql.engine.query.rules.common import Statistics
-from exdbsql.engine.query.rules.costing.function_rows import function_rows
-from exdbsql.engine.query.rules.costing.looked_up_values import with_looked_up_value
 from exdbsql.engine.query.rules.indexes.index_searches import SEARCH_SHARE, is_searchable
 from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.sql_types import BOOLEAN
@@ -38,6 +36,14 @@ _LEAST_NEGATED_SHARE: Final = 0.1
 _UNKNOWN_LIMIT: Final = 100.0
 _UNKNOWN_LIST: Final = 10.0
 _MOST_ROWS: Final = 1e100
+
+_ELEMENTS: Final = 10.0
+_SOME_ROWS: Final = 100.0
+_CATALOG_ROWS: Final = 1000.0
+_POSTGRESQL_DEFAULT: Final = 1000.0
+
+_MANY_MATCHES: Final = 32
+"""If an average value has fewer rows, a count before each execution would cost too much of the statement's time."""
 
 
 def estimate(plan: Plan, statistics: Statistics) -> float:
@@ -76,9 +82,9 @@ def _rows(plan: Plan, statistics: Statistics) -> float:
         case p.Distinct(child=child):
             return _distinct_rows(child, plan.on or range(len(p.output_columns(child))), statistics)
         case p.FunctionScan():
-            return function_rows(plan.calls, statistics)
+            return _function_rows(plan.calls, statistics)
         case p.ProjectSet():
-            return expected_rows(plan.child, statistics) * function_rows(plan.calls, statistics)
+            return expected_rows(plan.child, statistics) * _function_rows(plan.calls, statistics)
         case p.SetOperation():
             left, right = expected_rows(plan.left, statistics), expected_rows(plan.right, statistics)
             return {"UNION": left + right, "INTERSECT": min(left, right), "EXCEPT": left}[plan.op]
@@ -89,6 +95,32 @@ def _rows(plan: Plan, statistics: Statistics) -> float:
         case p.Values():
             return float(len(plan.rows))
     return 1.0
+
+
+def _function_rows(calls: Iterable[Expr], statistics: Statistics) -> float:
+    """The rows of set-returning calls whose results are zipped."""
+    return max((_call_rows(call, statistics) for call in calls), default=1.0)
+
+
+def _call_rows(call: Expr, statistics: Statistics) -> float:
+    match call:
+        case Call(template="[({0},)]"):  # The function is a scalar one.
+            return 1.0
+        case Call(routine=called) if called is not None:
+            return _SOME_ROWS if called.routine.rows in (0.0, _POSTGRESQL_DEFAULT) else called.routine.rows
+        case Call(args=(Call() as inner,)) if inner.name == call.name:  # It expands the records of the inner call.
+            return _call_rows(inner, statistics)
+        case Call(name="unnest" | "generate_subscripts", args=(array, *_)):
+            length = statistics.magnitude(array)
+            return _ELEMENTS if length is None else max(1.0, length)
+        case Call(name="generate_series", args=(start, stop, *step)) if start.known_type.is_integer:
+            span = Call(stop.type, True, "-", "({0} - {1})", (stop, start))
+            steps = Call(stop.type, True, "/", "({0} // ({1} or 1))", (span, *step)) if step else span
+            count = statistics.magnitude(steps)
+            return _SOME_ROWS if count is None else max(1.0, count + 1.0)
+        case Call(name="system_rows"):
+            return _CATALOG_ROWS
+    return _SOME_ROWS
 
 
 def rows_wanted(limit: p.Limit | p.LimitWithTies, statistics: Statistics) -> float | None:
@@ -198,7 +230,7 @@ def share_of(conditions: Iterable[Expr], relations: Relations, statistics: Stati
     by_rels: dict[frozenset[int], list[Expr]] = {}
     for condition in conditions:
         for part in e.conjuncts(condition):
-            test = with_looked_up_value(part, relations, statistics)
+            test = _with_looked_up_value(part, relations, statistics)
             by_rels.setdefault(frozenset(used_rels(test) & relations.keys()), []).append(test)
     share = 1.0
     for rels, parts in by_rels.items():
@@ -213,7 +245,9 @@ def _scan_share(scan: Scan, conditions: tuple[Expr, ...], statistics: Statistics
     local, others = list[Expr](), list[Expr]()
     for condition in conditions:
         if scan.rel in (rels := used_rels(condition)):
-            test = with_looked_up_value(condition, {scan.rel: scan}, statistics) if holds_plan(condition) else condition
+            test = (
+                _with_looked_up_value(condition, {scan.rel: scan}, statistics) if holds_plan(condition) else condition
+            )
             (others if len(rels) > 1 or holds_plan(test) else local).append(test)
     share = statistics.share(replace(scan, filters=tuple(local), access=None, ensured=())) if local else 1.0
     return share * _joint_share(others, {scan.rel: scan}, statistics) if others else share
@@ -289,3 +323,49 @@ def _all_rows(relation: Plan, statistics: Statistics) -> float:
     if isinstance(relation, Scan):
         return max(1.0, statistics.row_count(relation.table))
     return estimate(relation, statistics)
+
+
+def _with_looked_up_value(condition: Expr, relations: Mapping[int, Plan], statistics: Statistics) -> Expr:
+    """``column = value`` for an equality with a column of a single row. Any other condition is returned as it is.
+
+    An estimate can then use a value that the statement looks up by a unique key.
+    In ``tenant_id = (SELECT id FROM tenant WHERE slug = $1)``, and in the equivalent join, the number of rows depends
+    on the tenant. The restated condition can be counted like ``tenant_id = $1``. It ignores snapshots, so no plan may
+    contain it.
+    """
+    match condition:
+        case Compare(op="==", left=left, right=right):
+            pairs = [(left, right), (right, left)]
+        case InSubquery(args=(arg,)) | HasMatch(args=(arg,)):
+            pairs = [(arg, ScalarSubquery(arg.type, True, condition.plan))]
+        case _:
+            return condition
+    for column, other in pairs:
+        if isinstance(column, Column) and isinstance(scan := relations.get(column.rel), Scan):
+            source = _source(other, relations)
+            is_wanted = source and source[0] is not scan and _has_many_matches(scan, column, statistics)
+            if source and is_wanted and (value := statistics.looked_up(*source)):
+                return Compare(BOOLEAN, True, "==", column, value)
+    return condition
+
+
+def _source(value: Expr, relations: Mapping[int, Plan]) -> tuple[Scan, Column] | None:
+    """The filtered scan and the column that a value comes from."""
+    scan = relations.get(value.rel) if isinstance(value, Column) else None
+    if isinstance(value, ScalarSubquery) and not value.whole:
+        query = value.plan.child if isinstance(value.plan, Limit) else value.plan
+        if isinstance(query, Project):
+            scan, value = query.child, query.exprs[0]
+    if isinstance(scan, Scan) and isinstance(value, Column) and value.rel == scan.rel:
+        return (scan, value) if scan.filters or scan.ensured else None
+    return None
+
+
+def _has_many_matches(scan: Scan, column: Column, statistics: Statistics) -> bool:
+    """A column that the scan itself equates with a value is already counted."""
+    equalities = (one for one in (*scan.ensured, *scan.filters) if isinstance(one, Compare) and one.op == "==")
+    if any(column in (one.left, one.right) and not holds_plan(one) for one in equalities):
+        return False
+    if column.index >= len(statistics.table(scan.table).columns):
+        return False
+    return statistics.row_count(scan.table) >= _MANY_MATCHES * statistics.distinct(scan.table, column.index)

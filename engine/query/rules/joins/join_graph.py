@@ -13,15 +13,21 @@ Sets of relations are bit masks of their positions in `JoinGraph.relations`.
 from __future__ import annotations
 
 from collections import Counter
+from itertools import combinations
+from typing import TypeAlias
 
-from exdbsql.engine.query.ir.expressions import Expr, conjuncts
+from exdbsql.engine.query.ir.expressions import Column, Compare, Expr, conjuncts
+from exdbsql.engine.query.ir.immutable import immutable
 from exdbsql.engine.query.ir.plan import Filter, FunctionScan, Join, Plan, provided_rels, used_rels, walk
 from exdbsql.engine.query.ir.volatility import may_move, needs_guard
 from exdbsql.engine.query.rules.conditions.condition_order import order_key
-from exdbsql.engine.query.rules.conditions.equal_columns import with_implied
 from exdbsql.engine.query.rules.conditions.pushdown import push
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.threads.recursion import recursive
+from exdbsql.schema.types.sql_types import BOOLEAN
+
+_Place: TypeAlias = tuple[int, int]
+"""A column by its relation and its position there."""
 
 
 @lazy_dataclass()
@@ -76,7 +82,7 @@ class JoinGraph:
         self._conditions: list[Expr] = []
         self._guarded: list[Edge] = []
         self._add(tree)
-        for one in with_implied(self._conditions, [relation.plan for relation in self.relations]):
+        for one in _with_implied(self._conditions, [relation.plan for relation in self.relations]):
             needs = self._read_by(one.expr) or 1
             if needs.bit_count() == 1 and (relation := self.relations[needs.bit_length() - 1]).on is None:
                 relation.plan = push(relation.plan, [one.expr])
@@ -120,3 +126,67 @@ class JoinGraph:
         self.relations.append(Relation(plan, needs, on, bool(lateral)))
         self._bits.update(dict.fromkeys(provided_rels(plan), bit))
         return bit
+
+
+@immutable
+class _Condition:
+    """A join condition. A join needs one condition per `group`, and every condition whose group is None."""
+
+    expr: Expr
+    group: int | None = None
+
+
+def _with_implied(conditions: list[Expr], relations: list[Plan]) -> list[_Condition]:
+    """The conditions of a tree of inner joins of these relations, followed by the equalities that they imply.
+
+    Equal columns form equivalence classes. ``a.x = b.x AND b.x = c.x`` implies ``a.x = c.x``, so a and c can be joined
+    first. A join needs only one equality per class, because the columns within each input are already equal. This does
+    not hold if a relation has two columns in a class, so such classes are left unchanged.
+    """
+    homes = {rel: i for i, relation in enumerate(relations) for rel in provided_rels(relation)}
+    equal = [_columns(expr, homes) for expr in conditions]
+    pairs = [pair for pair in equal if pair is not None]
+    groups = [g for g in _classes(pairs) if _is_usable(g, homes)] if len(pairs) > 1 else []
+    if not groups:
+        return [_Condition(expr) for expr in conditions]
+    numbers = {place: number for number, group in enumerate(groups) for place in group}
+    found = [
+        _Condition(expr, numbers.get(_place(pair[0])) if pair is not None else None)
+        for expr, pair in zip(conditions, equal, strict=True)
+    ]
+    written = {frozenset(map(_place, pair)) for pair in pairs}
+    for number, group in enumerate(groups):
+        for (one, a), (other, b) in combinations(group.items(), 2):
+            if frozenset((one, other)) not in written:
+                found.append(_Condition(Compare(BOOLEAN, a.nullable or b.nullable, "==", a, b), number))
+    return found
+
+
+def _place(column: Column) -> _Place:
+    return column.rel, column.index
+
+
+def _columns(expr: Expr, homes: dict[int, int]) -> tuple[Column, Column] | None:
+    """The columns of one type of two relations that a condition says are equal."""
+    match expr:
+        case Compare(op="==", left=Column() as a, right=Column() as b):
+            if a.type == b.type and a.rel in homes and b.rel in homes and homes[a.rel] != homes[b.rel]:
+                return a, b
+    return None
+
+
+def _classes(pairs: list[tuple[Column, Column]]) -> list[dict[_Place, Column]]:
+    """The columns that are equal to each other, in the order in which they were named."""
+    of: dict[_Place, dict[_Place, Column]] = {}
+    for a, b in pairs:
+        one = of.setdefault(_place(a), {_place(a): a})
+        other = of.setdefault(_place(b), {_place(b): b})
+        if one is not other:
+            one.update(other)
+            of.update(dict.fromkeys(other, one))
+    return list({id(group): group for group in of.values()}.values())
+
+
+def _is_usable(group: dict[_Place, Column], homes: dict[int, int]) -> bool:
+    """Whether something follows from a class: three columns, each of another relation."""
+    return len(group) > 2 and len({homes[rel] for rel, _ in group}) == len(group)

@@ -1,6 +1,6 @@
 """Lets LIMIT and FETCH FIRST stop early, by reading the rows for sorts, groups and windows in the order of an index.
 
-`ordered_input` passes the request down the plan. `ordered_joins` refuses it where sorting the matching rows costs less.
+`ordered_input` passes the request down the plan, and refuses it where sorting the matching rows costs less.
 """
 
 from dataclasses import replace

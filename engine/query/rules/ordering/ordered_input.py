@@ -9,6 +9,10 @@ None if it changes nothing. Without keys any order will do, but sorts, groups an
 - A UNION merges its ordered inputs.
 
 The request stops at a LIMIT. It changes no subquery, group or window that calls volatile functions or locks rows.
+
+At the head of a stream, `_by_index` chooses between an ordered index scan and sorting all rows. The leading relation of
+a join determines its order. Under a LIMIT, the joins are ordered again so that the table of the first sort key leads. A
+stream with volatile calls or locks keeps its leading relation.
 """
 
 from __future__ import annotations
@@ -19,12 +23,31 @@ from itertools import takewhile
 from operator import itemgetter
 
 from exdbsql.engine.query.ir import plan as p
-from exdbsql.engine.query.ir.plan import OrderColumn, Plan, SortKey, leading_relation, used_rels
+from exdbsql.engine.query.ir.plan import (
+    Filter,
+    Join,
+    OrderColumn,
+    Plan,
+    ProjectSet,
+    Scan,
+    SortKey,
+    holds_plan,
+    leading_relation,
+    used_rels,
+)
 from exdbsql.engine.query.ir.volatility import gives_the_same, has_effects
+from exdbsql.engine.query.rules.access.access_paths import is_small_lookup, paths
 from exdbsql.engine.query.rules.common import Statistics
 from exdbsql.engine.query.rules.costing.estimates import estimate, relations_of
 from exdbsql.engine.query.rules.joins import join_order
-from exdbsql.engine.query.rules.ordering.ordered_joins import by_index, led_by, with_leading
+from exdbsql.engine.query.rules.ordering.ordered_scans import (
+    cheapest,
+    cost_of_reading,
+    cost_of_sorting,
+    growth,
+    is_surely_best,
+    ordered_scans,
+)
 from exdbsql.engine.query.rules.ordering.sort_keys import Demand, Equalities, Presorted, keys_over, leading_columns
 from exdbsql.engine.query.rules.ordering.window_order import own_order, rising_rank, usable_width
 from exdbsql.schema.threads.recursion import recursive
@@ -119,7 +142,7 @@ class OrderedInput:
                 for key, exprs in zip(keys, spellings, strict=True)
             ]
             if isinstance(relation, p.Scan):
-                indexed.append(by_index(stream, relation, own, demand, self._statistics))
+                indexed.append(_by_index(stream, relation, own, demand, self._statistics))
             elif other is None and (led := self._led_by(stream, rel, relation, demand)):
                 other = self._by_leading(led, own, demand)
         return min(filter(None, indexed), key=itemgetter(1))[0] if any(indexed) else other
@@ -129,7 +152,7 @@ class OrderedInput:
         leads = relation is leading_relation(stream)
         if demand.rows and isinstance(relation, p.Derived) and len(p.provided_rels(stream)) > 1:
             led, whole = (
-                led_by(stream, rel, demand.rows, self._statistics),
+                _led_by(stream, rel, demand.rows, self._statistics),
                 join_order.ordered(stream, self._statistics),
             )
             if led and whole and (leads or led.cost - led.leading_cost < whole.cost):
@@ -146,7 +169,7 @@ class OrderedInput:
                 found = self._groups(first, keys, self._below(stream, first.child, Demand(demand.rows, True)))
             case p.Window(presorted=()) if demand.rows and gives_the_same(first.calls) and not has_effects(first):
                 found = self._window(first, keys, self._below(stream, first, Demand(demand.rows, True)))
-        return found and Presorted(with_leading(stream, found.plan), found.width)
+        return found and Presorted(_with_leading(stream, found.plan), found.width)
 
     def _subquery(self, derived: p.Derived, keys: Sequence[SortKey], demand: Demand) -> Presorted | None:
         columns = leading_columns(keys, derived.rel, derived.width)
@@ -192,3 +215,56 @@ def _distinct_input(distinct: p.Distinct, keys: Sequence[OrderColumn]) -> Plan:
     if not first or not isinstance(sort, p.Sort) or sort.presorted:
         return sort
     return replace(sort, keys=(*first, *(key for key in sort.keys if all(key.index != one.index for one in first))))
+
+
+def _by_index(
+    stream: Plan, scan: Scan, keys: Sequence[SortKey], demand: Demand, statistics: Statistics
+) -> tuple[Presorted, float] | None:
+    """The stream in the order of an index of one of its tables, and its cost. None if sorting costs less."""
+    scans = [one for one in ordered_scans(scan, keys, statistics) if one.width == len(keys) or demand.rows]
+    if not scans:
+        return None
+    if stream is scan and not demand.is_grouped:
+        for one in scans:
+            if one.width == len(keys) and is_surely_best(one, statistics):
+                return Presorted(one.scan, one.width), 0.0
+        for path in paths(scan, statistics):
+            is_rival = not holds_plan(scan.filters) and all(path.used - one.range.path.used for one in scans)
+            if is_rival and is_small_lookup(path, scan, statistics):
+                return None
+    scale = growth(scan, statistics)
+    rows = estimate(stream, statistics) * scale
+    best, share, cost = cheapest(scans, keys, rows, demand, statistics)
+    sorting = cost_of_sorting(rows, demand)
+    if stream is scan or demand.rows is None:
+        if scan is not leading_relation(stream) or cost >= cost_of_reading(scan, statistics) + sorting:
+            return None
+        return Presorted(_with_leading(stream, best.scan), best.width), cost
+    led = _led_by(stream, scan.rel, share * rows / scale, statistics)
+    whole = led and join_order.ordered(stream, statistics)
+    if led is None or whole is None:
+        return None
+    cost += led.cost - led.leading_cost
+    first = leading_relation(led.plan)
+    if cost >= whole.cost * scale + sorting or not isinstance(first, Scan):
+        return None
+    ordered = replace(best.scan, filters=tuple(one for one in first.filters if one not in best.scan.ensured))
+    return Presorted(_with_leading(led.plan, ordered), best.width), cost
+
+
+def _led_by(stream: Plan, rel: int, wanted: float, statistics: Statistics) -> join_order.Ordered | None:
+    """The best join order for the first rows of a stream that a relation leads, or None if it must not lead."""
+    if getattr(leading_relation(stream), "rel", None) != rel and has_effects(stream):
+        return None
+    return join_order.ordered(stream, statistics, first=rel, wanted=max(1.0, wanted))
+
+
+@recursive
+def _with_leading(stream: Plan, first: Plan) -> Plan:
+    """The stream with a replacement for its leading relation."""
+    match stream:
+        case Filter() | ProjectSet():
+            return replace(stream, child=_with_leading(stream.child, first))
+        case Join(kind="inner" | "left"):
+            return replace(stream, left=_with_leading(stream.left, first))
+    return first

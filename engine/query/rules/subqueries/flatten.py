@@ -7,7 +7,7 @@ The rule must see every reference, so it applies to whole queries and changes. A
 2. It is a security barrier, locks rows, or calls a volatile function or a function of the program.
 3. It only reads a function. A subquery keeps those rows, whereas a bare call runs each time.
 4. The parent would repeat large outputs. Nested subqueries could then grow exponentially.
-5. An outer join may replace its row with NULLs, and `null_extension` cannot do that for an output.
+5. An outer join may replace its row with NULLs, and `_null_extended` cannot do that for an output.
 6. It is LATERAL, and its references to other relations cannot become conditions of its join.
 """
 
@@ -17,7 +17,17 @@ from collections import Counter
 from dataclasses import replace
 from typing import Any, Final, NamedTuple, TypeAlias
 
-from exdbsql.engine.query.ir.expressions import Column, Expr, true
+from exdbsql.engine.query.ir.expressions import (
+    Call,
+    Case,
+    Column,
+    Const,
+    Expr,
+    IsNull,
+    Param,
+    null,
+    true,
+)
 from exdbsql.engine.query.ir.plan import (
     Aggregate,
     CteScan,
@@ -41,8 +51,9 @@ from exdbsql.engine.query.ir.statements import STATEMENT_FIELDS, Delete, Merge, 
 from exdbsql.engine.query.ir.volatility import called_routines, may_move, needs_guard
 from exdbsql.engine.query.rules.common import Part, Statistics, map_part
 from exdbsql.engine.query.rules.conditions.guarantees import without_conditions_on
-from exdbsql.engine.query.rules.conditions.null_extension import null_extended
+from exdbsql.engine.query.semantics.scope import table_source
 from exdbsql.schema.threads.recursion import recursive
+from exdbsql.schema.types.sql_types import BOOLEAN
 
 MOST_COPIED_NODES: Final = 400
 _MOST_RELATIONS: Final = 32
@@ -161,7 +172,7 @@ class _Parent:
         for at, expr in enumerate(query.exprs):
             if uses := self._uses[plan.rel, at]:
                 copied += (uses - 1) * (sum(1 for _ in walk(expr)) - 1)
-                extended = null_extended(expr, query.child, self._statistics) if is_nullable else expr
+                extended = _null_extended(expr, query.child, self._statistics) if is_nullable else expr
                 if extended is None or copied > MOST_COPIED_NODES:
                     return None
                 outputs[plan.rel, at] = _Output(expr, extended)
@@ -218,3 +229,37 @@ def _substituted(value: Any, outputs: _Outputs) -> Any:
     if type(value) is tuple or type(value) in STATEMENT_FIELDS:
         return map_children(value, lambda one: _substituted(one, outputs))
     return rewrite(value, output)
+
+
+def _null_extended(expr: Expr, stream: Plan, statistics: Statistics) -> Expr | None:
+    """An expression over a stream, restated to be NULL for the row of NULLs that an outer join adds without a match.
+
+    An expression that is not strict is guarded by a test of a NOT NULL column. The result is None if there is none.
+    """
+    is_strict = all(type(part) in (Column, Const, Param) or (type(part) is Call and part.strict) for part in walk(expr))
+    if is_strict and (used := used_rels(expr)) and used <= provided_rels(stream):
+        return _nullable(expr)
+    marker = _not_null_column(stream, statistics)
+    return marker and Case(expr.type, True, ((IsNull(BOOLEAN, False, marker, True), expr),), null(expr.type))
+
+
+@recursive
+def _nullable(expr: Expr) -> Expr:
+    if isinstance(expr, Call) and used_rels(expr):
+        return replace(expr, nullable=True, args=tuple(map(_nullable, expr.args)))
+    return replace(expr, nullable=True) if isinstance(expr, Column) else expr
+
+
+@recursive
+def _not_null_column(stream: Plan, statistics: Statistics) -> Column | None:
+    match stream:
+        case Scan():
+            source = table_source(statistics.table(stream.table), stream.alias, stream.rel)
+            if not all(source.nullable):
+                at = source.nullable.index(False)
+                return Column(source.types[at], True, stream.rel, at, source.names[at])
+        case Filter(child=preserved) | Join(kind="left", left=preserved):
+            return _not_null_column(preserved, statistics)
+        case Join(kind="inner"):
+            return _not_null_column(stream.left, statistics) or _not_null_column(stream.right, statistics)
+    return None
