@@ -16,7 +16,6 @@ from exdbsql.engine.ddl.altered_rows import Action, altered_by
 from exdbsql.engine.ddl.definition_changes import is_same_table, only_renames, only_validates
 from exdbsql.engine.ddl.new_columns import computes_values, fill, volatile_column, with_key_last
 from exdbsql.engine.ddl.progress import in_slices
-from exdbsql.engine.ddl.proven_keys import proven_keys
 from exdbsql.engine.ddl.referenced_partitions import check_unreferenced, shrunk_references
 from exdbsql.engine.disk.binding import require_rocksdb
 from exdbsql.engine.mvcc.base.versions import Row
@@ -33,7 +32,7 @@ from exdbsql.engine.txn.writes.references import check_parents
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.changed_objects import changed_sequences, changed_tables
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.objects.table import REPLICATED, Table
+from exdbsql.schema.model.objects.table import REPLICATED, ForeignKey, Table
 from exdbsql.schema.model.partitioning.partition_changes import detached_leaves, narrowed_leaves
 from exdbsql.schema.model.statements.ddl_statements import AlterTable, AlterType, DdlStatement
 from exdbsql.schema.sqlstate import INVALID_COLUMN_DEFINITION
@@ -111,7 +110,7 @@ def with_tables(
             is_shared = old.id in catalog.shared
             rows_differ = in_cluster and is_shared and new.kind is not REPLICATED
             has_layouts = transaction._database.features.records_layouts
-            proven = proven_keys(catalog, new) if rows_differ else ()
+            proven = _proven_keys(catalog, new) if rows_differ else ()
             facts = is_shared, rows_differ, catalog.base, has_layouts, proven, narrowed.get(new.id), new.id in detached
             actions.append(Action(statement, before, old, made, new, *facts))
         elif new is not None:
@@ -165,6 +164,49 @@ def _after_action(transaction: "Transaction", catalog: PrivateCatalog, action: A
     seen = partial(_rows_of, transaction, altered.store, altered)
     check_now(action.statement, old, action.made, new, seen, transaction)
     return altered
+
+
+def _proven_keys(catalog: PrivateCatalog, table: Table) -> tuple[ForeignKey, ...]:
+    """The foreign keys of `table` that hold for all committed rows. `catalog` precedes the action that made `table`.
+
+    The node-local rows of all nodes satisfy an added key without a check in two cases:
+
+    - The transaction has dropped the same key, as Django does around a change of type. It has held on all nodes
+      meanwhile.
+    - The transaction has added its columns without a default, as Alembic does.
+    """
+    base, child = catalog.base.table_by_id(table.id), catalog.dictionary.table_by_id(table.id)
+    if base is None or child is None:
+        return ()
+    committed = {
+        (key.columns, catalog.base.tables[key.parent].id, key.parent_columns, key.match_full)
+        for key in base.foreign_keys
+        if key.is_valid
+    }
+    sources = catalog.altered[table.id].mapping.sources if table.id in catalog.altered else ()
+    only_nulls = {child.columns[at].name for at, source in enumerate(sources) if source.is_null}
+
+    def is_proven(key: ForeignKey) -> bool:
+        if (parent := catalog.dictionary.tables.get(key.parent)) is None:
+            return False
+        if only_nulls.issuperset(key.columns):
+            return True
+        columns = _committed_names(catalog, child, key.columns)
+        return (columns, parent.id, _committed_names(catalog, parent, key.parent_columns), key.match_full) in committed
+
+    return tuple(filter(is_proven, table.foreign_keys))
+
+
+def _committed_names(catalog: PrivateCatalog, table: Table, names: tuple[str, ...]) -> tuple[str, ...] | None:
+    """The names that columns have in the committed table, or None if one has other values."""
+    if not all(map(table.has_column, names)):
+        return None
+    if (altered := catalog.altered.get(table.id)) is None:
+        return names
+    sources = [altered.mapping.sources[at] for at in table.column_positions(names)]
+    former = altered.origin.definition.column_names
+    found = tuple(former[one.position] for one in sources if one.position is not None and not one.is_computed)
+    return found if len(found) == len(names) else None
 
 
 def _rows_of(transaction: "Transaction", store: StoredTable, altered: AlteredTable | None) -> Iterable[Row]:

@@ -17,6 +17,8 @@
 On a cluster node, the image contains only LOCAL and DISTRIBUTED rows.
 :mod:`exdbsql.engine.replication.replicated_state` stores the replicated tables, definitions and sequences. Only the
 "saved" chunks of replicated tables are here too. They refer to local files, so no backup or snapshot has them.
+
+A table is encoded in small steps, without a copy of its rows.
 """
 
 from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping
@@ -25,7 +27,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.ddl.definitions import adopt
 from exdbsql.engine.durability.gathering import Gathering
-from exdbsql.engine.durability.table_reader import row_chunks, rows_per_chunk
+from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
 from exdbsql.engine.mvcc.dots.dot_blocks import Block, dots_in
 from exdbsql.engine.mvcc.dots.dot_moves import open_dots, saved_dots, space_of_dots
@@ -39,11 +41,13 @@ from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_w
 from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.errors import OperationalError, ProtocolError
 from exdbsql.schema.model.objects.system_tables import SLOTS
-from exdbsql.schema.model.objects.table import TableKind
+from exdbsql.schema.model.objects.table import Table, TableKind
 from exdbsql.schema.sqlstate import DATA_CORRUPTED
 from exdbsql.schema.types.codec import pack, unpack
-from exdbsql.schema.types.column_batches import suits_columns
+from exdbsql.schema.types.column_batches import BY_COLUMN, pack_batches, suits_columns
 from exdbsql.schema.types.column_decoding import unpack_chunk
+from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.types.value_size import rows_fit
 
 if TYPE_CHECKING:
     from exdbsql.engine.database import Database
@@ -56,6 +60,13 @@ ALL: Final = frozenset(TableKind)
 OWN: Final = frozenset({TableKind.LOCAL, TableKind.DISTRIBUTED})
 
 _Numbered = tuple[StoredTable, Iterable[tuple[int, Block]], Knowledge, dict[int, int], list[Any]]
+
+_CHUNK_COST: Final = 4000
+"""In units of one integer column. It is about half a millisecond."""
+_COLUMN_SPEEDUP: Final = 4
+_FASTER_BY_COLUMN: Final = frozenset(
+    {"numeric", "date", "timestamp with time zone", "timestamp without time zone", "uuid", "jsonb"}
+)
 
 
 def image(
@@ -137,6 +148,40 @@ def _all_rows(transaction: Transaction, stores: Iterable[StoredTable], by_column
     batch_rows = {one: min(ROWS, rows_per_chunk(one.definition, has_columns[one])) for one in has_columns}
     for store, batches in exported_rows(transaction, batch_rows):
         yield from row_chunks(store, batches, BYTES, has_columns[store])
+
+
+def rows_per_chunk(table: Table, by_column: bool = False) -> int:
+    """Return how many rows are encoded in a short step."""
+    kinds = [column.type for column in table.columns]
+    costs = (_cost(kind) // (_COLUMN_SPEEDUP if by_column and kind.name in _FASTER_BY_COLUMN else 1) for kind in kinds)
+    return max(_CHUNK_COST // (3 + sum(costs)), 1)
+
+
+def _cost(kind: SqlType) -> int:
+    if kind.is_integer or kind.is_float or kind.is_text or kind.name in ("boolean", "bytea"):
+        return 1
+    return 30 if kind.is_json or kind.is_array or kind.is_record else 8
+
+
+def row_chunks(
+    store: StoredTable, batches: Iterator[tuple[list[Key], list[Row]]], max_bytes: int, by_column: bool
+) -> Iterator[tuple[bytes, int]]:
+    """Yield the "rows" chunks of an image, each with its number of rows."""
+    for keys, rows in batches:
+        if rows:  # The verification of a backup refuses an empty chunk.
+            yield from _packed(store.definition.id, keys if store.primary is None else None, rows, max_bytes, by_column)
+
+
+def _packed(
+    table_id: int, keys: list[Key] | None, rows: list[Row], max_bytes: int, by_column: bool
+) -> Iterator[tuple[bytes, int]]:
+    if len(rows) == 1 or rows_fit(rows, max_bytes):
+        content = (BY_COLUMN, pack_batches(keys, rows)) if by_column else (keys, rows)
+        yield pack(["rows", table_id, *content]), len(rows)
+        return
+    middle = len(rows) // 2
+    for half in (slice(middle), slice(middle, None)):
+        yield from _packed(table_id, None if keys is None else keys[half], rows[half], max_bytes, by_column)
 
 
 def load(database: "Database", chunks: Iterable[bytes], may_lack: Callable[[int], bool] = lambda rows: False) -> None:

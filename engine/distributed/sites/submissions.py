@@ -7,6 +7,9 @@
    judged before the merge, so a refused change can neither win nor lose a conflict.
 4. WITH CHECK sees the incoming rows of other tables, such as a new parent. It then runs after the merge.
 5. A subquery may scan a table, so it runs without the commit lock, unless the hub's row has changed meanwhile.
+
+The hub also tests what a trusted sender has already tested: the types of values, the keys, and the constraints on
+single rows.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -14,20 +17,20 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import cache, partial
 from itertools import compress, groupby, takewhile
-from operator import itemgetter, lt, not_
-from typing import TYPE_CHECKING, Final
+from operator import is_, itemgetter, lt, not_
+from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.distributed.counter_merge import with_own_totals
 from exdbsql.engine.distributed.merge_target import MergeTarget
 from exdbsql.engine.distributed.pieces import piece_rows
 from exdbsql.engine.distributed.prepared_exchange import Incoming, PreparedExchange
-from exdbsql.engine.distributed.sites.rights import Right, SiteRights, row_of_key
-from exdbsql.engine.distributed.sites.row_checks import checked_keys, violations
+from exdbsql.engine.distributed.sites.rights import Right, SiteRights, is_row_error, row_of_key
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots.pn_counters import PnCounter
 from exdbsql.engine.mvcc.dots.version_vectors import Dots, covers_all, node_of
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn.integrity.constraints import key_text, pending_conflict
+from exdbsql.engine.partitions.bounds import admits
+from exdbsql.engine.txn.integrity.constraints import key_text, partition_violation, pending_conflict
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.distribution.dot_set import NO_DOTS, Dot, DotSet
 from exdbsql.schema.distribution.hybrid_clock import latest_plausible
@@ -47,12 +50,16 @@ from exdbsql.schema.model.partitioning.partition_tree import ancestors_of
 from exdbsql.schema.sqlstate import DATETIME_FIELD_OVERFLOW, PROGRAM_LIMIT_EXCEEDED
 from exdbsql.schema.threads.steps import Steps
 from exdbsql.schema.types.codec import is_identical, pack, unpack_tuples
+from exdbsql.schema.types.key_encoding import encode_key
+from exdbsql.schema.types.sql_types import SqlType
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.shared.state import EngineState
 
 MAX_ORIGINS: Final = 10_000
 """The origins of one site in one table. Each start of the site adds up to two, and every vector keeps them."""
+
+_ROW_IDS: Final = range(1 << 102)
 
 
 class Submission:
@@ -102,7 +109,7 @@ class Submission:
             received = known.under(None)
             changes = changes.only([dot not in received for dot in changes.dots()])
         if changes:
-            changes = replace(changes, keys=checked_keys(self._store, changes.keys, changes.rows))
+            changes = replace(changes, keys=_checked_keys(self._store, changes.keys, changes.rows))
             self._check_dots(changes, self._claimed, pending)
             if self._store.definition.counters:
                 changes = columns_of(self._with_own_totals(changes))
@@ -214,7 +221,7 @@ class Submission:
                     self._postpone(right, rows)
                 else:
                     errors = self._refused_now(right, view, rows) | errors
-            errors = violations(self._store, view, changes.keys, changes.rows) | errors
+            errors = _violations(self._store, view, changes.keys, changes.rows) | errors
         self._pending.rejections.refuse(self._site.node_id, self._store, errors)
         return changes.only([key not in errors for key in changes.keys]) if errors else changes, losers
 
@@ -278,6 +285,84 @@ class Submission:
                     self._site.node_id, self._store, _refused(right, view, rows), depends=depends
                 )
                 yield piece_rows()
+
+
+def _checked_keys(store: StoredTable, keys: Sequence[Key], rows: Sequence[Row | None]) -> Sequence[Key]:
+    """Return the keys in their stored form. Raises ProtocolError for changes that no table of this definition has."""
+    table = store.definition
+    try:
+        whole: Any = (
+            rows
+            if all(rows)
+            else [row if type(row) is tuple else row_of_key(table, key) for key, row in zip(keys, rows, strict=True)]
+        )
+        columns = list(zip(*whole, strict=True))
+        is_valid = all(_are_stored(one.type, values) for one, values in zip(table.columns, columns, strict=True))
+        if store.key_of is None:
+            is_valid &= all(
+                key in _ROW_IDS if type(key) is int else type(key) is tuple and encode_key(key) for key in keys
+            )
+        else:
+            is_valid &= not any(None in columns[at] for at in table.key_positions)
+            keys = list(map(store.key_of, whole))
+        if is_valid and len(set(keys)) == len(keys):
+            return keys
+    except (Error, ValueError, TypeError, LookupError, AttributeError, ArithmeticError):
+        pass
+    raise ProtocolError(f"received a row that does not fit the columns of table {store.name}")
+
+
+def _needs_parsing(kind: SqlType, values: Sequence[Any]) -> bool:
+    """Whether a text or tuple stands for a value that can have numbers. Converting it could take any time."""
+    if not (kind.is_array or kind.attributes or kind.subtype or kind.name in ("numeric", "jsonb")):
+        return False
+    if not {str, bytes, tuple}.isdisjoint(map(type, values)):
+        return True
+    if kind.element is not None:
+        return _needs_parsing(kind.element, [part for one in values if one is not None for part in one.elements])
+    fields = enumerate(kind.attributes or ())
+    return any(
+        _needs_parsing(field, [one.values[at] for one in values if one is not None]) for at, (_, field) in fields
+    )
+
+
+def _are_stored(kind: SqlType, values: Sequence[Any]) -> bool:
+    if _needs_parsing(kind, values):
+        return False
+    converted = tuple(map(kind.coerce, values))
+    is_nested = kind.is_json or not (kind.exact or kind.is_numeric or kind.is_temporal)
+    if is_nested:  # The conversion does not look into all of its parts.
+        for value in filter(None, values):
+            kind.format(value)
+    if all(map(is_, converted, values)):
+        return True
+    if kind.is_numeric:  # This is faster than encoding them.
+        return [*map(repr, converted)] == [*map(repr, values)]
+    if is_identical(converted, tuple(values)):
+        return True
+    # The text of a tsquery loses redundant grouping when it is read again.
+    return "tsquery" in (one.name for one in kind.scalar_types) and [*map(type, converted)] == [*map(type, values)]
+
+
+def _violations(
+    store: StoredTable, view: Transaction, keys: Sequence[Key], rows: Sequence[Row | None]
+) -> dict[Key, Error]:
+    """Return the errors of an INSERT for NOT NULL, CHECK, generated columns and partition bounds."""
+    accepted, errors = view.row_rules(store).accepted, dict[Key, Error]()
+    is_in_bounds = admits(view.dictionary, store.name) if store.definition.partition_of else None
+    for key, row in zip(keys, rows, strict=True):
+        try:
+            if row is None:
+                continue
+            if (made := accepted(row, view)) is not row and not is_identical(made, row):
+                raise DataError(f'a generated column of table "{store.name}" has a wrong value')
+            if is_in_bounds is not None and not is_in_bounds(row):
+                partition_violation(store.name)
+        except Error as error:
+            if not is_row_error(error):
+                raise
+            errors[key] = error.with_traceback(None)
+    return errors
 
 
 def _refused(right: Right, view: Transaction, rows: dict[Key, Row]) -> dict[Key, Error]:

@@ -13,6 +13,7 @@ from exdbsql.engine.mvcc.memory.rows import MemoryRows
 from exdbsql.engine.mvcc.tables.entries_build import EntriesBuild
 from exdbsql.engine.mvcc.tables.exclusion_index import SearchedEntries
 from exdbsql.engine.mvcc.tables.index import OUTSIDE, Gone, Index
+from exdbsql.engine.mvcc.tables.inverted_index import note_changed
 from exdbsql.schema.errors import Error
 from exdbsql.schema.memory.lazy_free import LazyFree
 from exdbsql.schema.threads.jobs import step_ranges
@@ -144,3 +145,23 @@ class IndexBuild(EntriesBuild):
                         lost_at[key] = max(link[0], lost_at.get(key, 0))
                     link = link[2]
             yield 0
+
+
+class InvertedBuild(IndexBuild):
+    """Builds the postings of an inverted index.
+
+    Postings are always sorted, and older snapshots need only the keys that have changed.
+    """
+
+    def _insert(self, pairs: list[tuple[Any, Key]]) -> None:
+        self.entries.add_many(pairs)
+
+    def _sort(self, keys: list[Key]) -> Steps[None]:
+        self.done = self.total
+        yield 0
+
+    def _note_former_values(self, keys: list[Key], chains: list[Chain | None], since: int) -> Steps[None]:
+        changed = {key: chain[0] for key, chain in zip(keys, chains, strict=True) if chain and chain[0] > since}
+        if changed:
+            note_changed(self.gone, changed, max(changed.values()))
+        yield 0

@@ -27,8 +27,7 @@ from exdbsql.engine.mvcc.builds.table_build import Conversion, TableBuild
 from exdbsql.engine.mvcc.memory import estimates, history, index_reads, scan_cache, searches, short_scan, table_scans
 from exdbsql.engine.mvcc.memory.apply_code import compile_and_apply
 from exdbsql.engine.mvcc.memory.converting_rows import ConvertingRows
-from exdbsql.engine.mvcc.memory.index_build import IndexBuild
-from exdbsql.engine.mvcc.memory.inverted_build import InvertedBuild
+from exdbsql.engine.mvcc.memory.index_build import IndexBuild, InvertedBuild
 from exdbsql.engine.mvcc.memory.rows import MemoryRows
 from exdbsql.engine.mvcc.memory.scan_cache import forget
 from exdbsql.engine.mvcc.memory.takeover import Takeover

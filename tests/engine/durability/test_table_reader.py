@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 import exdbsql
-from exdbsql.engine.durability import table_reader
+from exdbsql.engine.durability.image import row_chunks
 from exdbsql.engine.mvcc.memory import table_scans
 from exdbsql.schema.types.codec import unpack_tuples
 
@@ -40,7 +40,7 @@ def test_commits_between_chunks(key, listed, changes, monkeypatch):
             expected, found = dict(store.rows_at()), []
             for _ in range(number % 3):
                 change()
-            for chunk, count in table_reader.row_chunks(store, store.export(transaction.snapshot, 40), 50, False):
+            for chunk, count in row_chunks(store, store.export(transaction.snapshot, 40), 50, False):
                 _, _, keys, rows = unpack_tuples(chunk)
                 assert len(rows) == count
                 assert sum(len(row[1]) for row in rows) <= 50
@@ -89,7 +89,7 @@ def test_commits_in_another_thread(key, monkeypatch, request):
             with engine.commit_lock:
                 transaction, expected = engine.begin(read_only=True), sorted(engine.table("t").rows_at().values())
             store = engine.table("t")
-            chunks = table_reader.row_chunks(store, store.export(transaction.snapshot, 50), 1 << 20, False)
+            chunks = row_chunks(store, store.export(transaction.snapshot, 50), 1 << 20, False)
             assert sorted(row for chunk, _ in chunks for row in unpack_tuples(chunk)[3]) == expected
             transaction.end()
         writer.result()
