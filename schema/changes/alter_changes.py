@@ -10,7 +10,7 @@ from typing import Any
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.catalogs.read_only import refuse_system_relation
-from exdbsql.schema.changes import alter_constraints, alter_identity, renames
+from exdbsql.schema.changes import alter_identity, renames
 from exdbsql.schema.changes.action_order import in_steps, in_valid_order
 from exdbsql.schema.changes.alter_rules import column_error, column_of, require_missing_column, with_column, with_table
 from exdbsql.schema.changes.drops import without_member
@@ -30,8 +30,8 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entries.parts import value_of, with_entries
 from exdbsql.schema.model.entries.refs import Ref
 from exdbsql.schema.model.entries.stored_texts import StoredText, with_texts
-from exdbsql.schema.model.objects.object_errors import in_use
-from exdbsql.schema.model.objects.table import Check, IndexDef, Table, UniqueKey
+from exdbsql.schema.model.objects.object_errors import in_use, wrong_kind
+from exdbsql.schema.model.objects.table import Check, CommentKey, IndexDef, Table, UniqueKey
 from exdbsql.schema.model.statements import ddl_actions as actions
 from exdbsql.schema.model.statements.ddl_statements import AlterTable
 from exdbsql.schema.model.table_rules import (
@@ -115,19 +115,76 @@ def _add_constraint(dictionary: Dictionary, table: Table, action: actions.AddCon
 
 
 def _use_index(dictionary: Dictionary, table: Table, action: actions.UseIndex) -> Dictionary:
-    added = alter_constraints.key_of_index(dictionary, table, action)
+    added = _key_of_index(dictionary, table, action)
     others = dictionary.indexes.without((action.index,))
     made = _add_constraint(dictionary.changed(indexes=others), table, added)
     if dictionary.replica_identities.get(table.name) == ("i", action.index) and not action.deferrable:
         made = set_replica_identity(
             made, made.tables[table.name], actions.SetReplicaIdentity("i", added.constraint.name)
         )
-    return alter_constraints.after_replacing(dictionary, made, dictionary.indexes[action.index], added.constraint.name)
+    return _after_replacing(dictionary, made, dictionary.indexes[action.index], added.constraint.name)
+
+
+def _key_of_index(dictionary: Dictionary, table: Table, action: actions.UseIndex) -> actions.AddConstraint:
+    """The constraint that replaces the index. Raises ProgrammingError 42704, 55000 or 42809."""
+    index = _usable_index(dictionary, table, action.index)
+    key = UniqueKey(
+        action.name or index.name,
+        index.column_names,
+        action.deferrable,
+        action.initially_deferred,
+        nulls_not_distinct=index.nulls_not_distinct and not action.primary,
+        is_primary=action.primary and action.deferrable,
+        include=index.include if action.keeps_include else (),
+    )
+    return actions.AddConstraint(key, action.primary)
+
+
+def _usable_index(dictionary: Dictionary, table: Table, name: str) -> IndexDef:
+    index, wrong_state = dictionary.indexes.get(name), sqlstate.OBJECT_NOT_IN_PREREQUISITE_STATE
+    if name not in dictionary.relation_names():
+        message, hint = f'index "{name}" does not exist', did_you_mean(name, dictionary.indexes)
+        raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_OBJECT, hint=hint)
+    if dictionary.kind_of_relation(name) == "CONSTRAINT" or (index is not None and index.exclusion is not None):
+        raise ProgrammingError(f'index "{name}" is already associated with a constraint', sqlstate=wrong_state)
+    if index is None:
+        raise wrong_kind(name, "an index")
+    if index.table != table.name:
+        raise ProgrammingError(f'index "{name}" does not belong to table "{table.name}"', sqlstate=wrong_state)
+    for is_unfit, problem in (
+        (not index.unique, "is not a unique index"),
+        (not index.is_plain, "is a partial index or contains expressions"),
+        (
+            any(c.descending or c.nulls_swapped or c.operator_class for c in index.columns),
+            "has a sort order of its own",
+        ),
+    ):
+        if is_unfit:
+            detail = "Cannot create a primary key or unique constraint using such an index."
+            raise ProgrammingError(f'"{name}" {problem}', sqlstate=sqlstate.WRONG_OBJECT_TYPE, detail=detail)
+    return index
+
+
+def _after_replacing(before: Dictionary, made: Dictionary, index: IndexDef, name: str) -> Dictionary:
+    """`made`, in which the key `name` has replaced an index, with that index's comment. References must still fit."""
+    for child, _ in made.referencing(index.table):
+        complete_foreign_keys(child, made)
+    comment = before.comments.get(CommentKey("INDEX", index.name))
+    return made if comment is None else made.changed(comments=made.comments.set(CommentKey("INDEX", name), comment))
+
+
+def _with_timing(table: Table, action: actions.AlterConstraint) -> Table:
+    """The table with another timing for a foreign key. Raises ProgrammingError 42809 for other constraints."""
+    if all(key.name != action.name for key in table.foreign_keys):
+        message = f'constraint "{action.name}" of relation "{table.name}" is not a foreign key constraint'
+        raise ProgrammingError(message, sqlstate=sqlstate.WRONG_OBJECT_TYPE)
+    timing = {"deferrable": action.deferrable, "initially_deferred": action.initially_deferred}
+    return with_constraints(table, lambda one: replace(one, **timing) if one.name == action.name else one)
 
 
 def _alter_constraint(dictionary: Dictionary, table: Table, action: actions.AlterConstraint) -> Dictionary:
     _require_constraint(dictionary, table, action.name)
-    made = alter_constraints.with_timing(table, action)
+    made = _with_timing(table, action)
     return dictionary if made == table else with_table(dictionary, made)
 
 

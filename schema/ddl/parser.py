@@ -6,11 +6,14 @@
 Each kind of statement has its own module in this package. Other PostgreSQL DDL raises an error that names the feature.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import replace
 from types import MappingProxyType
 from typing import Final
 
+from exdbsql.schema.changes.enum_changes import altered_type
+from exdbsql.schema.changes.namespace_changes import moved_types
 from exdbsql.schema.ddl.access import AccessParser, is_access_statement
 from exdbsql.schema.ddl.alter import read_alter_table
 from exdbsql.schema.ddl.comments import read_comment
@@ -24,16 +27,19 @@ from exdbsql.schema.ddl.policies import read_policy_statement
 from exdbsql.schema.ddl.publications import read_publication_statement
 from exdbsql.schema.ddl.routines import read_routine_statement
 from exdbsql.schema.ddl.schema_objects import read_object_statement
-from exdbsql.schema.ddl.script_types import ScriptTypes
 from exdbsql.schema.ddl.sequences import read_sequence_statement
 from exdbsql.schema.ddl.table import read_create_table
 from exdbsql.schema.ddl.triggers import read_trigger_statement
 from exdbsql.schema.ddl.types import read_type_statement
 from exdbsql.schema.ddl.unsupported import unsupported_object
 from exdbsql.schema.ddl.views import read_view_statement
+from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.statements import split_tokens
 from exdbsql.schema.lexer.tokens import tokenize
+from exdbsql.schema.model.objects.row_types import relation_of, row_type
+from exdbsql.schema.model.statements import ddl_statements as ddl
 from exdbsql.schema.model.statements.ddl_statements import DdlStatement, DropTable
+from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.utility_reader import UtilityReader
 from exdbsql.schema.versioning.overrides import overridable
@@ -73,7 +79,7 @@ def parse_ddl(text: str, types: Mapping[str, SqlType] = _NO_TYPES) -> list[DdlSt
 def located_ddl(text: str, types: Mapping[str, SqlType] = _NO_TYPES) -> list[tuple[DdlStatement, int]]:
     """As `parse_ddl`, each statement with the offset where it begins."""
     located: list[tuple[DdlStatement, int]] = []
-    known = ScriptTypes(types)
+    known = _ScriptTypes(types)
     for tokens in split_tokens(tokenize(text)):
         reader = UtilityReader(text, tokens, end=tokens[-1].end, types=known)
         stmt = read_ddl(reader)
@@ -118,3 +124,45 @@ def _read_table_statement(reader: UtilityReader) -> DdlStatement | None:
         return DropTable(*read_dropped(reader, read_relation_name))
     verb = reader.take()
     return read_create_table(reader, verb) if verb.value == "create" else None
+
+
+class _ScriptTypes(Mapping[str, SqlType]):
+    """The types that the next statement can name: those of a dictionary, changed by the statements parsed so far.
+
+    The dictionary checks each column's type again when it applies the statement.
+    """
+
+    def __init__(self, below: Mapping[str, SqlType]) -> None:
+        self._below = below
+        self._own: dict[str, SqlType | None] = {}
+
+    def __getitem__(self, name: str) -> SqlType:
+        own = relation_of(name)
+        found = self._own[own] if own in self._own else self._below[name]
+        if found is None:
+            raise KeyError(name)
+        return found
+
+    def __iter__(self) -> Iterator[str]:
+        return (name for name in {**self._below, **self._own} if name in self)
+
+    def __len__(self) -> int:
+        return sum(1 for _ in self)
+
+    def follow(self, stmt: ddl.DdlStatement) -> None:
+        """Take a statement into account."""
+        match stmt:
+            case ddl.CreateType(made) | ddl.AlterDomain(_, made):
+                self._own[made.name] = made
+                if isinstance(made, RangeType):
+                    self._own[made.partner_name] = made.partner
+            case ddl.CreateTable(table) if table.name not in self:
+                self._own[table.name] = row_type(table)
+            case ddl.AlterType(name, action) if name in self:
+                with suppress(ProgrammingError):  # the dictionary reports it
+                    made = altered_type(self[name], action)
+                    self._own |= {name: None, made.name: made}
+            case ddl.DropType(names) | ddl.DropTable(names):
+                self._own |= dict.fromkeys(names)
+            case ddl.SetSchema() | ddl.AlterSchema():
+                self._own |= moved_types(dict(self), stmt)
