@@ -2,6 +2,9 @@
 
 Exit codes, psql's: 0 everything went well; 1 a statement failed (``-c``, or a script that went on after errors);
 2 the connection could not be made or was lost; 3 a script ended at its first error, or could not be read.
+
+The locations of the shell's files follow the XDG base directory specification. ``platformdirs`` gives the same answers
+as the specification on Linux, and the native ones elsewhere.
 """
 
 import io
@@ -10,6 +13,9 @@ import socket
 import sys
 from dataclasses import dataclass
 from enum import IntEnum
+from pathlib import Path
+
+from platformdirs import user_config_path, user_state_path
 
 from exdbsql.schema.errors import Error
 from exdbsql.shell.commands.dispatch import Dispatcher
@@ -19,12 +25,13 @@ from exdbsql.shell.commands.table import all_commands
 from exdbsql.shell.commands.variables import assign
 from exdbsql.shell.connection.link import CannotConnectError, Link
 from exdbsql.shell.connection.targets import link_to
-from exdbsql.shell.execution import paths
 from exdbsql.shell.execution.context import CommandError, Context, Outcome, QuitRequest
 from exdbsql.shell.execution.executor import report
 from exdbsql.shell.render import settings as settings_file
 from exdbsql.shell.render.output import Output
 from exdbsql.shell.render.settings import Settings
+
+_APP = "exdbsql"
 
 
 class ExitCode(IntEnum):
@@ -131,7 +138,7 @@ def _run_input(context: Context, dispatcher: Dispatcher) -> int:
     from exdbsql.shell.editor.interactive import run_interactively  # only a terminal needs the terminal's library
 
     context.output.say(greeting(context.link))
-    return run_interactively(context, dispatcher, paths.history_file())
+    return run_interactively(context, dispatcher, _history_file())
 
 
 def greeting(link: Link) -> str:
@@ -177,13 +184,34 @@ def _settings(options: ShellOptions, output: Output, typed: bool) -> Settings:
     """Defaults, then the user's file (only where a person types: a script must not depend on it), then the options."""
     settings = Settings(timing=typed, format="table" if output.for_people else "tsv")
     if typed:
-        paths.write_config_template()
-        for complaint in settings_file.load(settings, paths.config_file()):
+        _write_config_template()
+        for complaint in settings_file.load(settings, _config_file()):
             output.complain(f"exdbsql: {complaint}")
     if options.format is not None:
         settings.format = options.format
     settings.tuples_only |= options.tuples_only
     return settings
+
+
+def _history_file() -> Path:
+    """``~/.local/state/exdbsql/history``, or below XDG_STATE_HOME."""
+    return user_state_path(_APP, appauthor=False) / "history"
+
+
+def _config_file() -> Path:
+    """``~/.config/exdbsql/shell.toml``, or below XDG_CONFIG_HOME."""
+    return user_config_path(_APP, appauthor=False) / "shell.toml"
+
+
+def _write_config_template() -> None:
+    """Write the commented configuration file if it is missing. A read-only home is ignored."""
+    path = _config_file()
+    try:
+        path.parent.mkdir(parents=True, exist_ok=True)
+        with path.open("x", encoding="utf-8") as file:
+            file.write(settings_file.template())
+    except OSError:
+        return
 
 
 def _first_words(error: Exception, target: str) -> str:

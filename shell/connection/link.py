@@ -8,6 +8,7 @@
 """
 
 import contextlib
+import queue
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future, wait
@@ -21,7 +22,6 @@ from exdbsql.schema.errors import ClusterStoppedError, CommitOutcomeUnknownError
 from exdbsql.shell.connection.database import Connection
 from exdbsql.shell.connection.guard import only_reads
 from exdbsql.shell.connection.words import words
-from exdbsql.shell.connection.worker import Worker
 
 T = TypeVar("T")
 
@@ -98,7 +98,7 @@ class Link:
         self._connect = connect
         self._ask_password = ask_password
         self._was_open = False
-        self._worker = Worker("exdbsql-shell")
+        self._worker = _Worker("exdbsql-shell")
         self._connection: Connection | None = None
         self.tell: Callable[[str], None] = lambda text: None
 
@@ -246,7 +246,7 @@ class Link:
         """Leave a call that does not end to its (daemon) thread, and start afresh."""
         self._forget()
         self._worker.stop()
-        self._worker = Worker("exdbsql-shell")
+        self._worker = _Worker("exdbsql-shell")
 
     def _forget(self) -> None:
         connection, self._connection = self._connection, None
@@ -276,3 +276,40 @@ def fate_of_transaction(state: str, sql: str, error: BaseException) -> str:
     if never_arrived:
         return "This statement never reached the node, so it has changed nothing."
     return "Whether this statement took effect is not known; check the data before you retry."
+
+
+class _Worker:
+    """Runs a connection's calls on one thread, so that the main thread can handle Ctrl-C.
+
+    Calls run in order, so a catalog refresh never races with a statement. The thread is a daemon, so an endless
+    statement cannot keep the process alive.
+    """
+
+    def __init__(self, name: str) -> None:
+        self._jobs: queue.SimpleQueue[tuple[Callable[[], Any], Future[Any]] | None] = queue.SimpleQueue()
+        self._thread = threading.Thread(target=self._run, name=name, daemon=True)
+        self._thread.start()
+
+    def submit(self, job: Callable[[], T], future: "Future[T] | None" = None) -> "Future[T]":
+        """Queue `job`; its result or exception comes with the future, with which it runs once, however often it is queued."""
+        if future is None:
+            future = Future()
+        self._jobs.put((job, future))
+        return future
+
+    def stop(self) -> None:
+        """Let the thread end after the jobs that are queued; does not wait."""
+        self._jobs.put(None)
+
+    def _run(self) -> None:
+        while (item := self._jobs.get()) is not None:
+            job, future = item
+            if future.done() or not future.set_running_or_notify_cancel():
+                continue
+            try:
+                result = job()
+            except BaseException as error:  # noqa: BLE001 - the waiting thread decides what it means
+                future.set_exception(error)
+            else:
+                future.set_result(result)
+            del item, job, future
