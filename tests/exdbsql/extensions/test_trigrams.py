@@ -8,8 +8,8 @@ import pytest
 import exdbsql
 from exdbsql.engine.mvcc.indexing.postings import Postings
 from exdbsql.engine.mvcc.indexing.term_search import find
+from exdbsql.extensions.pg_trgm.functions import similarity
 from exdbsql.extensions.pg_trgm.indexing import OPERATOR_CLASSES
-from exdbsql.extensions.pg_trgm.similarity import similarity
 
 LETTERS = "aaabbsSik  .\nİıſKéÉΣσςßǅ%_\\"
 REGEX_ITEMS = ("a?", "b*", ".", "^", "$", "[ab]", "[^a]", r"\w", r"\.", r"\m", "(ab)?", "|", "(?#x)*", "a{0,2}", "b+?")
