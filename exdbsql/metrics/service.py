@@ -13,16 +13,18 @@ from aiohttp.http import HttpProcessingError
 
 from exdbsql.auth.authenticator import Authenticator
 from exdbsql.auth.limits import PendingConnections
+from exdbsql.auth.peer import Peer
+from exdbsql.auth.tls import ServerCertificate
+from exdbsql.auth.tls_transport import TlsTransport
 from exdbsql.cluster.threads.accept_failures import AcceptFailures
 from exdbsql.cluster.threads.descriptors import descriptors_of
 from exdbsql.common.address import Address
 from exdbsql.common.forking import close_in_children, let_go
 from exdbsql.database.database import Database
 from exdbsql.metrics.access import AccessRules
-from exdbsql.metrics.connection import HttpConnection
 from exdbsql.metrics.routes import Routes
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.errors import Error, OperationalError
 from exdbsql.schema.threads.workers import Workers
 
 log = logging.getLogger("exdbsql.http")
@@ -33,6 +35,10 @@ MAX_CONNECTIONS: Final = 64
 WORKERS: Final = 2
 GATHERERS: Final = 8
 CLOSING_TIMEOUT_S: Final = 1.0
+
+LIFETIME_S: Final = 30.0
+BYTE_LIMIT: Final = 128 * 1024
+_TLS_HANDSHAKE: Final = b"\x16"
 
 
 class HttpService:
@@ -118,7 +124,7 @@ class HttpService:
         connections = PendingConnections(MAX_CONNECTIONS)
         self._loop.set_exception_handler(AcceptFailures())
         server = await self._loop.create_server(
-            lambda: HttpConnection(handlers(), self._certificate, connections), address.host, address.port
+            lambda: _HttpConnection(handlers(), self._certificate, connections), address.host, address.port
         )
         with closing(server):
             port.set_result(server.sockets[0].getsockname()[1])
@@ -126,3 +132,51 @@ class HttpService:
         handlers.pre_shutdown()
         await handlers.shutdown(CLOSING_TIMEOUT_S)
         connections.refuse_all(OperationalError("the node is shutting down", sqlstate=states.ADMIN_SHUTDOWN))
+
+
+class _HttpConnection(asyncio.Protocol):
+    """A connection to the HTTP port, with its limits and optional TLS. aiohttp handles the decrypted bytes.
+
+    It carries one request. The first byte tells whether the client uses TLS.
+    """
+
+    _transport: asyncio.Transport
+    _timer: asyncio.TimerHandle
+
+    def __init__(
+        self, handler: asyncio.Protocol, certificate: ServerCertificate | None, connections: PendingConnections
+    ) -> None:
+        self._handler = handler
+        self._certificate = certificate
+        self._connections = connections
+        self._received = 0
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        assert isinstance(transport, asyncio.Transport)
+        self._transport = transport
+        self._timer = asyncio.get_running_loop().call_later(LIFETIME_S, transport.abort)
+        self._connections.add(self, Peer.of(transport.get_extra_info("peername")).source)
+
+    def data_received(self, data: bytes) -> None:
+        if not self._received:
+            certificate, self._certificate = self._certificate, None
+            if certificate is not None and data.startswith(_TLS_HANDSHAKE):
+                self._transport = TlsTransport(self._transport, self, certificate.context(), BYTE_LIMIT)
+                self._transport.data_received(data)
+                return
+            self._handler.connection_made(self._transport)
+        self._received += len(data)
+        if self._received > BYTE_LIMIT:
+            self._transport.abort()
+        else:
+            self._handler.data_received(data)
+
+    def connection_lost(self, error: Exception | None) -> None:
+        self._timer.cancel()
+        self._connections.discard(self)
+        if self._received:
+            self._handler.connection_lost(error)
+
+    def refuse(self, error: Error) -> None:
+        """Close the connection without a response."""
+        self._transport.abort()

@@ -4,7 +4,7 @@
 2. An update that takes a unique value follows the update that frees it.
 3. In a cycle of such updates, one row is deleted first and inserted last.
 4. So are the rows with new values in an EXCLUDE constraint, if there are several.
-5. Events (:mod:`.events`) keep their order, and each comes at its place among the other changes.
+5. Events (`CommitEvents` in :mod:`.decoding`) keep their order, and each comes at its place among the other changes.
 6. A transient row is inserted and at once deleted. It waits for the deletes and updates, which may free its values.
 7. If a row that the commit leaves may collide with a transient one, all transient rows precede the inserts. An updated
    row that may collide is deleted before them, and inserted after them.

@@ -21,7 +21,7 @@ from exdbsql.replication.event_keys import split_event_key, with_event_key
 from exdbsql.replication.large import staged_rows
 from exdbsql.replication.large.stages import STAGING, Stage
 from exdbsql.streaming.changes import Constraints, ordered
-from exdbsql.streaming.events import CommitEvents
+from exdbsql.streaming.decoding import CommitEvents
 
 from .test_staged_commit_seeds import RivalWorld, StagingMachine
 

@@ -1,18 +1,21 @@
 """SQLAlchemy's PostgreSQL dialect on the native driver.
 
 The dialect's name stays "postgresql". Alembic, type variants and compiler extensions select their SQL by that name.
+
+`_StatementCompiler` and `_as_executemany` keep the plans of bulk inserts few and small.
 """
 
 import asyncio
 import sys
 import threading
 from collections.abc import Callable, Sequence
+from itertools import takewhile
 from pathlib import Path
 from typing import Any, Final
 from urllib.parse import quote, urlencode
 
-from sqlalchemy import URL, Table, exc, pool
-from sqlalchemy.dialects.postgresql.base import PGDialect, PGExecutionContext
+from sqlalchemy import URL, Table, exc, pool, types
+from sqlalchemy.dialects.postgresql.base import PGCompiler, PGDialect, PGExecutionContext
 from sqlalchemy.engine import ObjectKind, ObjectScope
 from sqlalchemy.sql.compiler import InsertmanyvaluesSentinelOpts
 from sqlalchemy.util import await_only
@@ -22,13 +25,16 @@ from exdbsql import Connection, DatabaseError, NotSupportedError, ProgrammingErr
 from exdbsql.common.startup_options import parse_options
 from exdbsql.integrations.sqlalchemy.async_adapter import AsyncAdapter
 from exdbsql.integrations.sqlalchemy.column_types import COLUMN_TYPES, load_value
-from exdbsql.integrations.sqlalchemy.inserts import StatementCompiler, as_executemany
 from exdbsql.integrations.sqlalchemy.table_kinds import DdlCompiler, reflect_kinds
 from exdbsql.pgwire.settings import client_defaults
 from exdbsql.schema.files.local_paths import local_path
+from exdbsql.schema.lexer.statements import first_word
+from exdbsql.schema.lexer.tokens import TokenKind, scan
 from exdbsql.schema.sqlstate import FEATURE_NOT_SUPPORTED, INVALID_PARAMETER_VALUE, UNDEFINED_COLUMN, UNDEFINED_OBJECT
 
 _MANY_PARAMETERS: Final = 100
+
+_CONVERTED_BY_ASSIGNMENT: Final = (types.Integer, types.Date, types.Time, types.DateTime)
 
 
 class _ExecutionContext(PGExecutionContext):
@@ -43,6 +49,36 @@ class _ExecutionContext(PGExecutionContext):
             self._rowcount = self.cursor.rowcount
 
 
+class _StatementCompiler(PGCompiler):
+    """Omits the cast of a parameter that is assigned to a column. One plan then serves values of all classes."""
+
+    def visit_bindparam(self, bindparam: Any, *arguments: Any, **options: Any) -> Any:
+        options["assigned"] = bindparam._is_crud and isinstance(bindparam.type, _CONVERTED_BY_ASSIGNMENT)
+        return super().visit_bindparam(bindparam, *arguments, **options)
+
+    def bindparam_string(self, name: str, *arguments: Any, assigned: bool = False, **options: Any) -> str:
+        if assigned:
+            options["bindparam_type"] = None
+        return super().bindparam_string(name, *arguments, **options)
+
+
+def _as_executemany(sql: str, parameters: Sequence[Any]) -> tuple[str, list[Sequence[Any]]] | None:
+    """The equivalent arguments of `executemany` for an INSERT that ends with rows of bare placeholders."""
+    if first_word(sql) != "INSERT" or not sql.endswith(f"${len(parameters)})"):
+        return None
+    tokens = scan(sql)
+    values = next((token for token in tokens if token.is_word("values")), None)
+    first_row = takewhile(lambda token: not token.is_symbol(")"), tokens)
+    width = sum(token.kind is TokenKind.PARAMETER for token in first_row)
+    if values is None or not 0 < width < len(parameters):
+        return None
+    head, starts = sql[: values.end], range(0, len(parameters), width)
+    rows = [", ".join([f"${start + column + 1}" for column in range(width)]) for start in starts]
+    if sql != f"{head} ({'), ('.join(rows)})":
+        return None
+    return f"{head} ({rows[0]})", [parameters[start : start + width] for start in starts]
+
+
 class Dialect(PGDialect):
     """The dialect of `create_engine`. Each engine has its own instance, which owns the in-memory database."""
 
@@ -52,7 +88,7 @@ class Dialect(PGDialect):
     supports_server_side_cursors = True
     insertmanyvalues_page_size = 50  # Each batch size has its own plan, whose compilation time grows with the size.
     insertmanyvalues_implicit_sentinel = InsertmanyvaluesSentinelOpts.ANY_AUTOINCREMENT  # VALUES runs in order.
-    statement_compiler = StatementCompiler
+    statement_compiler = _StatementCompiler
     ddl_compiler = DdlCompiler
     execution_ctx_cls = _ExecutionContext
     colspecs = dict(PGDialect.colspecs) | COLUMN_TYPES
@@ -76,7 +112,7 @@ class Dialect(PGDialect):
 
     def do_execute(self, cursor: Any, statement: str, parameters: Any, context: Any = None) -> None:
         """A long VALUES list, as from pandas' ``method="multi"``, takes far longer to compile than to run."""
-        if len(parameters or ()) > _MANY_PARAMETERS and (many := as_executemany(statement, parameters)):
+        if len(parameters or ()) > _MANY_PARAMETERS and (many := _as_executemany(statement, parameters)):
             cursor.executemany(*many)
         else:
             cursor.execute(statement, parameters)

@@ -1,22 +1,31 @@
 """The rows of the statistics views, by column name, as one session may see them."""
 
 import json
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import asdict
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from time import time
 from typing import Final
 
+from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.log.counters import LogCounters
+from exdbsql.engine.mvcc.base.versions import Row
+from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog, ResolvedConflict
+from exdbsql.engine.mvcc.dots.quarantine import QuarantinedChange
 from exdbsql.engine.mvcc.tables.row_counts import RowCounts
 from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.engine.query.library.json_values import embedded, node_of
 from exdbsql.monitoring.query_text import HIDDEN
 from exdbsql.monitoring.status import database_status, may_read_statements
-from exdbsql.schema.errors import invalid_argument
-from exdbsql.schema.lexer.stored_names import split_name
+from exdbsql.schema.errors import DataError, invalid_argument
+from exdbsql.schema.lexer.stored_names import schema_of, split_name
+from exdbsql.schema.model.objects.access import ObjectKey
+from exdbsql.schema.model.row_security import may_see_reported_rows
+from exdbsql.schema.types.column_decoding import EPOCH_UTC
+from exdbsql.schema.values.json_text import ordered
+from exdbsql.schema.values.jsonb import Jsonb
 from exdbsql.session.session import Session, SessionRegistry
-from exdbsql.session.system.conflict_view import conflict_rows, quarantine_rows
 
 Rows = Iterator[dict[str, object]]
 _NO_BLOCKS: Final[dict[str, object]] = dict.fromkeys(
@@ -54,11 +63,11 @@ class StatisticsViews:
 
     def conflicts(self) -> Rows:
         """``exdb_conflicts``."""
-        return conflict_rows(self._database.engine, self._session.path.database, self._user)
+        return _conflict_rows(self._database.engine, self._session.path.database, self._user)
 
     def quarantine(self) -> Rows:
         """``exdb_quarantine``."""
-        return quarantine_rows(self._database.engine, self._session.path.database, self._user)
+        return _quarantine_rows(self._database.engine, self._session.path.database, self._user)
 
     def start_time(self) -> datetime:
         """When the database was opened."""
@@ -224,3 +233,67 @@ class StatisticsViews:
     def conflicts_of(self, table_id: int) -> int:
         """The number of conflicts on a table that the node's sessions lost."""
         return self._statistics.conflicts.get(table_id, 0)
+
+
+def _conflict_rows(engine: Engine, database: str, user: str) -> Iterator[dict[str, object]]:
+    """Yield the resolved conflicts of the tables that a user may read in one database."""
+    for schema, name, log in _readable_logs(engine, database, user):
+        with engine.commit_lock:
+            conflicts = iter(log)
+        for one in conflicts:
+            yield {
+                "resolved_at": EPOCH_UTC + timedelta(microseconds=one.time_us),
+                "schemaname": schema,
+                "relname": name,
+                "key": _document(one, one.losing_row or one.winning_row, one.key_columns),
+                "losing_row": _document(one, one.losing_row, one.columns),
+                "winning_row": _document(one, one.winning_row, one.columns),
+                "losing_node": one.losing_node,
+                "winning_node": one.winning_node,
+                "rule": one.rule,
+            }
+
+
+def _quarantine_rows(engine: Engine, database: str, user: str) -> Iterator[dict[str, object]]:
+    """Yield the quarantined changes of the tables that a user may read in one database."""
+    for schema, name, log in _readable_logs(engine, database, user):
+        for one in log.quarantine:
+            yield {
+                "quarantined_at": EPOCH_UTC + timedelta(microseconds=one.time_us),
+                "schemaname": schema,
+                "relname": name,
+                "node": one.sender,
+                "action": one.action,
+                "key": _document(one, one.row, one.key_columns),
+                "row_data": _document(one, one.row, one.columns),
+                "sqlstate": one.sqlstate,
+                "reason": one.reason,
+            }
+
+
+def _readable_logs(engine: Engine, database: str, user: str) -> Iterator[tuple[str, str, ConflictLog]]:
+    for store in list(engine.tables.values()):
+        its_database, schema, name = split_name(store.name)
+        if store.distributed is not None and its_database == database and _may_read(engine, user, store.name):
+            yield schema, name, store.distributed.conflicts
+
+
+def _may_read(engine: Engine, user: str, table: str) -> bool:
+    allows = engine.dictionary.access.allows
+    return may_see_reported_rows(engine.dictionary, table, user) and allows(
+        user, ObjectKey("schema", schema_of(table)), "USAGE"
+    )
+
+
+def _document(conflict: ResolvedConflict | QuarantinedChange, row: Row | None, names: Sequence[str]) -> Jsonb | None:
+    if row is None:
+        return None
+    values = dict(zip(conflict.columns, row, strict=True))
+    return Jsonb.of_root(ordered((name, _member(values[name], name in conflict.json_columns)) for name in names))
+
+
+def _member(value: object, is_json: bool) -> object:
+    try:
+        return node_of(embedded(value) if is_json else value)
+    except DataError:  # json accepts documents that jsonb refuses, and one of them must not hide the other entries
+        return str(value)

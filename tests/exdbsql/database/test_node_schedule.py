@@ -5,11 +5,11 @@ from collections import Counter
 import pytest
 
 from exdbsql.common.schedule import running
-from exdbsql.database import node_schedule
+from exdbsql.database import exchange_schedule
 from waiting import eventually
 
 
-class Job(node_schedule.NodeSchedule):
+class Job(exchange_schedule.NodeSchedule):
     def __init__(self, interval_s, outcome):
         super().__init__("job", interval_s)
         self.outcome, self.runs, self.online = outcome, Counter(), {1, 2}
@@ -28,7 +28,7 @@ class Job(node_schedule.NodeSchedule):
 @pytest.fixture(autouse=True)
 def short_pauses(monkeypatch):
     for name in ("START_S", "POLL_S", "HEAD_START_S", "FIRST_RETRY_S"):
-        monkeypatch.setattr(node_schedule, name, 0.005)
+        monkeypatch.setattr(exchange_schedule, name, 0.005)
 
 
 def test_a_stalled_node_delays_no_other_and_gets_no_second_run():

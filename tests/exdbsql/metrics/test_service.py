@@ -15,7 +15,7 @@ from exdbsql.api import open_durable
 from exdbsql.backup.information import ScheduleStatus
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.log import wal
-from exdbsql.metrics import connection, serve_http
+from exdbsql.metrics import serve_http
 from exdbsql.metrics.prometheus import exposition
 from exdbsql.metrics.routes import PAGE_FILES
 from exdbsql.metrics.service import MAX_CONNECTIONS
@@ -117,7 +117,7 @@ def test_idle_connections_exclude_nobody_and_end_with_the_service(http):
 
 
 def test_a_silent_connection_times_out(http, monkeypatch):
-    monkeypatch.setattr(connection, "LIFETIME_S", 0.01)
+    monkeypatch.setattr("exdbsql.metrics.service.LIFETIME_S", 0.01)
     with connect(http) as client:
         assert client.recv(1) == b""
 

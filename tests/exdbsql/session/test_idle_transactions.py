@@ -7,7 +7,7 @@ import pytest
 
 import exdbsql
 from exdbsql.engine.txn.shared import pruning
-from exdbsql.session.locking.priority import Losses
+from exdbsql.session.locking.locks import Losses
 from tests.interleaving import at_each_line, intruders
 
 ROWS = 300
