@@ -29,7 +29,6 @@ from exdbsql.schema.types.key_encoding import encode_key
 from exdbsql.schema.types.sql_types import JSON
 
 KEEP_SOURCE: Final = "source"
-KEEP_TARGET: Final = "target"
 
 
 class Version(NamedTuple):

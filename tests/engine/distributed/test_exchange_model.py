@@ -17,7 +17,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from exdbsql.engine.database import Database
-from exdbsql.engine.distributed.resolution import KEEP_SOURCE, KEEP_TARGET
+from exdbsql.engine.distributed.resolution import KEEP_SOURCE
 from exdbsql.engine.durability.replay import Replay
 from exdbsql.engine.log.redo import read
 from exdbsql.engine.mvcc.dots.version_vectors import merged
@@ -26,6 +26,8 @@ from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ConflictError
 from exdbsql.schema.threads.steps import run_steps
 from tests.row_writes import writing
+
+KEEP_TARGET = "target"
 
 DDL = "create distributed table x (id integer primary key, v integer);"
 KEYS = 2

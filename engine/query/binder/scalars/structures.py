@@ -39,7 +39,10 @@ def array(binder: ExpressionBinder, node: syntax.Array) -> Expr:
     """``ARRAY[...]``."""
     if not node.elements:
         raise binder.context.error(
-            node, "cannot determine type of empty array", "42P18", "cast it to the type: ARRAY[]::integer[]"
+            node,
+            "cannot determine type of empty array",
+            sqlstate.INDETERMINATE_DATATYPE,
+            "cast it to the type: ARRAY[]::integer[]",
         )
     return array_of_elements(binder.context, node, [binder.bind(e) for e in node.elements])
 
