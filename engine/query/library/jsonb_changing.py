@@ -65,12 +65,7 @@ def jsonb_delete_path(document: Jsonb, path: Sequence[str | None]) -> Jsonb:
 
 def jsonb_set(document: Jsonb, path: Sequence[str | None], value: Jsonb, create: bool = True) -> Jsonb:
     """``jsonb_set(document, path, value, create_if_missing)``."""
-    if document.is_scalar:
-        raise invalid_argument("cannot set path in scalar")
-    if has_no_effect(document, path, adds=create):
-        return document
-    checked_document(value.root, len(path))
-    return Jsonb.of_root(_changed(document.root, _path(path), 0, _Setting(value.root, create)))
+    return _with_value(document, path, _Setting(value.root, create), adds=create)
 
 
 def jsonb_set_lax(
@@ -101,12 +96,7 @@ def jsonb_set_lax(
 
 def jsonb_insert(document: Jsonb, path: Sequence[str | None], value: Jsonb, after: bool = False) -> Jsonb:
     """``jsonb_insert(document, path, value, insert_after)``."""
-    if document.is_scalar:
-        raise invalid_argument("cannot set path in scalar")
-    if has_no_effect(document, path, adds=True):
-        return document
-    checked_document(value.root, len(path))
-    return Jsonb.of_root(_changed(document.root, _path(path), 0, _Insertion(value.root, after)))
+    return _with_value(document, path, _Insertion(value.root, after), adds=True)
 
 
 @overridable
@@ -161,6 +151,15 @@ class _Insertion:
             return [self.value, *node] if place < 0 else [*node, self.value]
         place += self.after
         return [*node[:place], self.value, *node[place:]]
+
+
+def _with_value(document: Jsonb, path: Sequence[str | None], change: _Setting | _Insertion, *, adds: bool) -> Jsonb:
+    if document.is_scalar:
+        raise invalid_argument("cannot set path in scalar")
+    if has_no_effect(document, path, adds=adds):
+        return document
+    checked_document(change.value, len(path))
+    return Jsonb.of_root(_changed(document.root, _path(path), 0, change))
 
 
 def _changed(node: Any, path: list[str], depth: int, change: _Deletion | _Setting | _Insertion) -> Any:
