@@ -17,7 +17,6 @@ class Host:
         incarnation = next(network.incarnations)
         engine.origin, engine.features.sends_keys = incarnation << 16 | node_id, True
         self.coordinator = ExchangeCoordinator(node_id, incarnation, EngineTables(engine.exchange, sync), self)
-        engine.exchange.pause = lambda: None
         self.coordinator.take_up()
 
     def send_bulk(self, node_id, frame):

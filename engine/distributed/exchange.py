@@ -68,13 +68,11 @@ class Exchange:
 
     Attributes:
         log: writes and replays the records of prepared exchanges.
-        pause: lets the caller's thread or fiber wait briefly, while another one runs steps.
         compile_filter: compiles the text of a row filter for a table, under the commit lock.
         lock_free_rows: locks those of some rows that no session has locked. The session layer sets it.
     """
 
     def __init__(self, database: "EngineState") -> None:
-        self.pause: Callable[[], None] = lambda: None
         self.compile_filter: Callable[[StoredTable, str], RowFilter] = FilterCache(database).compile
         self.lock_free_rows: LockFreeRows = lambda space, keys: nullcontext(keys)
         self.site_rights = SiteRights(database)

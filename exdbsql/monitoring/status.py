@@ -14,6 +14,7 @@ from exdbsql.cluster.core.configuration import Member
 from exdbsql.cluster.core.health_states import FULL, HEALTHY, SLOW
 from exdbsql.cluster.core.phases import NORMAL
 from exdbsql.cluster.features import VERSION
+from exdbsql.cluster.threads import fibers
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.errors import DiskError
@@ -41,6 +42,7 @@ from exdbsql.monitoring.warnings import certificate_warnings, cluster_warnings
 from exdbsql.replication.durability.storage_health import has_failing_storage, storage_state
 from exdbsql.schema.lexer.stored_names import split_name
 from exdbsql.schema.model.objects.access import SUPERUSER, Access, ObjectKey
+from exdbsql.schema.threads.preemption import blocking
 from exdbsql.schema.threads.supervisor import PROCESS
 
 if TYPE_CHECKING:
@@ -51,6 +53,7 @@ if TYPE_CHECKING:
     from exdbsql.replication.replicator import Replication
 
 LOCK_WAIT_S: Final = 0.5
+LOCK_POLL_S: Final = 0.02
 
 SAMPLE_ROWS: Final = 32
 """The memory estimate reads this many rows at each end of a table."""
@@ -251,7 +254,8 @@ def _unshipped(engine: Engine, node: ClusterNode) -> dict[tuple[str, int], int]:
     while engine.commit_lock.locked() and engine.exchange.distributed_tables():
         if monotonic() > deadline:
             return {}
-        engine.exchange.pause()
+        with blocking():
+            fibers.sleep(LOCK_POLL_S)
     return node.exchange.unshipped()
 
 

@@ -8,22 +8,17 @@ from contextlib import closing, suppress
 from typing import Final, TypeVar, cast
 
 from exdbsql.cluster.state_machine import Vector
-from exdbsql.cluster.threads import fibers
 from exdbsql.engine.distributed.eviction import Counts, Receipts
 from exdbsql.engine.distributed.exchange import Exchange, KeysOf, Pieces, Shipped
 from exdbsql.schema.distribution.shipment import Condition
 from exdbsql.schema.errors import ClusterError, OperationalError
 from exdbsql.schema.sqlstate import OBJECT_NOT_IN_PREREQUISITE_STATE
-from exdbsql.schema.threads.preemption import blocking
 from exdbsql.schema.threads.steps import Steps
 
 T = TypeVar("T")
 
 SYNC_ROWS: Final = 30_000
 """The log is synced after this many staged rows, so that no commit's sync has to write much more."""
-
-PAUSE_S: Final = 0.02
-"""The interval at which the status looks whether the commit lock is free."""
 
 
 class EngineTables:
@@ -35,7 +30,6 @@ class EngineTables:
     """
 
     def __init__(self, exchange: Exchange, sync: Callable[[], None] | None = None) -> None:
-        exchange.pause = _pause
         self.vectors = exchange.vectors
         self.distributed_tables = exchange.distributed_tables
         self.inventories = exchange.inventories
@@ -123,11 +117,6 @@ class EngineTables:
     def has_tombstones(self, table: str) -> bool:
         """Whether deleted rows of a table are remembered."""
         return self._exchange.tombstones(table) > 0
-
-
-def _pause() -> None:
-    with blocking():
-        fibers.sleep(PAUSE_S)
 
 
 def _syncing(steps: Steps[T], sync: Callable[[], None]) -> Steps[T]:

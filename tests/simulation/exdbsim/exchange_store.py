@@ -30,7 +30,6 @@ class CheckedStore(EngineTables):
         sync: Callable[[], None] | None = None,
     ) -> None:
         super().__init__(engine.exchange, sync)
-        engine.exchange.pause = lambda: None
         self._node = node_id
         self._engine = engine
         self._ledger = ledger
