@@ -16,7 +16,6 @@ from typing import Final
 
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.mvcc.base.versions import Key, Row, links, row_at
-from exdbsql.engine.mvcc.builds.slices import untracked_list
 from exdbsql.engine.mvcc.disk.contents import Contents
 from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.dots.dot_moves import DotsMove, move_dots
@@ -97,7 +96,7 @@ class MoveToDisk(Move):
     _old: MemoryStore
 
     def __init__(self, store: StoredTable, disk: Disk) -> None:
-        super().__init__(store, untracked_list(store.followed()))
+        super().__init__(store, list(store.followed()))
         self._contents = Contents(store, disk)
         self._dots = None if store.distributed is None else DotsMove(store.distributed, disk)
 

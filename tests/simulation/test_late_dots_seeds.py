@@ -29,7 +29,6 @@ COUNTERS = "WITH (counters = 'n')"
 def small_steps(monkeypatch):
     monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings("disk"))
     monkeypatch.setattr(late_dots, "STEP_DOTS", 3)
-    monkeypatch.setattr(late_dots, "STEP_PN_COUNTERS", 3)
 
 
 def commit(engines, rng, size):

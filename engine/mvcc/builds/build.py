@@ -12,7 +12,6 @@ from typing import Any, Protocol
 from exdbsql.engine.mvcc.base.derived_rows import Rows
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.builds.journal import Journal
-from exdbsql.engine.mvcc.builds.slices import untracked_list
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.threads.steps import Steps
 
@@ -112,7 +111,7 @@ class Build(ABC):
         """Capture all rows of a source in memory."""
         rows = self.source.followed()
         self.total = len(rows)
-        return Delta([], [], untracked_list(rows), untracked_list(rows.values()))
+        return Delta([], [], list(rows), list(rows.values()))
 
     def step(self) -> bool:
         """Take one step of the current pass. Return False if there was none. After an error the build is useless."""

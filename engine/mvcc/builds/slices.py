@@ -4,31 +4,21 @@ Copying the keys of a table, growing a dict and a full garbage collection cannot
 """
 
 from bisect import bisect_left
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 from itertools import islice
 from sys import maxsize
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from exdbsql.engine.mvcc.base.batches import batches_of
 from exdbsql.engine.mvcc.base.derived_rows import Rows
 from exdbsql.engine.mvcc.base.versions import Key, Row
-from exdbsql.schema.memory.gc_untracking import untrack
 from exdbsql.schema.threads.jobs import step_ranges
 from exdbsql.schema.threads.steps import Steps
-
-T = TypeVar("T")
 
 RUN_VALUES: Final = 4096
 """One call sorts about this many values."""
 
 _SAMPLES_PER_RUN: Final = 32
-
-
-def untracked_list(items: Iterable[T]) -> list[T]:
-    """Copy items into a list that the garbage collector does not visit. It must not become part of a cycle."""
-    copy = list(items)
-    untrack(copy)
-    return copy
 
 
 def row_slices(rows: Rows) -> Iterator[tuple[list[Key], list[Row]]]:
@@ -57,7 +47,6 @@ def sort_in_steps(
     runs, samples = [], []
     for start in range(0, len(values), RUN_VALUES):
         run = sort(values[start : start + RUN_VALUES])
-        untrack(run)
         runs.append(run)
         samples += run[:: max(RUN_VALUES // _SAMPLES_PER_RUN, 1)]
         yield 0

@@ -7,7 +7,7 @@ from exdbsql.engine.mvcc.base.keys import sorted_values
 from exdbsql.engine.mvcc.base.sorted_set import SortedBlocks
 from exdbsql.engine.mvcc.base.versions import Chain, Key, Row, row_before
 from exdbsql.engine.mvcc.builds.build import Delta, Source
-from exdbsql.engine.mvcc.builds.slices import sort_in_steps, untracked_list
+from exdbsql.engine.mvcc.builds.slices import sort_in_steps
 from exdbsql.engine.mvcc.indexing.grouped_entries import GroupedEntries
 from exdbsql.engine.mvcc.memory.rows import MemoryRows
 from exdbsql.engine.mvcc.tables.entries_build import EntriesBuild
@@ -108,15 +108,15 @@ class IndexBuild(EntriesBuild):
     def _sort(self, keys: list[Key]) -> Steps[None]:
         entries = self.entries
         if isinstance(entries, GroupedEntries):
-            prefixes = untracked_list(entries.groups)
+            prefixes = list(entries.groups)
             yield from sort_in_steps(prefixes, entries.sorted_prefixes, entries.prefixes.add_sorted)
             for part in step_ranges(len(prefixes) if len(prefixes) < len(entries) else 0):
                 for prefix in entries.unsorted_groups(prefixes[part]):
                     append = entries.suffixes.setdefault(prefix, SortedBlocks()).add_sorted
-                    yield from sort_in_steps(untracked_list(entries.groups[prefix]), entries.sorted_suffixes, append)
+                    yield from sort_in_steps(list(entries.groups[prefix]), entries.sorted_suffixes, append)
                 yield 0
         else:
-            values = keys if self._is_only_ordered else untracked_list(entries.buckets)
+            values = keys if self._is_only_ordered else list(entries.buckets)
             yield from sort_in_steps(values, sorted_values, entries.ordered.add_sorted)
         entries.is_ordered = True
         self.done = self.total
@@ -129,9 +129,7 @@ class IndexBuild(EntriesBuild):
         if store.table.distributed is None:  # otherwise an exchange may have written under a future version
             self._noted_version = store.table.changed_at
         if keys is None:
-            return self._note_former_values(
-                untracked_list(store._chains), untracked_list(store._chains.values()), since
-            )
+            return self._note_former_values(list(store._chains), list(store._chains.values()), since)
         return self._note_former_values(keys, list(map(store._chains.get, keys)), since)
 
     def _note_former_values(self, keys: list[Key], chains: list[Chain | None], since: int) -> Steps[None]:

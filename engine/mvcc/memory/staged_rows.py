@@ -13,7 +13,6 @@ from typing import Any, Final
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.builds.build import FixedRows, Source
 from exdbsql.engine.mvcc.builds.journal import Journal
-from exdbsql.engine.mvcc.builds.slices import untracked_list
 from exdbsql.engine.mvcc.memory.index_build import IndexBuild
 from exdbsql.engine.mvcc.memory.scan_cache import forget
 from exdbsql.engine.mvcc.memory.store import MemoryStore
@@ -78,7 +77,7 @@ class StagedRows:
         self._keys: dict[Key, None] = {}
         self._old: list[tuple[list[Key], dict[Key, Row]]] = []  # the keys and the replaced rows of each batch
         self._new: dict[Key, Row] = {}
-        self._deleted: list[Key] = untracked_list(())
+        self._deleted: list[Key] = []
         self.growth = 0
         self._is_right = True
 

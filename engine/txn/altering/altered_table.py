@@ -27,7 +27,6 @@ from exdbsql.engine.txn.altering.rebuilds import (
 )
 from exdbsql.engine.txn.altering.row_mapping import RowMapping
 from exdbsql.schema.memory.gc_untracking import untrack_each
-from exdbsql.schema.memory.lazy_free import LazyFree
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
@@ -85,7 +84,6 @@ class AlteredTable:
     unbuilt: list[Index] | None = field(default=None, init=False)
     is_filled: bool = field(default=False, init=False)
     caught_up: CaughtUp | None = field(default=None, init=False)
-    _lazy_free: LazyFree | None = field(default=None, init=False)
 
     @staticmethod
     def unaltered(store: StoredTable, snapshot: int) -> "AlteredTable":
@@ -109,7 +107,7 @@ class AlteredTable:
     def keep(self, rows: dict[Key, Row]) -> Rows:
         """Set `source` to converted rows, and return them."""
         untrack_each(yielding(rows.values()))
-        self.source, self._lazy_free = rows, LazyFree(rows, self.origin.count())
+        self.source = rows
         return rows
 
     def filled(self) -> StoredTable:
@@ -151,7 +149,7 @@ class AlteredTable:
             return {store.indexes[name]: former for name, former in lent.items() if former is not None}
 
         store = self.store = borrowed_table(table, self.origin, self.snapshot, projection, add_indexes)
-        self.source, self._lazy_free = store.rows_at, None
+        self.source = store.rows_at
         self.unbuilt = [index for name, index in store.indexes.items() if lent.get(name) is None]
 
     @in_own_context

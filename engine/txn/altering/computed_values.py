@@ -9,7 +9,6 @@ from exdbsql.engine.disk.key_space import KeySpace
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.memory.gc_untracking import untrack_each, untrack_nested
-from exdbsql.schema.memory.lazy_free import LazyFree
 from exdbsql.schema.types.codec import pack, unpack_tuples
 from exdbsql.schema.types.key_encoding import encode_key
 
@@ -20,7 +19,7 @@ _CHUNK_ROWS: Final = 4096
 class ComputedValues:
     """Tuples of values by row key. Each chunk is encoded and decoded at most once, and overrides earlier ones."""
 
-    __slots__ = ("_by_key", "_chunks", "_decoded", "_lazy_free", "_space", "_stored", "_unpacked")
+    __slots__ = ("_by_key", "_chunks", "_decoded", "_space", "_stored", "_unpacked")
 
     def __init__(self, chunks: Iterable[bytes] = ()) -> None:
         self._chunks = list(chunks)
@@ -28,7 +27,6 @@ class ComputedValues:
         self._stored = 0
         self._space: KeySpace | None = None
         self._by_key: dict[Key, Row] = {}
-        self._lazy_free = LazyFree(self._by_key)
         self._unpacked: list[dict[Key, Row]] = []
 
     def __eq__(self, other: object) -> bool:
@@ -41,7 +39,6 @@ class ComputedValues:
             untrack_each(batch.values())
             by_key.update(batch)
             self._unpacked.append(batch)
-            self._lazy_free.arm()
 
     def extend(self, known: int, chunks: list[bytes]) -> Collection[Key]:
         """Add those of `chunks` that it lacks, and return the keys in the chunks after the first `known`."""
@@ -60,7 +57,6 @@ class ComputedValues:
             except (TypeError, ValueError) as problem:
                 raise ProtocolError(f"invalid column values: {problem}") from problem
             self._decoded += 1
-            self._lazy_free.arm()
         return self._by_key
 
     def of(self, keys: Collection[Key], disk: Disk) -> dict[Key, Row]:

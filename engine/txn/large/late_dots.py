@@ -21,7 +21,6 @@ if TYPE_CHECKING:
     from exdbsql.engine.txn.transaction import Transaction
 
 STEP_DOTS: Final = 128
-STEP_PN_COUNTERS: Final = 64
 
 
 class LateDots:
@@ -82,7 +81,7 @@ class LateDots:
         rest, self._rest = self._rest or dots.listed(run), None
         if self._is_assigning:  # The last step was interrupted.
             dots.storage.repair()
-        if made := dict(islice(rest, STEP_PN_COUNTERS if run.counters else STEP_DOTS)):
+        if made := dict(islice(rest, STEP_DOTS)):
             present = zip(made, dots.get_many(list(made)), strict=True)
             keys = [key for key, dot in present if dot is None or covers(before, dot)]
             self._is_assigning = True

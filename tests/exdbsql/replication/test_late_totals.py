@@ -24,7 +24,7 @@ CREATE DISTRIBUTED TABLE t (id int PRIMARY KEY, n int NOT NULL) WITH (counters =
 def test_a_writer_of_a_row_waits(tmp_path, monkeypatch, beside):
     reached, released = threading.Event(), threading.Event()
     stage_above(monkeypatch, 20)
-    monkeypatch.setattr(late_dots, "STEP_PN_COUNTERS", 10)
+    monkeypatch.setattr(late_dots, "STEP_DOTS", 10)
     with real_nodes.nodes(tmp_path, (1, 0), SCHEMA, is_disk=True) as nodes, ThreadPoolExecutor() as pool:
         late = nodes.databases[0].engine.late_dots
         run(nodes.connect(0), "ALTER CLUSTER UPGRADE; INSERT INTO t SELECT generate_series(1, 300), 0; SCATTER t TO 1")
