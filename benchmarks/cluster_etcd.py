@@ -12,7 +12,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
-from servers import PATIENCE_S, child, free_ports, until
+from servers import TIMEOUT_S, child, free_ports, until
 
 
 def etcd_command(node: int, folder: str, client_port: int, peer_port: int, dialed_ports: Sequence[int]) -> list[str]:
@@ -46,7 +46,7 @@ class Etcd:
         until(lambda: self.writer(999, 1)())
 
     def writer(self, number: int, rows: int) -> Callable[[], None]:
-        con = http.client.HTTPConnection("127.0.0.1", self.port, timeout=PATIENCE_S)
+        con = http.client.HTTPConnection("127.0.0.1", self.port, timeout=TIMEOUT_S)
         first = (self.node * 1000 + number) * 100_000
         keys = [base64.b64encode(str(first + i).encode()).decode() for i in range(rows)]
         value = 0

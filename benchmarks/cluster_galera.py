@@ -17,7 +17,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from servers import PATIENCE_S, child, free_ports, until
+from servers import TIMEOUT_S, child, free_ports, until
 
 PROVIDERS = [
     Path(folder, "galera/libgalera_smm.so") for folder in ("/usr/lib", "/usr/lib64", "/usr/lib/x86_64-linux-gnu")
@@ -95,7 +95,7 @@ class Galera:
             ],
             check=True,
             capture_output=True,
-            timeout=PATIENCE_S,
+            timeout=TIMEOUT_S,
         )
         (self.folder / "making").rename(self.folder / "made")
 
@@ -160,7 +160,7 @@ class Galera:
             *("--mysql-password=", "--mysql-db=bench", f"--threads={writers}", f"--time={max(1, round(seconds))}"),
             *("--percentile=99", f"--node={self.node}", f"--rows={rows}", "run"),
         ]
-        done = subprocess.run(command, check=False, capture_output=True, text=True, timeout=seconds + PATIENCE_S)
+        done = subprocess.run(command, check=False, capture_output=True, text=True, timeout=seconds + TIMEOUT_S)
         report = next((line for line in done.stdout.splitlines() if line.startswith("{")), None)
         if done.returncode or report is None:
             raise RuntimeError(f"sysbench: {(done.stderr or done.stdout)[-300:]}")

@@ -26,7 +26,7 @@ import psycopg
 from cluster_etcd import etcd_command, post, why_not
 from report import header, ratio, report, row, skip
 from rounds import ROUND_S
-from servers import PATIENCE_S
+from servers import TIMEOUT_S
 
 sys.path.append(str(Path(__file__).resolve().parent.parent / "tests"))
 
@@ -37,7 +37,7 @@ from waiting import eventually
 ROLES = "leader", "follower"
 CLIENTS = range(2)
 """On each healthy node."""
-ETCD_TIMEOUTS_S = PATIENCE_S, 0.25
+ETCD_TIMEOUTS_S = TIMEOUT_S, 0.25
 """By client. etcd fails a request that was sent to a lost leader only after 7 s, which would hide its election."""
 KEEP_LOCKS = "slow link", "full disk", "no file descriptors"
 """The node can still end its transactions, so others wait for as long as its client chooses."""
@@ -68,7 +68,7 @@ class Etcd(Machines):
         return etcd_command(node, folder, self.client_ports[node], self.peer_ports[node], self.relay_ports)
 
     def ask(self, node: int, path: str, **fields: bytes) -> dict[str, Any]:
-        with closing(HTTPConnection("127.0.0.1", self.client_ports[node], PATIENCE_S)) as connection:
+        with closing(HTTPConnection("127.0.0.1", self.client_ports[node], TIMEOUT_S)) as connection:
             return json.loads(post(connection, path, _encoded(**fields)))
 
     def is_ready(self, node: int) -> bool:

@@ -35,7 +35,7 @@ REPLICATED_ROWS = 100_000
 """The rows of one statement. A replicated transaction has a limited size."""
 IN_MEMORY = 'memory = "100%"\nstorage = "memory"\n'
 SETTLE_S = 3.0
-PATIENCE_S = 3600.0
+TIMEOUT_S = 3600.0
 
 
 class Nodes:
@@ -81,7 +81,7 @@ class Nodes:
 
     def connect(self, node: int, sql: str = "SELECT 1") -> psycopg.Connection:
         """Wait until the node runs `sql`."""
-        end = time.monotonic() + PATIENCE_S
+        end = time.monotonic() + TIMEOUT_S
         while True:
             with ExitStack() as undo:
                 try:

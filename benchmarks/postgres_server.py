@@ -14,7 +14,7 @@ _SETTINGS = (
     *("listen_addresses=", "fsync=off", "synchronous_commit=off", "full_page_writes=off"),
     *("shared_buffers=1GB", "work_mem=256MB", "max_wal_size=4GB", "logging_collector=off"),
 )
-_PATIENCE_S = 30.0
+_TIMEOUT_S = 30.0
 
 
 class ServerNotFound(Exception):
@@ -66,7 +66,7 @@ class PostgresServer:
         self._wait(binaries / "pg_isready")
 
     def _wait(self, is_ready: Path) -> None:
-        deadline = time.monotonic() + _PATIENCE_S
+        deadline = time.monotonic() + _TIMEOUT_S
         asked: list[str | Path] = [is_ready, "-q", "-d", self.address]
         while subprocess.run(asked, check=False).returncode:
             if self._process.poll() is not None or time.monotonic() > deadline:
@@ -78,7 +78,7 @@ class PostgresServer:
         """End the server, and remove its files."""
         if self._process.poll() is None:
             self._process.send_signal(2)  # SIGINT: a fast shutdown
-            self._process.wait(_PATIENCE_S)
+            self._process.wait(_TIMEOUT_S)
         shutil.rmtree(self._folder, ignore_errors=True)
 
 

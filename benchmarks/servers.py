@@ -16,7 +16,7 @@ from report import skip
 
 from exdbsql.daemon.certificates import Authority, new_key
 
-PATIENCE_S = 60.0
+TIMEOUT_S = 60.0
 
 
 def free_ports(count: int) -> list[int]:
@@ -46,8 +46,8 @@ def run_together(commands: Iterable[Sequence[object]]) -> list[str]:
 
 
 def until(succeeds: Callable[[], object], is_hopeless: Callable[[], object] = bool) -> None:
-    """Retry until `succeeds` raises nothing. Its error is raised after `PATIENCE_S`, or when `is_hopeless`."""
-    end = time.monotonic() + PATIENCE_S
+    """Retry until `succeeds` raises nothing. Its error is raised after `TIMEOUT_S`, or when `is_hopeless`."""
+    end = time.monotonic() + TIMEOUT_S
     while True:
         try:
             succeeds()

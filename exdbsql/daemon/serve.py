@@ -36,8 +36,8 @@ from exdbsql.daemon.config import ExchangeSection, NodeConfig
 from exdbsql.daemon.drain import drain
 from exdbsql.daemon.ignored_data import refuse_ignored_data
 from exdbsql.daemon.log_writer import Output
-from exdbsql.daemon.patient_imports import patient_imports
 from exdbsql.daemon.signals import handling_stop_signals
+from exdbsql.daemon.waiting_imports import waiting_imports
 from exdbsql.database.database import Database
 from exdbsql.database.exchange_schedule import ExchangeSchedule
 from exdbsql.database.startup_schema import load_startup_schema
@@ -150,7 +150,7 @@ class NodeProcess:
             self.database.engine.supervisor.start("input", self._stop_at_eof)
         try:
             switch_interval.lower(self, SWITCH_INTERVAL_S)
-            with patient_imports(self.database.engine.disk.can_stall):
+            with waiting_imports(self.database.engine.disk.can_stall):
                 self._serve()
         finally:
             switch_interval.restore(self)

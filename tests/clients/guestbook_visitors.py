@@ -18,7 +18,7 @@ from waiting import eventually
 
 MANAGE = (sys.executable, str(Path(local_cluster.__file__).parent / "django_guestbook" / "manage.py"))
 PAGE_SIZE = 100
-PATIENCE_S = 600
+TIMEOUT_S = 600
 
 
 def connect(cluster, node):
@@ -34,7 +34,7 @@ class Visits:
         self._numbers = count()
 
     def request(self, method, path, body=None, statuses=(200,)):
-        with closing(HTTPConnection("127.0.0.1", self.port, timeout=PATIENCE_S)) as connection:
+        with closing(HTTPConnection("127.0.0.1", self.port, timeout=TIMEOUT_S)) as connection:
             connection.request(method, path, body)
             response = connection.getresponse()
             assert response.status in statuses, f"{method} {path}: {response.status}"
@@ -68,7 +68,7 @@ class Visits:
 
     def wait_for_more(self):
         goal = len(self.acknowledged) + 6
-        eventually(lambda: self.check() or len(self.acknowledged) >= goal, "more visits", PATIENCE_S)
+        eventually(lambda: self.check() or len(self.acknowledged) >= goal, "more visits", TIMEOUT_S)
 
 
 @contextmanager
@@ -78,7 +78,7 @@ def visitors():
     command = [*MANAGE, "runserver", "--noreload", f"127.0.0.1:{visits.port}"]
     with ThreadPoolExecutor() as pool, subprocess.Popen(command) as server:
         try:
-            eventually(visits.is_served, "the web server answers", PATIENCE_S)
+            eventually(visits.is_served, "the web server answers", TIMEOUT_S)
             visits.running = [pool.submit(visits.visit) for _ in range(2)]
             yield visits
             visits.stop.set()

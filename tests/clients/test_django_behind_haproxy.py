@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from balancer import balanced_cluster
-from guestbook_visitors import MANAGE, PATIENCE_S, connect, visitors
+from guestbook_visitors import MANAGE, TIMEOUT_S, connect, visitors
 from long_runs import soak
 
 from waiting import eventually
@@ -33,7 +33,7 @@ RUNS_DDL = "SELECT FROM pg_stat_activity WHERE state = 'active' AND query ~ '^(A
 BATCH_ROWS = 20_000
 # A node that restarts before the proxy marks it as down receives connections, and is a standby until it has caught up.
 CONNECTION_ERRORS = ("server closed the connection", "connection is closed", "session is read-only")
-MIGRATION_PATIENCE_S = 600
+MIGRATION_TIMEOUT_S = 600
 
 
 def write_migrations(folder):
@@ -60,14 +60,14 @@ def migrate(folder, name):
         assert not attempt.returncode or any(text in attempt.stderr for text in CONNECTION_ERRORS), attempt.stderr
         return not attempt.returncode
 
-    eventually(succeeds, f"migration {name}", MIGRATION_PATIENCE_S)
+    eventually(succeeds, f"migration {name}", MIGRATION_TIMEOUT_S)
 
 
 def wait_for_ddl(cluster, migration):
     """Wait until a node runs the migration's statement. On a small table it can end unseen."""
     with connect(cluster, 0) as a, connect(cluster, 1) as b, connect(cluster, 2) as c:
         eventually(
-            lambda: migration.done() or any(one.execute(RUNS_DDL).rowcount for one in (a, b, c)), "DDL", PATIENCE_S
+            lambda: migration.done() or any(one.execute(RUNS_DDL).rowcount for one in (a, b, c)), "DDL", TIMEOUT_S
         )
 
 
@@ -99,7 +99,7 @@ def test_pages_are_correct_during_migrations_and_kills(tmp_path, monkeypatch, ro
                 visits.wait_for_more()
                 cluster.start(node)
                 migration.result()
-                cluster.wait_ready(node, PATIENCE_S)
+                cluster.wait_ready(node, TIMEOUT_S)
                 assert visits.request("GET", f"/entries/old-{rows}") == {f"old-{rows}": f"text {rows}"}
             visits.wait_for_more()
         assert len({check_node(cluster, node, rows, visits.acknowledged) for node in range(3)}) == 1

@@ -20,7 +20,7 @@ CREATE TABLE tally (client text PRIMARY KEY, events integer NOT NULL);
 CREATE TABLE event (id bigserial PRIMARY KEY, client text REFERENCES tally, number integer, UNIQUE (client, number));
 CREATE UNIQUE INDEX ON event (lower(client), number);
 """
-PATIENCE_S = 120
+TIMEOUT_S = 120
 TRANSIENT = ("08", "40", "57P")
 """The SQLSTATEs of a lost connection, a conflict and a node that is stopping or starting."""
 
@@ -48,7 +48,7 @@ class Client:
         self.cluster, self.connect, self.connections = cluster, connect, {}
 
     def run(self, node, work):
-        deadline = time.monotonic() + PATIENCE_S
+        deadline = time.monotonic() + TIMEOUT_S
         while True:
             node %= 3
             try:
@@ -115,7 +115,7 @@ def load(cluster, visits):
                 assert not writer.done(), writer.result()
             return all(len(keys[name]) >= goal for name, goal in goals.items())
 
-        eventually(have_committed, "commits of all clients", PATIENCE_S)
+        eventually(have_committed, "commits of all clients", TIMEOUT_S)
 
     with ThreadPoolExecutor() as pool:
         writers = [pool.submit(write_and_read, Client(cluster, drivers[n]), n, keys[n], stop) for n in drivers]

@@ -55,7 +55,7 @@ def shows_standby(connection):
 
 
 @pytest.fixture
-def patient_cluster(cluster_folder, request):
+def long_timeout_cluster(cluster_folder, request):
     for path in cluster_folder.glob("node*.toml"):
         path.write_text(path.read_text().replace("[cluster]\n", "[cluster]\nstall_timeout_ms = 30000\n"))
     return request.getfixturevalue("cluster")
@@ -133,8 +133,8 @@ def test_a_stalled_leader_ends_the_holders_of_advisory_locks(cluster):
 
 
 @pytest.mark.slow
-def test_a_follower_keeps_its_advisory_locks_within_the_stall_timeout(patient_cluster):
-    cluster = patient_cluster
+def test_a_follower_keeps_its_advisory_locks_within_the_stall_timeout(long_timeout_cluster):
+    cluster = long_timeout_cluster
     leader, follower, _ = leader_first(cluster)
     with connect(cluster, follower) as holder, connect(cluster, leader) as other:
         holder.execute("SELECT pg_advisory_lock(1)")

@@ -16,7 +16,7 @@ from local_cluster import LocalCluster
 
 pytestmark = pytest.mark.timeout(300)
 OPTIONS = "connect_timeout=5&heartbeat=1&heartbeat_timeout=8"
-PATIENT_S = 120.0
+TIMEOUT_S = 120.0
 CLIENTS = 4
 KILLS = 4
 
@@ -102,7 +102,7 @@ def test_every_transaction_runs_once_whichever_node_is_killed(cluster: LocalClus
                 lambda before=before: all(
                     c.errors or c.returned > n + 20 for c, n in zip(counters, before, strict=True)
                 ),
-                PATIENT_S,
+                TIMEOUT_S,
             )
             cluster.kill(kill % 3)
             cluster.start(kill % 3)
@@ -111,7 +111,7 @@ def test_every_transaction_runs_once_whichever_node_is_killed(cluster: LocalClus
     finally:
         stop.set()
         for thread in threads:
-            thread.join(PATIENT_S)
+            thread.join(TIMEOUT_S)
     assert [counter.errors for counter in counters] == [[]] * CLIENTS
     with cluster.connect(0) as con:
         con.execute("SET read_consistency = linearizable")

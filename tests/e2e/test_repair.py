@@ -8,7 +8,7 @@ from threading import Event
 import psycopg
 import pytest
 from sick_nodes.cluster import SickCluster
-from sick_nodes.machines import PATIENCE_S, missing
+from sick_nodes.machines import TIMEOUT_S, missing
 
 from waiting import eventually
 
@@ -35,10 +35,10 @@ def test_a_table_file_of_the_leader_and_then_its_log(tmp_path):
         writer = pool.submit(write, cluster, (victim + 1) % 3, done, acknowledged)
 
         def wait_repaired(times):
-            eventually(lambda: cluster.log(victim).count("is repaired") == times, deadline_s=PATIENCE_S)
+            eventually(lambda: cluster.log(victim).count("is repaired") == times, deadline_s=TIMEOUT_S)
             cluster.wait_healthy()
             before = len(acknowledged)
-            eventually(lambda: len(acknowledged) > before + 50, deadline_s=PATIENCE_S)
+            eventually(lambda: len(acknowledged) > before + 50, deadline_s=TIMEOUT_S)
 
         try:
             cluster.disks[victim].flip_bit(cluster.TABLE_FILES)

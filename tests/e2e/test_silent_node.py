@@ -11,7 +11,7 @@ from local_cluster import LocalCluster
 
 pytestmark = pytest.mark.timeout(300)
 OPTIONS = "connect_timeout=3&heartbeat=1&heartbeat_timeout=5"
-PATIENT_S = 120.0
+TIMEOUT_S = 120.0
 
 
 def target(cluster: LocalCluster, *nodes: int) -> str:
@@ -110,11 +110,11 @@ def test_transactions_go_on_at_the_next_host(cluster: LocalCluster, blow: signal
         before = [len(teller.nodes) for teller in tellers]
         waiting = zip(tellers, before, strict=True)
         for teller, count in waiting:
-            cluster.wait_for(0, lambda t=teller, n=count: t.errors or t.has_gone_on(n + 20, 2), PATIENT_S)
+            cluster.wait_for(0, lambda t=teller, n=count: t.errors or t.has_gone_on(n + 20, 2), TIMEOUT_S)
     finally:
         stop.set()
         for thread in threads:
-            thread.join(PATIENT_S)
+            thread.join(TIMEOUT_S)
         if blow == signal.SIGSTOP:
             cluster.processes[2].send_signal(signal.SIGCONT)
     assert [teller.errors for teller in tellers] == [[], [], []]

@@ -17,12 +17,12 @@ from exdbsql.daemon.local_cluster import LocalCluster
 
 ROW_BYTES = 2048
 ROWS = (int(os.environ.get("TABLE_MB", "2048")) << 20) // ROW_BYTES
-PATIENCE_S = 3600
+TIMEOUT_S = 3600
 
 pytestmark = [
     pytest.mark.soak,
     pytest.mark.rocksdb,
-    pytest.mark.timeout(2 * PATIENCE_S),
+    pytest.mark.timeout(2 * TIMEOUT_S),
     pytest.mark.skipif(sys.platform != "linux" or not shutil.which("pgbench"), reason="needs Linux and pgbench"),
 ]
 
@@ -83,7 +83,7 @@ def test_a_backfill_and_a_purge_in_one_transaction(tmp_path):
             )
         assert dump.returncode == 0
         count, kept = payments.result(), ROWS - ROWS // 3
-        cluster.wait_ready(victim, PATIENCE_S)
+        cluster.wait_ready(victim, TIMEOUT_S)
         text = """SELECT count(*), count(*) FILTER (WHERE doubled = 2 * id), (SELECT count(*) FROM pgbench_history),
             table_digest('big'), table_digest('pgbench_accounts') FROM big"""
         (result,) = set(threads.map(lambda url: query(url, text)[0], urls))

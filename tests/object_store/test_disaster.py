@@ -17,7 +17,7 @@ from local_cluster import EXDBSQL, LocalCluster
 from waiting import eventually
 
 TABLES = "pgbench_accounts", "pgbench_branches", "pgbench_tellers", "pgbench_history"
-PATIENCE_S = 120
+TIMEOUT_S = 120
 
 
 def run(*command, **options):
@@ -44,9 +44,9 @@ def commits(url):
 
 
 def await_commits(url):
-    eventually(lambda: commits(url), "a first commit", PATIENCE_S)
+    eventually(lambda: commits(url), "a first commit", TIMEOUT_S)
     wanted = commits(url) + 50
-    eventually(lambda: commits(url) >= wanted, f"further commits at {url}", PATIENCE_S)
+    eventually(lambda: commits(url) >= wanted, f"further commits at {url}", TIMEOUT_S)
 
 
 def await_archives(cluster, condition):
@@ -55,7 +55,7 @@ def await_archives(cluster, condition):
             return condition(json.loads(con.execute("SELECT exdb_status()::text").fetchone()[0])["archive"])
 
     for node in cluster.nodes:
-        cluster.wait_for(node, lambda node=node: holds(node), PATIENCE_S)
+        cluster.wait_for(node, lambda node=node: holds(node), TIMEOUT_S)
 
 
 def kill_and_restart(cluster, subscriber, is_chosen):
@@ -65,9 +65,9 @@ def kill_and_restart(cluster, subscriber, is_chosen):
     cluster.kill(found[0])
     await_commits(cluster.multi_host_url)
     wanted = commits(cluster.multi_host_url)
-    eventually(lambda: commits(subscriber) >= wanted, "the subscriber follows", PATIENCE_S)
+    eventually(lambda: commits(subscriber) >= wanted, "the subscriber follows", TIMEOUT_S)
     cluster.start(found[0])
-    cluster.wait_ready(found[0], PATIENCE_S)
+    cluster.wait_ready(found[0], TIMEOUT_S)
 
 
 def leads(url):
@@ -114,7 +114,7 @@ def test_the_subscriber_and_the_archive_miss_nothing(s3, tmp_path):
 
         expected = rows(url)
         assert sum(row[2] for row in expected[0]) == sum(row[3] for row in expected[3])
-        eventually(lambda: rows(subscriber) == expected, "the subscriber has equal rows", PATIENCE_S)
+        eventually(lambda: rows(subscriber) == expected, "the subscriber has equal rows", TIMEOUT_S)
         for node in cluster.nodes:
             ask(cluster.url(node), f"INSERT INTO note VALUES ({node}); INSERT INTO visit VALUES ({node})")
         ask(url, "DELETE FROM pgbench_tellers")

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 import psycopg
 from psycopg.pq import DiagnosticField, ExecStatus, TransactionStatus
 
-PATIENCE_S = 60
+TIMEOUT_S = 60
 DATA = r" \data "
 """Separates COPY FROM STDIN from its lines, and these from each other."""
 
@@ -85,7 +85,7 @@ class Session:
     def _next_result(self):
         libpq = self._libpq
         while (is_sending := libpq.flush()) or libpq.is_busy():
-            if not any(select.select([libpq.socket], [libpq.socket] if is_sending else [], [], PATIENCE_S)):
+            if not any(select.select([libpq.socket], [libpq.socket] if is_sending else [], [], TIMEOUT_S)):
                 raise Failure("no answer")
             libpq.consume_input()
         return libpq.get_result()

@@ -21,7 +21,7 @@ def parse() -> argparse.Namespace:
     add("--seeds", nargs="+", type=int, metavar="SEED", help="generate schedules: one seed, or the first and the last")
     add("--races", action="store_true", help="keep all generated steps; report only 40001, XX000 and unfinished steps")
     add("--target", action="append", choices=targets.START, help="can be repeated; default: standalone")
-    add("--patience", type=float, default=2, help="seconds until an unexpected wait counts (default: 2)")
+    add("--timeout", type=float, default=2, help="seconds until an unexpected wait counts (default: 2)")
     add("--verbose", "-v", action="store_true", help="also print the schedules that agree")
     add("--save", type=Path, metavar="FILE", help="append the failed cases to this file")
     add("--record", action="store_true", help="only store PostgreSQL's traces in the file")
@@ -39,11 +39,11 @@ def parse() -> argparse.Namespace:
 
 def passes(target: targets.Target, case: cases.Case, options: argparse.Namespace) -> bool:
     if options.races:
-        actual = runner.run(target, case, patience_s=options.patience)
+        actual = runner.run(target, case, timeout_s=options.timeout)
         expected, is_good = cases.without_forbidden(actual), not cases.forbidden(actual)
     else:
         expected = case.expected(target.name)
-        actual = runner.run(target, case, expected, options.patience)
+        actual = runner.run(target, case, expected, options.timeout)
         is_good = actual.outcomes() == expected.outcomes() if options.seeds else actual == expected
     if actual != expected or options.verbose:
         print(cases.side_by_side(case, expected, actual, target.name), end="\n\n", flush=True)

@@ -2,7 +2,7 @@
 
 1. The runner sends the first unsent step whose connection is idle. Later steps of a blocked connection stay behind.
 2. It then waits until each running step has finished or is blocked.
-3. A step that should finish now, according to the expected trace, counts as blocked only after `patience_s`. A slow
+3. A step that should finish now, according to the expected trace, counts as blocked only after `timeout_s`. A slow
    round trip therefore cannot look like a wait.
 4. When no step can be sent, the runner closes the connections and runs the checks on every node.
 """
@@ -18,7 +18,7 @@ import psycopg
 from .cases import UNFINISHED, Case, Trace
 from .targets import Target
 
-PATIENCE_S = 10.0
+TIMEOUT_S = 10.0
 DEADLINE_S = 60.0
 """The limit for a step that neither finishes nor waits for a lock."""
 POLL_S = 0.003
@@ -37,13 +37,13 @@ def execute(connection: psycopg.Connection, sql: str) -> tuple[str, str | None]:
     return " ".join([str(cursor.statusmessage), *(rows if is_ordered else sorted(rows))]), None
 
 
-def run(target: Target, case: Case, expected: Trace | None = None, patience_s: float = PATIENCE_S) -> Trace:
+def run(target: Target, case: Case, expected: Trace | None = None, timeout_s: float = TIMEOUT_S) -> Trace:
     with target.empty_schema():
         with target.connect(0) as connection:
             for sql in case.setup:
                 connection.execute(sql)
         target.flush(0)
-        trace = _Run(target, case, expected, patience_s).play()
+        trace = _Run(target, case, expected, timeout_s).play()
         answers = []
         for node in range(len(target.addresses)):
             with target.connect(node) as connection:
@@ -54,8 +54,8 @@ def run(target: Target, case: Case, expected: Trace | None = None, patience_s: f
 
 
 class _Run:
-    def __init__(self, target: Target, case: Case, expected: Trace | None, patience_s: float) -> None:
-        self.target, self.case, self.expected, self.patience_s = target, case, expected, patience_s
+    def __init__(self, target: Target, case: Case, expected: Trace | None, timeout_s: float) -> None:
+        self.target, self.case, self.expected, self.timeout_s = target, case, expected, timeout_s
         self.trace = Trace([UNFINISHED] * len(case.steps), {}, [])
         self.connections: dict[int, psycopg.Connection] = {}
         self.pids: dict[int, int] = {}
@@ -80,7 +80,7 @@ class _Run:
                 while self.running and self._next_step() is None:
                     # No step can end these waits. Give a release or a deadlock check time to arrive.
                     futures = [future for _, future in self.running.values()]
-                    if not wait(futures, self.patience_s, FIRST_COMPLETED).done:
+                    if not wait(futures, self.timeout_s, FIRST_COMPLETED).done:
                         break
                     self._settle(step)
         return self.trace
@@ -119,7 +119,7 @@ class _Run:
         step, future = self.running[number]
         is_due = self._is_due(step)
         if is_due:
-            wait([future], self.patience_s)
+            wait([future], self.timeout_s)
         deadline = time.monotonic() + DEADLINE_S
         seen, since, polls = None, 0.0, 0
         while not wait([future], POLL_S).done:
@@ -139,5 +139,5 @@ class _Run:
         for number, (_, future) in self.running.items():
             with suppress(psycopg.Error):
                 self.connections[number].cancel_safe()
-            if not wait([future], self.patience_s).done:
+            if not wait([future], self.timeout_s).done:
                 self.connections[number].close()

@@ -48,7 +48,7 @@ def test_later_steps_queue_behind_a_blocked_one(target):
 
 
 def test_the_runner_reports_an_unexpected_wait_and_an_unfinished_step(standalone):
-    trace = runner.run(standalone, replace(WAIT, steps=WAIT.steps[:4]), Trace([], {}, []), patience_s=0.1)
+    trace = runner.run(standalone, replace(WAIT, steps=WAIT.steps[:4]), Trace([], {}, []), timeout_s=0.1)
     assert trace == Trace(["BEGIN", "UPDATE 1", "unfinished", "unfinished"], {3: 0}, ["SELECT 1 [1,0]"])
     assert cases.forbidden(trace) == [3, 4]
 

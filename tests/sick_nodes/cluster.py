@@ -9,7 +9,7 @@ import psycopg
 from exdbsql.daemon.initialize import InitPlan, write_cluster
 from waiting import eventually
 
-from .machines import NODES, PATIENCE_S, Machines
+from .machines import NODES, TIMEOUT_S, Machines
 
 
 class SickCluster(Machines):
@@ -60,4 +60,4 @@ class SickCluster(Machines):
         """Create the table `archive` on disk, and wait until each node has a file for the fault "flipped bit"."""
         self.sql(0, "CREATE TABLE archive (id serial PRIMARY KEY, body text) WITH (storage = disk)")
         self.sql(0, "INSERT INTO archive (body) SELECT md5(n::text) FROM generate_series(1, 30000) n")
-        eventually(lambda: all(any(disk.files.glob(self.TABLE_FILES)) for disk in self.disks), deadline_s=PATIENCE_S)
+        eventually(lambda: all(any(disk.files.glob(self.TABLE_FILES)) for disk in self.disks), deadline_s=TIMEOUT_S)

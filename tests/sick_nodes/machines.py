@@ -19,7 +19,7 @@ from .links import Links
 NODES = range(3)
 SYNC_S, SLOW_SYNC_S = 0.002, 0.7
 SLOW_BYTES_PER_S = 500_000
-PATIENCE_S = 90
+TIMEOUT_S = 90
 
 
 def missing():
@@ -88,7 +88,7 @@ class Machines:
 
     def wait_healthy(self, nodes=NODES):
         """Wait until the nodes are ready at the same time."""
-        end = time.monotonic() + PATIENCE_S
+        end = time.monotonic() + TIMEOUT_S
         while late := [node for node in nodes if not self.is_ready(node)]:
             for node in late:
                 if time.monotonic() > end or not self.is_running(node):

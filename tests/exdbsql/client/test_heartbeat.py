@@ -28,7 +28,7 @@ from exdbsql.server.service import SqlService
 QUICK = "heartbeat=0.05&heartbeat_timeout=0.2"
 STEADY = "heartbeat=0.2&heartbeat_timeout=2"
 """For nodes that answer: longer than this machine may keep their thread waiting."""
-PATIENT_S = 60.0
+TIMEOUT_S = 60.0
 
 
 class Node:
@@ -68,7 +68,7 @@ class Node:
                 self._client.shutdown(socket.SHUT_RDWR)  # wakes whoever reads
             self._client.close()
         self._listener.close()
-        self._thread.join(PATIENT_S)
+        self._thread.join(TIMEOUT_S)
 
 
 @contextmanager
@@ -209,7 +209,7 @@ def test_a_node_that_does_not_read_is_given_up_while_something_is_sent() -> None
     reading = threading.Event()
 
     def stop_reading(client: socket.socket, message: list[Any]) -> None:
-        reading.wait(PATIENT_S)
+        reading.wait(TIMEOUT_S)
 
     with node(stop_reading) as paused:
         con = Connection(connect_remote(f"exdb://127.0.0.1:{paused.port}/?{QUICK}"))
@@ -237,11 +237,11 @@ def test_without_a_heartbeat_nobody_asks() -> None:
 
         thread = threading.Thread(target=wait)
         thread.start()
-        assert came.wait(PATIENT_S)
+        assert came.wait(TIMEOUT_S)
         thread.join(0.5)  # five times its heartbeat_timeout, if it had one
         assert thread.is_alive()
         assert len(paused.messages) == 1
-    thread.join(PATIENT_S)
+    thread.join(TIMEOUT_S)
     assert "lost" in str(errors[0])
 
 
@@ -356,7 +356,7 @@ def test_a_task_that_is_cancelled_does_not_wait_for_a_silent_node(request_bytes:
     reading = threading.Event()
 
     def stop_reading(client: socket.socket, message: list[Any]) -> None:
-        reading.wait(PATIENT_S)
+        reading.wait(TIMEOUT_S)
 
     async def give_up(con: exdbsql.AsyncConnection) -> None:
         with pytest.raises(TimeoutError):
@@ -370,7 +370,7 @@ def test_a_task_that_is_cancelled_does_not_wait_for_a_silent_node(request_bytes:
     with node(stop_reading) as paused:
         waiting = threading.Thread(target=lambda: asyncio.run(main(paused.port)), daemon=True)
         waiting.start()
-        waiting.join(PATIENT_S / 2)
+        waiting.join(TIMEOUT_S / 2)
         assert not waiting.is_alive()
         reading.set()
 
@@ -389,7 +389,7 @@ def test_a_statement_that_is_cancelled_in_vain_tells_that_the_node_is_silent() -
         with pytest.raises(OperationalError, match="no response for 0.2 s") as caught:
             con.execute("SELECT 1")
         done.set()
-        cancelling.join(PATIENT_S)
+        cancelling.join(TIMEOUT_S)
         assert (caught.value.sqlstate, con.transaction_state) == ("08006", "disconnected")
 
 

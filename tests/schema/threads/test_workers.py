@@ -13,7 +13,7 @@ from exdbsql.schema.threads.cancellation import StatementCancelled
 from exdbsql.schema.threads.workers import Work, Workers
 from waiting import eventually
 
-PATIENT_S = 60.0
+TIMEOUT_S = 60.0
 
 
 def test_one_thread_works_in_order_and_through_to_the_end() -> None:
@@ -37,17 +37,17 @@ def test_no_more_threads_than_work_and_no_more_than_allowed() -> None:
 
     def block() -> None:
         started.release()
-        assert go_on.wait(PATIENT_S)
+        assert go_on.wait(TIMEOUT_S)
 
     for expected in (1, 2, 3):
         workers.submit(block)
-        assert started.acquire(timeout=PATIENT_S)  # whoever is blocked keeps nobody else waiting
+        assert started.acquire(timeout=TIMEOUT_S)  # whoever is blocked keeps nobody else waiting
         assert threads() == expected
     workers.submit(block)
     assert threads() == 3
     assert not started.acquire(blocking=False)
     go_on.set()
-    assert started.acquire(timeout=PATIENT_S)
+    assert started.acquire(timeout=TIMEOUT_S)
     workers.end(wait=True)
     assert threads() == 0
 
@@ -91,7 +91,7 @@ def test_a_thread_that_takes_work_before_it_waits_is_not_idle(monkeypatch: pytes
             super().start()
 
         def run(self) -> None:
-            assert begin.wait(PATIENT_S)
+            assert begin.wait(TIMEOUT_S)
             super().run()
 
     def block() -> None:
@@ -105,12 +105,12 @@ def test_a_thread_that_takes_work_before_it_waits_is_not_idle(monkeypatch: pytes
     queue = _Arrival(arrive)
     monkeypatch.setattr(workers, "_queue", queue)
     workers.submit(lambda: setattr(queue, "is_due", True))
-    assert blocked.acquire(timeout=PATIENT_S)
+    assert blocked.acquire(timeout=TIMEOUT_S)
     begin.set()
     eventually(lambda: queue.waiting.issuperset(late))
     for _ in range(2):
         workers.submit(block)
-    began = [blocked.acquire(timeout=PATIENT_S) for _ in range(2)]
+    began = [blocked.acquire(timeout=TIMEOUT_S) for _ in range(2)]
     go_on.set()
     workers.end(wait=True)
     assert began == [True, True]
@@ -123,7 +123,7 @@ def test_work_one_by_one_takes_few_threads() -> None:
     done = threading.Semaphore(0)
     for _ in range(2000):
         workers.submit(done.release)
-        assert done.acquire(timeout=PATIENT_S)
+        assert done.acquire(timeout=TIMEOUT_S)
     assert threading.active_count() - before < 100
     workers.end(wait=True)
 
@@ -142,7 +142,7 @@ def test_a_bug_is_logged_and_ends_no_thread(caplog: pytest.LogCaptureFixture) ->
         workers.submit(fail)
         workers.submit(cancelled)
         workers.submit(done.set)
-        assert done.wait(PATIENT_S)
+        assert done.wait(TIMEOUT_S)
     workers.end(wait=True)
     assert "surprise" in advisory_failures.take()
 
@@ -153,10 +153,10 @@ def test_what_was_not_begun_can_be_forgotten() -> None:
 
     def block() -> None:
         begun.set()
-        assert go_on.wait(PATIENT_S)
+        assert go_on.wait(TIMEOUT_S)
 
     workers.submit(block)
-    assert begun.wait(PATIENT_S)
+    assert begun.wait(TIMEOUT_S)
     workers.submit(late.set)
     workers.end(wait=False)
     go_on.set()
@@ -172,7 +172,7 @@ def test_blocked_tasks_do_not_starve_the_task_that_releases_them(monkeypatch):
     def wait():
         task = object()
         workers.set_exempt(task, True)
-        outcomes.append(released.wait(PATIENT_S))
+        outcomes.append(released.wait(TIMEOUT_S))
         workers.set_exempt(task, False)
 
     for task in (wait, wait, wait, released.set):

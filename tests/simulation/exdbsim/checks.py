@@ -59,7 +59,7 @@ class Checks:
         self.told: dict[Origin, bool] = {}
         self.never: set[Origin] = set()
         self.given_up: list[Origin] = []
-        """Whose outcome nobody knew when their writers lost patience, or when their nodes died."""
+        """Whose outcome nobody knew when their writers timed out, or when their nodes died."""
         self.left_open: set[tuple[int, Origin]] = set()
         """(Cluster, origin): what incarnations that had begun had under way when they ended."""
         self._void: set[tuple[int, Origin]] = set()

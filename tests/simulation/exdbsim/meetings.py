@@ -1,4 +1,4 @@
-"""Barriers in a simulated world: nodes enter, lose patience, and are let out; who met whom is checked.
+"""Barriers in a simulated world: nodes enter, time out, and are let out; who met whom is checked.
 
 1. A call is let out at most once, and only with a call of every member.
 2. A call that gave up was let out by nobody if it was told that it was never there, and had been let out if it was told that
@@ -80,7 +80,7 @@ class Meetings:
                 self.let_out[cluster, call] = index
 
     def enter_or_leave(self, node: SimNode) -> None:
-        """A thread of a node enters a barrier, or loses patience in one."""
+        """A thread of a node enters a barrier, or times out in one."""
         if node.replica.core.phase != NORMAL:
             return
         inside = [c for c in node.in_barrier if c not in self.exits.values()]

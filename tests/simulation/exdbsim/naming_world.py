@@ -130,7 +130,7 @@ class NamingWorld(World):
         super().__init__(seed, breaker, trace, machine=partial(NamingMachine, kept=self._kept))
         self.sessions = iter(range(2**30))
         self.asked = {"committed": 0, "void": 0, "unknown": 0}
-        self._patience = Random(seed)
+        self._question_rng = Random(seed)
         self._lives: dict[int, list[int]] = {}
         self._begun: set[int] = set()
         self._names: list[tuple[int, BoundCommitId]] = []
@@ -141,7 +141,7 @@ class NamingWorld(World):
     def equip(self, node: SimNode) -> None:
         machine: Any = node.machine
         machine.world, machine.node = self, node
-        machine.replication.attach_node(_Asked(node, self._patience))
+        machine.replication.attach_node(_Asked(node, self._question_rng))
         for replayed in machine.replayed:
             self.applied(node, *replayed)
         self._lives.setdefault(node.id, []).append(node.incarnation)

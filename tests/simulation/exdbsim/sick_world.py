@@ -64,7 +64,7 @@ FAULTS = [
 ]
 
 
-class PatientSession(FenceSession):
+class WaitingSession(FenceSession):
     """Never stops waiting. After some commits it waits for all nodes, as DDL does."""
 
     finished_at, epoch = 0, NO_EPOCH
@@ -125,7 +125,7 @@ class SickWorld(TimedWorld):
         self.require(self.all_ready, "no cluster forms")
         self.when_awake(self.nodes[0], partial(self.nodes[0].replica.submit_feature_level, LOCK_EPOCHS))
         self.require(lambda: all(host.has_epochs() for host in self.hosts.values()), "the level is not activated")
-        self.sessions = [PatientSession(self, node, 0) for node in self.nodes]
+        self.sessions = [WaitingSession(self, node, 0) for node in self.nodes]
         self.start_sessions()
         for node in self.nodes:
             self.when_awake(node, partial(self.write_and_read, node))

@@ -402,7 +402,7 @@ class World:
     # ---- clients ----
 
     def client(self) -> None:
-        """Somebody writes somewhere; sometimes somebody loses patience."""
+        """Somebody writes somewhere; sometimes somebody times out."""
         if not self.faults:
             return
         node = self.rng.choice(self.nodes)

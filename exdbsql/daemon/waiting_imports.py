@@ -19,7 +19,7 @@ class _Waiter:
 
 
 @contextmanager
-def patient_imports(can_stall: Callable[[], bool]) -> Iterator[None]:
+def waiting_imports(can_stall: Callable[[], bool]) -> Iterator[None]:
     """Apply to the whole process during the block. See `awaiting_descriptors`."""
     sys.meta_path.insert(0, waiter := _Waiter(can_stall))
     try:
