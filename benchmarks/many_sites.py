@@ -58,7 +58,7 @@ class Site:
     def _ignore(self, *arguments: object) -> None:
         pass
 
-    judge = refused = peer_up = _ignore
+    check_hello = refused = peer_up = _ignore
 
     def received(self, node_id: int, frame: list[Any]) -> None:
         if frame[0] == CONSENSUS and (reply := self._reply(from_wire(frame[1]))) is not None:

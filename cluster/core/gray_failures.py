@@ -12,7 +12,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.cluster.core.health_states import CATCHING_UP, DAMAGED, HEALTHY, KEEPING_UP, SLOW, STALLED, STATES
-from exdbsql.cluster.core.messages import Judgement
+from exdbsql.cluster.core.messages import Diagnosis
 
 if TYPE_CHECKING:
     from exdbsql.cluster.core.raft import Core
@@ -44,7 +44,7 @@ TRANSFER_MS: Final = 2000
 
 
 class GrayFailureDetector:
-    """Judges the connected members while this node leads.
+    """Diagnoses the connected members while this node leads.
 
     Attributes:
         may_hold_locks: tells whether the lock server still honours locks of a node. The host sets it.
@@ -72,8 +72,8 @@ class GrayFailureDetector:
             self._unlocked_at.clear()
             self._returning.clear()
             self._suspicions.clear()
-            self._probation_ends = dict.fromkeys(c.health.judgements, c.clock_ms + PROBATION_MS)
-            self._judge()
+            self._probation_ends = dict.fromkeys(c.health.diagnoses, c.clock_ms + PROBATION_MS)
+            self._diagnose()
 
     def on_connection_change(self, node_id: int) -> None:
         """A node that connects needs no probation, so that a restart is quick."""
@@ -86,17 +86,17 @@ class GrayFailureDetector:
 
     def is_fit(self, node_id: int) -> bool:
         """Whether a member should lead or hold a lease. Each commit waits for the disk of such a node."""
-        return node_id not in self._slower and node_id not in self.core.health.judgements
+        return node_id not in self._slower and node_id not in self.core.health.diagnoses
 
     def tick(self) -> None:
-        """Renew the judgements, and hand over if another voter is fit and this one is not."""
+        """Update the diagnoses, and hand over if another voter is fit and this one is not."""
         c = self.core
         if c.now >= self._sample_at:
             self._sample_at = c.now + SAMPLE_MS
             self._commits.append(c.commit)
         elif not self._returning.intersection(c.present):
             return
-        self._judge()
+        self._diagnose()
         if not self.is_fit(c.id) and c.leading.accepts() and c.clock_ms >= self._transfer_at_ms:
             fit = [one for one in c.leading.successors() if self.is_fit(one) and self._has_reported(one)]
             if fit:
@@ -108,24 +108,24 @@ class GrayFailureDetector:
         health = self.core.health
         return node_id in health.reports or node_id not in health.peers
 
-    def _judge(self) -> None:
+    def _diagnose(self) -> None:
         c = self.core
         followers = c.configuration.ids().intersection(c.present, c.leading.progress) - c.sites.ids
         self._returning -= c.sites.ids
         states = {c.id: c.health.storage} | {node_id: self._condition(node_id) for node_id in sorted(followers)}
         self._compare_disks(states)
-        judgements, remaining = {}, set(states)
+        diagnoses, remaining = {}, set(states)
         for node_id, state in sorted(states.items(), key=lambda item: -STATES.index(item[1])):
             is_spare = node_id != c.id and self._is_barred(node_id, state)
             if is_spare and c.rule.is_quorum(c.configuration, remaining - {node_id}):
                 remaining.remove(node_id)
                 shown = c.health.state_of(node_id) if state in KEEPING_UP else state
-                judgements[node_id] = Judgement(node_id, shown, True, self._is_lost(node_id))
+                diagnoses[node_id] = Diagnosis(node_id, shown, True, self._is_lost(node_id))
             elif state != HEALTHY:
-                judgements[node_id] = Judgement(node_id, state, False, False)
+                diagnoses[node_id] = Diagnosis(node_id, state, False, False)
         for node_id in self._unlocked_at.keys() - (states.keys() - remaining):
             del self._unlocked_at[node_id]
-        c.health.adopt(judgements)
+        c.health.adopt(diagnoses)
 
     def _condition(self, node_id: int) -> str:
         """The state of a follower by its acknowledgements and its own report."""

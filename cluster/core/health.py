@@ -1,6 +1,6 @@
 """A node's one state of health, and its view of the other members (R19).
 
-Each follower reports its own condition to the leader. The leader replies with its judgements (gray_failures.py). Health
+Each follower reports its own condition to the leader. The leader replies with its diagnoses (gray_failures.py). Health
 decides who leads, holds locks and is waited for. It never changes a quorum.
 """
 
@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 
 from exdbsql.cluster.core.gray_failures import PROBATION_MS, GrayFailureDetector
 from exdbsql.cluster.core.health_states import HEALTHY, SLOW, STALLED, STATES
-from exdbsql.cluster.core.messages import HealthReport, Judgement, TimeoutNow
+from exdbsql.cluster.core.messages import Diagnosis, HealthReport, TimeoutNow
 from exdbsql.cluster.core.phases import IN_CLUSTER, LEADER
 from exdbsql.cluster.core.progress import SNAPSHOT
 from exdbsql.cluster.core.ready import HealthChanged
@@ -59,9 +59,9 @@ class Health:
         storage: HEALTHY, FULL or DAMAGED. The host sets it.
         peers: the connected nodes that understand a HealthReport.
         reports: the latest report of each follower, or of the leader.
-        judgements: those of the latest leader, for the members that are not healthy. The dict is never modified.
+        diagnoses: those of the latest leader, for the members that are not healthy. The dict is never modified.
         progressed_ms: the host's time of the last tick, or of the last progress of the work that prevents ticks.
-        stalled_at_ms: the host's time at which this node was last stalled. Its judgements may be older than that.
+        stalled_at_ms: the host's time at which this node was last stalled. Its diagnoses may be older than that.
         uses_advisory_locks: the host sets it. Otherwise a site reports only changes, because its link may be metered.
         is_in_doubt: this node may have lost its locks without knowing it.
         is_left_behind: the others have continued without this node for `LEFT_BEHIND_TIMEOUT_MS`.
@@ -72,7 +72,7 @@ class Health:
         self.storage = HEALTHY
         self.peers: set[int] = set()
         self.reports: dict[int, HealthReport] = {}
-        self.judgements: dict[int, Judgement] = {}
+        self.diagnoses: dict[int, Diagnosis] = {}
         self.progressed_ms = -1
         self.stalled_at_ms: int | None = None
         self.uses_advisory_locks = self.is_in_doubt = self.is_left_behind = False
@@ -87,13 +87,13 @@ class Health:
 
     def state_of(self, node_id: int) -> str:
         """The state of a connected member, or of this node at its last tick."""
-        judgement = self.judgements.get(node_id)
-        judged = HEALTHY if judgement is None else judgement.state
+        diagnosis = self.diagnoses.get(node_id)
+        diagnosed = HEALTHY if diagnosis is None else diagnosis.state
         if node_id != self.core.id:
-            return judged
+            return diagnosed
         if self.stalled_at_ms is not None and self.core.clock_ms < self.stalled_at_ms + PROBATION_MS:
             return STALLED
-        return judged if self.storage == HEALTHY else max(judged, self.storage, key=STATES.index)
+        return diagnosed if self.storage == HEALTHY else max(diagnosed, self.storage, key=STATES.index)
 
     def is_stalled(self, now_ms: int) -> bool:
         """Whether this node has made no progress for too long. A disk that is always slow gets more time."""
@@ -108,12 +108,12 @@ class Health:
 
     def is_excluded(self, node_id: int) -> bool:
         """Whether a member is sick, and the others are a quorum without it. It gets no lease and no locks."""
-        judgement = self.judgements.get(node_id)
-        return judgement is not None and judgement.is_excluded
+        diagnosis = self.diagnoses.get(node_id)
+        return diagnosis is not None and diagnosis.is_excluded
 
     def lost(self) -> frozenset[int]:
         """The excluded members whose leases have expired and whose locks are revoked. Nothing waits for them."""
-        return frozenset(one.node_id for one in self.judgements.values() if one.is_lost)
+        return frozenset(one.node_id for one in self.diagnoses.values() if one.is_lost)
 
     # Events
 
@@ -138,7 +138,7 @@ class Health:
                 self.adopt({})
 
     def tick(self) -> None:
-        """Judge the members as their leader, or report to the leader."""
+        """Diagnose the members as their leader, or report to the leader."""
         c = self.core
         if c.config.stall_ms == 0 or c.phase not in IN_CLUSTER:
             return
@@ -179,11 +179,11 @@ class Health:
         own = c.cluster, c.term, state, self.saves.fastest_ms, self.saves.latest_ms
         if c.role != LEADER:
             return HealthReport(*own, c.clock_ms, ())
-        return HealthReport(*own, -1 if asked is None else asked.asked_ms, tuple(self.judgements.values()))
+        return HealthReport(*own, -1 if asked is None else asked.asked_ms, tuple(self.diagnoses.values()))
 
     def on_report(self, sender: int, m: HealthReport) -> None:
         c = self.core
-        if m.term != c.term or not {m.state, *(one.state for one in m.judgements)}.issubset(STATES):
+        if m.term != c.term or not {m.state, *(one.state for one in m.diagnoses)}.issubset(STATES):
             return
         if c.role == LEADER:
             self.reports[sender] = m
@@ -191,15 +191,15 @@ class Health:
         elif sender == c.leader:
             self.reports[sender] = m
             self._answered_ms = max(self._answered_ms, m.asked_ms)
-            self.adopt({one.node_id: one for one in m.judgements})
+            self.adopt({one.node_id: one for one in m.diagnoses})
             if m.state == STALLED:
                 c.lose_leader()
 
-    def adopt(self, judgements: dict[int, Judgement]) -> None:
-        """Replace the judgements. A leader passes a change on."""
+    def adopt(self, diagnoses: dict[int, Diagnosis]) -> None:
+        """Replace the diagnoses. A leader passes a change on."""
         c = self.core
-        if judgements != self.judgements:
-            self.judgements = judgements
+        if diagnoses != self.diagnoses:
+            self.diagnoses = diagnoses
             c.events.append(HealthChanged())
             for node_id in sorted(self.peers.intersection(c.leading.progress)):
                 c.send(node_id, self.report_for(node_id, self.storage))
@@ -228,7 +228,7 @@ class DeliveryWatch:
             self._term, self._index, self._reports = c.term, c.log.last_index, {}
             return
         for node_id, progress in c.leading.progress.items():
-            is_served = progress.state != SNAPSHOT and node_id not in c.health.judgements
+            is_served = progress.state != SNAPSHOT and node_id not in c.health.diagnoses
             if is_served and progress.match < self._index and node_id in c.health.reports:
                 self._reports.setdefault(node_id, set()).add(c.health.reports[node_id].asked_ms)
             else:
@@ -250,7 +250,7 @@ class DeliveryWatch:
         c = self.core
         if successors := [one for one in c.leading.successors() if one in self._reports]:
             self._factor *= BACKOFF
-            c.health.adopt(c.health.judgements | {c.id: Judgement(c.id, SLOW, True, False)})
+            c.health.adopt(c.health.diagnoses | {c.id: Diagnosis(c.id, SLOW, True, False)})
             c.become_follower(None)
             c.reset_deadline()
             c.send(successors[0], TimeoutNow(c.cluster, c.term))

@@ -13,7 +13,7 @@ from typing import Any, Final, get_type_hints
 from exdbsql.cluster.core.configuration import Configuration, Member
 from exdbsql.cluster.core.entries import Append, AppendReply, Entry, GuardedAppend, Proposal, Propose
 from exdbsql.cluster.core.lineage import LONGEST, Lineage
-from exdbsql.cluster.core.messages import MAX_MEMBERS, MESSAGE_KINDS, Judgement, Message, Watermark
+from exdbsql.cluster.core.messages import MAX_MEMBERS, MESSAGE_KINDS, Diagnosis, Message, Watermark
 from exdbsql.schema.errors import ProtocolError
 
 MAX_TEXT: Final = 4096
@@ -228,12 +228,12 @@ _CHECKS: dict[object, Callable[[object], Any]] = {
     tuple[Proposal, ...]: _proposals,
     Configuration: _configuration,
     tuple[Watermark, ...]: partial(_per_member, Watermark),
-    tuple[Judgement, ...]: partial(_per_member, Judgement),
+    tuple[Diagnosis, ...]: partial(_per_member, Diagnosis),
     Lineage: _lineage,
 }
 _FIELDS: dict[Any, tuple[tuple[str, Callable[[object], Any]], ...]] = {
     cls: tuple((name, _CHECKS[hint]) for name, hint in get_type_hints(cls).items())
-    for cls in (*MESSAGE_KINDS, Entry, Proposal, Member, Configuration, Watermark, Judgement)
+    for cls in (*MESSAGE_KINDS, Entry, Proposal, Member, Configuration, Watermark, Diagnosis)
 }
 
 

@@ -281,7 +281,7 @@ class Outcomes(NamedTuple):
     confirmed_hash: int
 
 
-class Judgement(NamedTuple):
+class Diagnosis(NamedTuple):
     """R19: what the leader has found about a member that is not healthy."""
 
     node_id: int
@@ -291,7 +291,7 @@ class Judgement(NamedTuple):
 
 
 class HealthReport(NamedTuple):
-    """R19: the sender's own condition. Only a leader adds judgements."""
+    """R19: the sender's own condition. Only a leader adds diagnoses."""
 
     cluster: int
     term: int
@@ -300,7 +300,7 @@ class HealthReport(NamedTuple):
     latest_save_ms: int
     asked_ms: int
     """The follower's clock. The leader echoes that of the latest report, or sends -1."""
-    judgements: tuple[Judgement, ...]
+    diagnoses: tuple[Diagnosis, ...]
 
 
 class SnapshotRequest(NamedTuple):

@@ -179,7 +179,7 @@ class OutcomesDiffer(NamedTuple):
 
 
 class HealthChanged(NamedTuple):
-    """The leader's judgements of the members have changed (R19)."""
+    """The leader's diagnoses of the members have changed (R19)."""
 
 
 class Blocked(NamedTuple):

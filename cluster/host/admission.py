@@ -14,7 +14,7 @@ from exdbsql.cluster.host.foreign_members import ForeignMembers
 from exdbsql.cluster.host.hosted_machine import HostedMachine
 from exdbsql.cluster.replica.replica import Replica
 from exdbsql.cluster.transport.frames import CONTROL
-from exdbsql.cluster.transport.handshake import MAX_DIGESTS, Hello, Refusal, digest_of, judge, refuse_level
+from exdbsql.cluster.transport.handshake import MAX_DIGESTS, Hello, Refusal, check_hello, digest_of, refuse_level
 from exdbsql.schema.errors import Error
 
 MANY_REASONS: Final = 20
@@ -83,26 +83,26 @@ class PeerAdmission:
         """A member of a cluster that is formed: what others say against such a node does not end it."""
         return self._replica.core.phase == "normal"
 
-    def judge(self, hello: Hello) -> Refusal | None:
+    def check_hello(self, hello: Hello) -> Refusal | None:
         """Return the refusal for a peer, or None to admit it."""
-        if (refusal := self.judge_key(hello.node_id, hello.site_key)) is not None:
+        if (refusal := self.check_key(hello.node_id, hello.site_key)) is not None:
             return refusal
         own = self.own_hello(CONTROL)
         self._foreign.greeted(hello, own, self._replica.core.configuration)
         if hello.site_key is not None:  # Its dictionary is not parsed. If that differs, it gets a snapshot.
-            refusal = judge(hello, own, (), lambda text, sides: [])
+            refusal = check_hello(hello, own, (), lambda text, sides: [])
             return refusal or refuse_level(hello, own, max(self._replica.feature_level, CONFINED_SITES))
         accepted = self._digests
         if self._replica.config.durable and hello.cluster_id == own.cluster_id != 0:
             # Members may have joined at different versions of the schema, and a restart loses the digests.
             accepted = accepted | {digest_of(hello.dictionary)}
-        refusal = judge(hello, own, accepted, self._machine.dictionary_difference)
-        refusal = refusal or self._judge_level(hello, own)
+        refusal = check_hello(hello, own, accepted, self._machine.dictionary_difference)
+        refusal = refusal or self._check_level(hello, own)
         if refusal is not None:
             self._note(hello.node_id, refusal)
         return refusal
 
-    def judge_key(self, node_id: int, site_key: str | None) -> Refusal | None:
+    def check_key(self, node_id: int, site_key: str | None) -> Refusal | None:
         """A node ID with an admission connects only with its key, and a site's certificate needs an admission."""
         admission, core = self._machine.confinement.admissions().get(node_id), self._replica.core
         if admission is None and site_key is None:
@@ -123,7 +123,7 @@ class PeerAdmission:
         """The traffic that a confined site has left."""
         return self._replica.gate.traffic[site]
 
-    def _judge_level(self, hello: Hello, own: Hello) -> Refusal | None:
+    def _check_level(self, hello: Hello, own: Hello) -> Refusal | None:
         """This node stops if its cluster still runs with a peer that is too old. As leader, it would cut that peer off."""
         active_level = self._replica.feature_level
         refusal = refuse_level(hello, own, active_level)

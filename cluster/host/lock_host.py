@@ -110,7 +110,7 @@ class NodeLockHost:
         if self._replica.feature_level < LEVEL_5_FORMS:
             return ()
         far = {one for one in core.present if core.round_trips.to_ms(one) >= FAR_MS}
-        return far - core.sites.ids - core.health.judgements.keys()
+        return far - core.sites.ids - core.health.diagnoses.keys()
 
     def is_in_doubt(self) -> bool:
         """Whether this node may have lost its locks without knowing it."""

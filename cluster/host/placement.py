@@ -39,7 +39,7 @@ FRESH_S: Final = 2.0
 """A node is eligible for so long after its report."""
 
 STEADY_S: Final = 2.0
-"""A preferred node must be eligible for so long. A new leader needs that time to judge the members."""
+"""A preferred node must be eligible for so long. A new leader needs that time to diagnose the members."""
 
 RETRY_S: Final = 2.0
 """The interval between two attempts of a leader that must hand over. It takes no proposals during an attempt."""

@@ -200,8 +200,8 @@ class Agreements:
         """Whether this was entered, and is not over."""
         return call[2] in self.inside.get(call[:2], ()) or self.asked_to_stop.get(call[0]) == call[1:]
 
-    def judge(self, entry: Entry) -> tuple[str, bool, bool]:
-        """A VERDICT entry. Returns (operation, the verdict that counts, whether this entry brought it)."""
+    def apply_verdict(self, entry: Entry) -> tuple[str, bool, bool]:
+        """Apply a VERDICT entry. Return the operation, the verdict that counts, and whether this entry brought it."""
         operation, commit, *mark = msgpack.unpackb(entry.data)
         first = operation not in self.verdicts
         if first:

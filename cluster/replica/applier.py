@@ -165,7 +165,7 @@ class Applier:
         if not self.duplicates.admit(entry):
             return
         if entry.kind == VERDICT:
-            operation, commit, first = self.agreements.judge(entry)
+            operation, commit, first = self.agreements.apply_verdict(entry)
             if first:
                 self.core.events.append(VerdictReached(operation, commit))
             self._settle(entry.node_id, entry.incarnation, entry.number, commit)

@@ -1,6 +1,6 @@
 """Pings silent connections and closes dead ones.
 
-The *timeout* is ``keepAliveTime * keepAliveProbes``. Between ordinary nodes, each connection is judged alone.
+The *timeout* is ``keepAliveTime * keepAliveProbes``. Between ordinary nodes, each connection is monitored alone.
 
 A site's connections share a link that may be slow or metered, and a ping can wait long behind a transfer. Data on any
 of them therefore shows that the peer is alive, and pings are rare. Both ends ping each bulk connection periodically.
@@ -27,7 +27,7 @@ LONE_SILENCE: Final = 6
 
 
 class FailureDetector:
-    """Judges the connections of one node. Times are in seconds of the event loop's clock."""
+    """Monitors the connections of one node. Times are in seconds of the event loop's clock."""
 
     def __init__(self, parameters: TcpParameters) -> None:
         self._ping_s = parameters.keepAliveTime / 1000

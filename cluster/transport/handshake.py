@@ -279,7 +279,7 @@ def refuse_level(hello: Hello, own: Hello, active_level: int) -> Refusal | None:
     return Refusal("protocol", message, fatal=own.running, refused_by=own.node_id)
 
 
-def judge(
+def check_hello(
     hello: Hello, own: Hello, accepted: Collection[str], difference: Callable[[str, Sides], list[str]]
 ) -> Refusal | None:
     """Return the refusal for a peer, or None. The transport checks for duplicates of a third node's id.

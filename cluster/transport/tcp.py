@@ -102,10 +102,10 @@ class AdmissionPolicy(Protocol):
     def own_hello(self, channel: str) -> Hello:
         """Return this node's current hello."""
 
-    def judge(self, hello: Hello) -> Refusal | None:
+    def check_hello(self, hello: Hello) -> Refusal | None:
         """Return the refusal for a peer, or None to admit it."""
 
-    def judge_key(self, node_id: int, site_key: str | None) -> Refusal | None:
+    def check_key(self, node_id: int, site_key: str | None) -> Refusal | None:
         """Return the refusal for a peer that has this key as a confined site, or that claims to be trusted."""
 
     def budget_of(self, site: int) -> Budget:
@@ -275,7 +275,7 @@ class TcpTransport:
     def review_keys(self) -> None:
         """Close the connections that the admissions no longer allow."""
         for peer in list(self._peers.values()):
-            if peer.links() and self._acceptor.judge_key(peer.node_id, peer.site_key()) is not None:
+            if peer.links() and self._acceptor.check_key(peer.node_id, peer.site_key()) is not None:
                 peer.drop_links()
                 self._mark_down(peer)
 
@@ -497,8 +497,8 @@ class TcpTransport:
                 self._open_to_site(link, *link.site)
 
     def _open_to_site(self, link: Link, site: int, key: str) -> None:
-        """Judge a confined site before any of its data is decoded."""
-        if (refusal := self._acceptor.judge_key(site, key)) is None:
+        """Check a confined site before any of its data is decoded."""
+        if (refusal := self._acceptor.check_key(site, key)) is None:
             budget = self._acceptor.budget_of(site)
             if not budget.wait_ms(1000 * self._loop.time()):
                 budget.left -= CONNECTION_COST
@@ -531,7 +531,7 @@ class TcpTransport:
             raise ProtocolError("a node sent a frame before its handshake was accepted")
         elif link.dialled:
             self._answered(link, frame)
-        elif link.site is not None and (refusal := self._acceptor.judge_key(*link.site)) is not None:
+        elif link.site is not None and (refusal := self._acceptor.check_key(*link.site)) is not None:
             self._refuse(link, refusal, link.site[0])
         elif frame[0] == AUTH and link.site is None:
             self._verify_secret(link, frame)
@@ -639,7 +639,7 @@ class TcpTransport:
             link.abort()
             return
         peer = self._peer(hello.node_id)
-        if self._acceptor.judge(hello) is not None or not self._same_incarnation(peer, hello):
+        if self._acceptor.check_hello(hello) is not None or not self._same_incarnation(peer, hello):
             link.abort()
             return
         self._admit(link, hello)
@@ -686,7 +686,7 @@ class TcpTransport:
                 self._refuse(link, Refusal("admission", why, refused_by=self.node_id), link.site[0])
                 return
             hello = replace(hello, addr="", digests=(), lineage=(), known_levels=(), site_key=link.site[1])
-        refusal = self._acceptor.judge(hello)
+        refusal = self._acceptor.check_hello(hello)
         if refusal is not None:
             self._refuse(link, refusal, hello.node_id)
             return
@@ -732,12 +732,12 @@ class TcpTransport:
                 self._refuse(link, refusal, hello.node_id)
                 return
             await asyncio.sleep(POLL_S)
-        self.turn.strand.run(self._judge_again, link, hello)
+        self.turn.strand.run(self._check_again, link, hello)
 
-    def _judge_again(self, link: Link, hello: Hello) -> None:
+    def _check_again(self, link: Link, hello: Hello) -> None:
         link.deciding = False
         if link.is_open:
-            refusal = self._acceptor.judge(hello)
+            refusal = self._acceptor.check_hello(hello)
             if refusal is not None:
                 self._refuse(link, refusal, hello.node_id)
             else:

@@ -7,7 +7,7 @@ from exdbsql.monitoring.status_types import ClusterStatus
 INITIALIZING: Final = "initializing"
 STOPPING: Final = "stopping"
 MAX_LAG_S: Final = 10.0
-"""The limit for a node that its leader does not judge, such as a site."""
+"""The limit for a node that its leader does not monitor, such as a site."""
 
 _BY_STATE: Final = {
     "not listening": "joining",

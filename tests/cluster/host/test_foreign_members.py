@@ -9,7 +9,7 @@ from exdbsql.cluster.core.configuration import Configuration, Member
 from exdbsql.cluster.host import foreign_members
 from exdbsql.cluster.host.member_progress import MemberProgress
 from exdbsql.cluster.transport.frames import CONTROL, PROGRESS
-from exdbsql.cluster.transport.handshake import Hello, judge, read_refusal
+from exdbsql.cluster.transport.handshake import Hello, check_hello, read_refusal
 from exdbsql.schema.errors import ProtocolError
 
 OURS, THEIRS = 10, 11
@@ -67,7 +67,7 @@ def test_strangers_and_empty_members_are_no_finding(pair, other):
 
 @pytest.mark.parametrize(("dialled", "expected"), [(2, {2: THEIRS}), (1, {})])
 def test_a_refusal_counts_if_it_comes_from_the_dialled_member(pair, dialled, expected):
-    frame = judge(replace(hello(0, OURS), dials=dialled), hello(2, THEIRS), (), None).to_frame()
+    frame = check_hello(replace(hello(0, OURS), dials=dialled), hello(2, THEIRS), (), None).to_frame()
     pair[0].foreign.refused(read_refusal(frame))
     assert findings(pair) == [expected] * 2
     assert read_refusal(frame[:7]).cluster_id == 0

@@ -172,7 +172,7 @@ def test_the_verdicts_of_a_site_displace_only_its_own():
     agreed = Agreements()
     for number in range(KEPT_VERDICTS + 1):
         verdict = [f"1-{number}", True, True] if number else ["0-a", True]
-        agreed.judge(Entry(1, entries.VERDICT, SITE if number else 0, 1, 1, 0, msgpack.packb(verdict)))
+        agreed.apply_verdict(Entry(1, entries.VERDICT, SITE if number else 0, 1, 1, 0, msgpack.packb(verdict)))
         if number == 10:
             agreed = Agreements.from_wire(agreed.to_wire())
     assert agreed.verdicts["0-a"] and len(agreed.verdicts) == 1 + KEPT_SITE_VERDICTS

@@ -59,8 +59,8 @@ class Nonsense:
             return tuple(self.number("cluster") for _ in range(rng.randrange(3)))
         if hint == tuple[msg.Watermark, ...]:
             return tuple(msg.Watermark(*map(self.number, msg.Watermark._fields)) for _ in range(rng.randrange(3)))
-        if hint == tuple[msg.Judgement, ...]:
-            return (msg.Judgement(self.number("node_id"), rng.choice(STATES), rng.random() < 0.5, rng.random() < 0.5),)
+        if hint == tuple[msg.Diagnosis, ...]:
+            return (msg.Diagnosis(self.number("node_id"), rng.choice(STATES), rng.random() < 0.5, rng.random() < 0.5),)
         if hint == tuple[Entry, ...]:
             return tuple(self.entry() for _ in range(rng.randrange(3)))
         assert hint == tuple[Proposal, ...], hint

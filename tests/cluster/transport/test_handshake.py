@@ -12,8 +12,8 @@ from exdbsql.cluster.transport.frames import CONTROL, WELCOME
 from exdbsql.cluster.transport.handshake import (
     Hello,
     Refusal,
+    check_hello,
     digest_of,
-    judge,
     read_hello,
     read_refusal,
     refuse_duplicate,
@@ -39,7 +39,7 @@ def difference(other: str, sides: Sides) -> list[str]:
 
 
 def verdict(hello: Hello, own: Hello = OWN) -> Refusal | None:
-    return judge(hello, own, ACCEPTED, difference)
+    return check_hello(hello, own, ACCEPTED, difference)
 
 
 def test_a_good_peer_is_let_in() -> None:

@@ -13,7 +13,7 @@ from exdbsql.cluster.information import NodeInfo
 from exdbsql.cluster.parameters import TcpParameters
 from exdbsql.cluster.transport.discover import ask_who_is_there, discover
 from exdbsql.cluster.transport.frames import CONTROL, MEMBERS
-from exdbsql.cluster.transport.handshake import PROTOCOL_VERSION, Hello, Refusal, judge
+from exdbsql.cluster.transport.handshake import PROTOCOL_VERSION, Hello, Refusal, check_hello
 from exdbsql.cluster.transport.link import SAMPLES
 from exdbsql.cluster.transport.tcp import TcpTransport
 from exdbsql.cluster.transport.wire import Frame, encode_frame
@@ -25,7 +25,7 @@ PING_FRAME = 50
 
 
 class Owner:
-    """A node that lets everyone in whom `judge` lets in, and remembers."""
+    """A node that lets everyone in whom `check_hello` lets in, and remembers."""
 
     def __init__(self, node_id: int, ports: list[int], incarnation: int, parameters: TcpParameters) -> None:
         self.node_id, self.incarnation = node_id, incarnation
@@ -38,8 +38,8 @@ class Owner:
     def own_hello(self, channel: str) -> Hello:
         return Hello(self.node_id, self.incarnation, self.addr, 1, 0, True, channel, (), "", ())
 
-    def judge(self, hello: Hello) -> Refusal | None:
-        return judge(hello, self.own_hello(CONTROL), (), lambda other, sides: [])
+    def check_hello(self, hello: Hello) -> Refusal | None:
+        return check_hello(hello, self.own_hello(CONTROL), (), lambda other, sides: [])
 
     def admitted(self, hello: Hello) -> None:
         self.told.append(("admitted", hello.node_id))
@@ -260,16 +260,16 @@ def test_garbage_from_strangers_and_peers_closes_their_connection_only() -> None
 def test_what_is_wrong_with_a_node_is_said_once_until_it_has_been_let_in(caplog: pytest.LogCaptureFixture) -> None:
     async def scenario(start: Callable[..., Awaitable[Owner]], ports: list[int]) -> None:
         a, b = await start(0), await start(1)
-        let_in = b.judge
+        let_in = b.check_hello
         a.transport.connect_to(1, b.addr)
         for times in (1, 2):
-            b.judge = lambda hello: Refusal("mode", "the modes differ")  # type: ignore[method-assign]  # for a while
+            b.check_hello = lambda hello: Refusal("mode", "the modes differ")  # type: ignore[method-assign]  # for a while
             for link in b.transport._peers[0].links() if times > 1 else ():
                 link.abort()
             tries = len(a.refusals) + 3
             await until(lambda: len(a.refusals) >= tries)  # noqa: B023  waited for here
             assert caplog.text.count("refused 127.0.0.1: the modes differ") == times
-            b.judge = let_in  # type: ignore[method-assign]  # as it was
+            b.check_hello = let_in  # type: ignore[method-assign]  # as it was
             await until(lambda: b.transport.is_up(0))
 
     play(scenario)
@@ -278,7 +278,7 @@ def test_what_is_wrong_with_a_node_is_said_once_until_it_has_been_let_in(caplog:
 def test_a_node_of_another_cluster_logs_its_refusal_once(caplog):
     async def scenario(start, ports):
         a, b = await start(0), await start(1)
-        b.judge = lambda hello: Refusal("cluster", "the clusters differ")
+        b.check_hello = lambda hello: Refusal("cluster", "the clusters differ")
         a.transport.connect_to(1, b.addr)
         await until(lambda: len(a.refusals) >= 3)
         assert caplog.text.count("node 1 refuses this node: the clusters differ") == 1

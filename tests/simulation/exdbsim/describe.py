@@ -62,7 +62,7 @@ def message(m: Message) -> str:
         return f"KnownQuorum i{short(m.asker_incarnation)} [{members(m.members)}] of {configuration(m.configuration)}"
     if isinstance(m, msg.HealthReport):
         saves = f"{m.fastest_save_ms}/{m.latest_save_ms}"
-        return f"HealthReport t{m.term} {m.state} saves {saves} ms {[*map(tuple, m.judgements)]}"
+        return f"HealthReport t{m.term} {m.state} saves {saves} ms {[*map(tuple, m.diagnoses)]}"
     fields = []
     for field, value in (asdict(m) if isinstance(m, AppendReply) else m._asdict()).items():
         if field == "cluster":

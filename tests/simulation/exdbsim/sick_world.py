@@ -319,9 +319,11 @@ class SickWorld(TimedWorld):
         self.faults, self.is_harmless, self.spared, healed_at = True, False, set(), self.now
 
         def all_are_back():
-            is_judged = any(node.replica.core.health.judgements for node in self.nodes)
+            has_diagnosis = any(node.replica.core.health.diagnoses for node in self.nodes)
             return (
-                not is_judged and self.all_ready() and all(one.finished_at > healed_at + 1000 for one in self.sessions)
+                not has_diagnosis
+                and self.all_ready()
+                and all(one.finished_at > healed_at + 1000 for one in self.sessions)
             )
 
         self.require(all_are_back, "a healed node does not return")
@@ -357,9 +359,9 @@ class SickWorld(TimedWorld):
     def heard(self, node, event):
         core = node.replica.core
         if isinstance(event, HealthChanged) and core.role == LEADER and node is self.leader():
-            self.say(f"{node.id} judges {[tuple(one) for one in core.health.judgements.values()]}")
+            self.say(f"{node.id} diagnoses {[tuple(one) for one in core.health.diagnoses.values()]}")
             if node.id in self.spared and (excluded := [*filter(core.health.is_excluded, self.spared)]):
-                raise Violation(f"a needless exclusion of {excluded}: {core.health.judgements}")
+                raise Violation(f"a needless exclusion of {excluded}: {core.health.diagnoses}")
             for node_id in core.health.lost():
                 self.check_lost(self.nodes[node_id])
         super().heard(node, event)
