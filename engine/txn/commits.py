@@ -138,7 +138,8 @@ def check_commit(
     if transaction.emptied:
         check_replaced_tables(transaction)
     snapshot, has_one_snapshot = transaction.snapshot, has_checked_snapshot(transaction)
-    is_proven = (snapshot == version and has_one_snapshot and not code.has_deferrable) or code.proves(changes)
+    needs_no_checks = snapshot == version and has_one_snapshot and not code.has_deferrable
+    is_checked = needs_no_checks or code.passes_fast_checks(changes)
     has_node_local_rows = False
     for store, writes in changes:
         if store.dropped or store.renamed_at > snapshot:
@@ -147,7 +148,7 @@ def check_commit(
             if transaction.released is not None:
                 transaction.check_stale_keys(store)
             check_first_committer(store, writes, snapshot)
-        if store.deferrable_keys or (not is_proven and (store.changed_at > snapshot or not has_one_snapshot)):
+        if store.deferrable_keys or (not is_checked and (store.changed_at > snapshot or not has_one_snapshot)):
             violation = constraints.newest_violation(store, writes)
             if violation is not None:
                 raise violation
@@ -156,7 +157,7 @@ def check_commit(
             if store.reserved.keys or store.reserved.spilled:
                 constraints.check_reservations(store, writes, holder)
     # Conflicts come first, as in certification, because a retry may meet no violation.
-    if (has_node_local_rows or not is_proven) and links.outgoing:
+    if (has_node_local_rows or not is_checked) and links.outgoing:
         known, runs_again = snapshot if has_one_snapshot else None, not transaction.defers_key_change
         check_references(links, changes, known, holder, waivers_of(transaction), runs_again=runs_again)
 

@@ -133,7 +133,7 @@ def test_overlapping_ranges_have_one_holder(seeds):
         ("txn.integrity.exclusions.mutual_clash", Bookings),
         ("mvcc.tables.exclusion_index.SearchedEntries.first_clash", Migrations),
     ],
-    ids=["generated proof", "certification", "rows of one commit", "validation by DDL"],
+    ids=["fast check", "certification", "rows of one commit", "validation by DDL"],
 )
 @pytest.mark.soak
 def test_a_broken_check_is_found(monkeypatch, rule, machine):

@@ -379,7 +379,7 @@ def _index_violation(
 def proven_changes(
     database: CertifiedTables, position: int, write_set: WriteSet, code: SchemaCode
 ) -> list[tuple[StoredTable, Mapping[Key, Row | None]]] | None:
-    """Return the changes if the tables' generated checks prove that `certify` accepts them. Otherwise it must decide."""
+    """Return the changes if the tables' fast checks show that `certify` accepts them. Otherwise it must decide."""
     if write_set.read_set or not position - WINDOW <= write_set.snapshot_position < position:
         return None
     if write_set.snapshot_position < database.certification.summary.closed_at:
@@ -395,7 +395,7 @@ def proven_changes(
             if index.is_computed and (index.is_functional or database.certification.rules is not None):
                 return None
         changes.append((store, table.rows))
-    return changes if code.proves(changes) else None
+    return changes if code.passes_fast_checks(changes) else None
 
 
 def _lost_against(store: StoredTable, writes: Mapping[Key, Row | None], position: int) -> ConflictError | None:

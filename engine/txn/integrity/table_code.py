@@ -1,6 +1,6 @@
 """Generates the unique, exclusion and foreign key checks of a commit, once per table definition.
 
-A function tries to prove that changed rows preserve all constraints, and examines only the columns that changed.
+A *fast check* tests whether changed rows certainly preserve all constraints. It examines only the changed columns.
 A failed test is not a violation. It selects the complete checks in :mod:`.constraints` and :mod:`.foreign_key_checks`.
 """
 
@@ -18,12 +18,12 @@ from exdbsql.engine.txn.integrity.foreign_keys import ForeignKeyGraph, Reference
 from exdbsql.schema.errors import Error
 from exdbsql.schema.memory.gc_untracking import BULK
 
-Proof = Callable[[Writes, Mapping[StoredTable, Writes]], bool]
+FastCheck = Callable[[Writes, Mapping[StoredTable, Writes]], bool]
 """``holds(writes, written)`` checks the writes to one table against the newest rows. `written` has those to all tables.
 The result is valid only if it succeeds for each of them."""
 
 
-class SchemaCode(dict[StoredTable, Proof]):
+class SchemaCode(dict[StoredTable, FastCheck]):
     """The checks of the committed tables, generated on first use. DDL replaces the mapping by `after`.
 
     Attributes:
@@ -60,13 +60,13 @@ class SchemaCode(dict[StoredTable, Proof]):
                     code.pop(reference.parent, None)
         return code
 
-    def __missing__(self, store: StoredTable) -> Proof:
+    def __missing__(self, store: StoredTable) -> FastCheck:
         if self._stores.get(store.definition.id) is not store:
             return lambda writes, written: False
         code = self[store] = _Generator(store, self._links).code()
         return code
 
-    def proves(self, changes: Sequence[tuple[StoredTable, Writes]]) -> bool:
+    def passes_fast_checks(self, changes: Sequence[tuple[StoredTable, Writes]]) -> bool:
         """Whether a commit certainly preserves all unique and foreign keys. The caller holds the commit lock."""
         written = dict(changes)
         try:
@@ -98,7 +98,7 @@ class _Generator:
         self.referenced = sorted({at for one in links.incoming.get(store, ()) for at in one.parent_positions})
         self.scope: dict[str, Any] = {}
 
-    def code(self) -> Proof:
+    def code(self) -> FastCheck:
         return define_cached("holds", self._holds(), self.scope)
 
     def _bind(self, value: object) -> str:

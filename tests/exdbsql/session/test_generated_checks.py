@@ -106,8 +106,10 @@ def loaded():
 
 
 def test_valid_commits_need_no_complete_check(loaded, monkeypatch):
-    proves = SchemaCode.proves
-    monkeypatch.setattr(SchemaCode, "proves", lambda *arguments: proves(*arguments) or pytest.fail("the proof failed"))
+    passes = SchemaCode.passes_fast_checks
+    monkeypatch.setattr(
+        SchemaCode, "passes_fast_checks", lambda *arguments: passes(*arguments) or pytest.fail("a fast check failed")
+    )
     assert loaded.execute("INSERT INTO p VALUES (0, 0, 0, 0)").rowcount == 1
     assert loaded.execute("INSERT INTO g VALUES (1, 1, 1)").rowcount == 1
     assert loaded.execute("UPDATE p SET n = n + 1").rowcount == 51
