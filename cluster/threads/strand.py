@@ -21,7 +21,7 @@ from exdbsql.schema.threads.jobs import PROCESS_JOBS
 from exdbsql.schema.threads.supervisor import PROCESS
 
 T = TypeVar("T")
-_Jobs = SimpleQueue[tuple[Callable[[], object], Call] | None]
+_Offloaded = SimpleQueue[tuple[Callable[[], object], Call] | None]
 
 SLICE_S: Final = 0.002
 """A series of brief steps lets the clients go first after so long."""
@@ -53,7 +53,7 @@ class Strand:
         self.watchdog_tick: Callable[[], None] = lambda: None
         self._queue: deque[tuple[Callable[..., object], tuple[Any, ...]]] = deque()
         self._fiber: object = None
-        self._jobs: _Jobs | None = None
+        self._offloaded: _Offloaded | None = None
         self._slice_ends = 0.0
 
     @property
@@ -104,12 +104,12 @@ class Strand:
             is_fiber or (self.fibers is None and (is_long or self.expects_long()) and get_ident() in listener_threads)
         ):
             return work()
-        if self._jobs is None:
-            jobs = _Jobs()
-            self.supervisor.start("node", _serve, jobs)
-            self._jobs = jobs
+        if self._offloaded is None:
+            offloaded = _Offloaded()
+            self.supervisor.start("node", _serve, offloaded)
+            self._offloaded = offloaded
         call = Call()
-        self._jobs.put((work, call))
+        self._offloaded.put((work, call))
         if is_fiber:
             call.wait()
         else:
@@ -148,14 +148,14 @@ class Strand:
 
     def close(self) -> None:
         """End the thread."""
-        if self._jobs is not None:
-            self._jobs.put(None)
-            self._jobs = None
+        if self._offloaded is not None:
+            self._offloaded.put(None)
+            self._offloaded = None
 
 
-def _serve(jobs: _Jobs) -> None:
+def _serve(offloaded: _Offloaded) -> None:
     """The strand's thread. It saves each commit, and an executor would add 30 calls to each."""
-    for work, call in iter(jobs.get, None):
+    for work, call in iter(offloaded.get, None):
         try:
             call.settle((work(), None))
         except BaseException as error:  # noqa: BLE001  the strand raises it

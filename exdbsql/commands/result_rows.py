@@ -17,7 +17,7 @@ _LOADED_ROWS: Final = 2000
 
 
 @lazy_dataclass(frozen=True)
-class OnDemand:
+class QueryPages:
     """The `NextPage` of an `OpenQuery`, which computes no row ahead. `fetch` runs it within the session."""
 
     query: OpenQuery
@@ -84,7 +84,7 @@ class ResultRows:
     @property
     def query(self) -> OpenQuery | None:
         """The query, if it runs on demand."""
-        return self.more.query if isinstance(self.more, OnDemand) else None
+        return self.more.query if isinstance(self.more, QueryPages) else None
 
     @property
     def is_unstarted_stream(self) -> bool:
@@ -99,7 +99,7 @@ class ResultRows:
                 if most is not None and self._size >= most and (passed := len(self.kept) - wanted) > 0:
                     del self.kept[:passed]
                     self.start += passed
-                batch = self.more(min(end, 2**62) - len(self)) if isinstance(self.more, OnDemand) else self.more()
+                batch = self.more(min(end, 2**62) - len(self)) if isinstance(self.more, QueryPages) else self.more()
                 if batch is None:
                     self.more = None
                 elif batch:

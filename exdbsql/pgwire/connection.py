@@ -8,7 +8,7 @@ from typing import Final
 from exdbsql.pgwire import backend
 from exdbsql.pgwire.handler import MessageHandler
 from exdbsql.pgwire.output import Output
-from exdbsql.scheduling.scheduler import ScheduledConnection, Scheduler
+from exdbsql.scheduling.scheduler import BaseService, ScheduledConnection
 from exdbsql.schema.errors import Error
 from exdbsql.session.session import Session
 
@@ -20,8 +20,8 @@ class PostgresConnection(ScheduledConnection[bytes]):
 
     _handler: MessageHandler
 
-    def __init__(self, scheduler: Scheduler, session: Session, frame_limit: int) -> None:
-        super().__init__(scheduler, session)
+    def __init__(self, service: BaseService, session: Session, frame_limit: int) -> None:
+        super().__init__(service, session)
         self._output = Output(session, self._send_part)
         self._handler = MessageHandler(self._executor, self._output, frame_limit)
         self._cancel_key = session.pid.to_bytes(4) + secrets.token_bytes(4)
@@ -30,8 +30,8 @@ class PostgresConnection(ScheduledConnection[bytes]):
         """Complete the startup."""
         super().connection_made(transport)
         self._write(self._output.greeting(self._cancel_key))
-        self._session.notifications.on_arrival = partial(self._scheduler.in_loop, self._send_notifications)
-        self._session.on_cancel_request = partial(self._scheduler.in_loop, self._cancel_with)
+        self._session.notifications.on_arrival = partial(self._service.in_loop, self._send_notifications)
+        self._session.on_cancel_request = partial(self._service.in_loop, self._cancel_with)
 
     def connection_lost(self, error: Exception | None) -> None:
         """Stop the notifications, and end the session."""
@@ -59,7 +59,7 @@ class PostgresConnection(ScheduledConnection[bytes]):
             return
         if data := self._handler.notifications():
             self._write(data)
-            self._scheduler.in_loop(self._send_notifications)
+            self._service.in_loop(self._send_notifications)
         if self._handler.has_ended:
             self._close()
 

@@ -20,7 +20,7 @@ from exdbsql.pgwire.handler import MessageHandler
 from exdbsql.pgwire.output import Output
 from exdbsql.pgwire.statements import Statement
 from exdbsql.scheduling.executors import Executor
-from exdbsql.scheduling.scheduler import Scheduler
+from exdbsql.scheduling.scheduler import BaseService
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import Error, OperationalError, ProtocolError
 from exdbsql.schema.threads.cancellation import StatementCancelled
@@ -159,9 +159,9 @@ class ReplicationConnection(PostgresConnection):
 
     _handler: ReplicationHandler
 
-    def __init__(self, scheduler: Scheduler, session: Session, frame_limit: int) -> None:
-        super().__init__(scheduler, session, frame_limit)
-        slots = scheduler.database.slots_of(session)
+    def __init__(self, service: BaseService, session: Session, frame_limit: int) -> None:
+        super().__init__(service, session, frame_limit)
+        slots = service.database.slots_of(session)
         slots.require_attribute()
         slots.progress["state"] = "startup"
         self._handler = ReplicationHandler(self._executor, self._output, frame_limit, Commands(slots), self._has_input)

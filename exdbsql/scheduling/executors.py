@@ -22,7 +22,7 @@ from exdbsql.schema.errors import Error
 from exdbsql.schema.lexer.statements import first_keywords, first_word
 from exdbsql.schema.threads.cancellation import StatementCancelled
 from exdbsql.schema.threads.supervisor import Supervisor
-from exdbsql.schema.threads.time_slices import Task, TimeSlicer
+from exdbsql.schema.threads.time_slices import SlicedRequest, TimeSlicer
 from exdbsql.schema.threads.workers import Workers
 from exdbsql.session.forecast import Overrun
 from exdbsql.session.session import Session
@@ -73,7 +73,7 @@ class Executor:
         self.ending: Error | None = None
         self.keeps_settings = self.checks_types = self.is_in_pool = False
         self._pools, self._budget, self._database = pools, pools.loop_budget, database
-        self._task = Task(session.cancellation, is_sending=session.streams.may_pause)
+        self._sliced = SlicedRequest(session.cancellation, is_sending=session.streams.may_pause)
         self._plans, self._locks, self._forecast = session.plans, session.coordination, session.forecast
         self._run: Callable[..., Answer] = session.run
         self._utilities: dict[str, bool] = {}
@@ -172,7 +172,7 @@ class Executor:
 
         def execute() -> None:
             commit_ids.current.set(commit_id)
-            call.settle_by(work if may_wait else partial(pools.time_slices.run, self._task, work))
+            call.settle_by(work if may_wait else partial(pools.time_slices.run, self._sliced, work))
 
         self.is_in_pool = True
         pools.run_later(execute, may_wait=may_wait)

@@ -7,7 +7,7 @@
    the outcome of a commit in transit unknown to the client.
 
 A protocol subclasses :class:`ScheduledConnection`. Its constructor sets `_handler`. It passes its input to `_submit`,
-or appends it to `_queue` and then calls `_run_next`. The input is opaque to the scheduler, and replies are bytes. The
+or appends it to `_queue` and then calls `_run_next`. The input is opaque to this module, and replies are bytes. The
 handler passes long work to the pool through the connection's :class:`~exdbsql.scheduling.executors.Executor`.
 """
 
@@ -63,7 +63,7 @@ class Handler(Protocol[Input_contra]):
         """Roll back and close the session."""
 
 
-class Scheduler:
+class BaseService:
     """The event loop and the thread pools of a served database, and its open connections (`links`)."""
 
     def __init__(self, database: Database, pools: Pools) -> None:
@@ -85,9 +85,9 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Input]):
     _transport: asyncio.Transport
     _handler: Handler[Input]
 
-    def __init__(self, scheduler: Scheduler, session: Session) -> None:
-        self._scheduler, self._fibers = scheduler, scheduler.fibers
-        self._session, self._executor = session, Executor(session, scheduler.database, scheduler.pools)
+    def __init__(self, service: BaseService, session: Session) -> None:
+        self._service, self._fibers = service, service.fibers
+        self._session, self._executor = session, Executor(session, service.database, service.pools)
         self._descriptor = -1
         self._queue: deque[Input] = deque()
         self._running: Input | None = None
@@ -101,11 +101,11 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Input]):
         self._served_at = monotonic()
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """Register the connection with the scheduler."""
+        """Register the connection with the service."""
         assert isinstance(transport, asyncio.Transport)
         self._transport = transport
-        self._scheduler.links.add(self)
-        disconnect = partial(self._scheduler.in_loop, self._end_by_command)
+        self._service.links.add(self)
+        disconnect = partial(self._service.in_loop, self._end_by_command)
         self._session.timer.time_all()
         tls = transport.get_extra_info("ssl_object")
         cipher = tls and (tls.cipher()[0], tls.version(), tls.cipher()[2])
@@ -114,7 +114,7 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Input]):
         self._descriptor = transport.get_extra_info("socket").fileno()
         receiver = transport if isinstance(transport, TlsTransport) else self
         self._is_plain = receiver is self and os.name == "posix"
-        self._scheduler.selector.readers[self._descriptor] = receiver.data_received, transport
+        self._service.selector.readers[self._descriptor] = receiver.data_received, transport
 
     @abstractmethod
     def _refuse(self, error: Error) -> None:
@@ -254,7 +254,7 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Input]):
     def _cancel_by_command(self) -> None:
         """``pg_cancel_backend``, in the thread of its caller. The event loop repeats it for the same request."""
         if self._running is not None:
-            self._scheduler.in_loop(self._cancel, self._executor.request)
+            self._service.in_loop(self._cancel, self._executor.request)
         self._session.cancel()
 
     def _interrupt(self) -> None:
@@ -264,7 +264,7 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Input]):
             self._cancel_again = None
         executor = self._executor
         if executor.cancelled == executor.request or executor.ending is not None:
-            if self._running is not None and self in self._scheduler.links:
+            if self._running is not None and self in self._service.links:
                 self._cancel_again = asyncio.get_running_loop().call_later(CANCEL_AGAIN_S, self._interrupt)
             self._session.cancel()
 
@@ -276,7 +276,7 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Input]):
         self._may_serve = self._writes_directly = False
         self._queue.clear()
         self._idle_timeout.stop()
-        self._scheduler.selector.readers.pop(self._descriptor, None)
+        self._service.selector.readers.pop(self._descriptor, None)
         executor = self._executor
         executor.ending = executor.ending or OperationalError(
             "connection to client lost", sqlstate=states.CONNECTION_FAILURE
@@ -301,14 +301,14 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Input]):
 
     def _end_session(self) -> None:
         self._is_running = True
-        self._scheduler.pools.run_later(self._close_session, may_wait=False)
+        self._service.pools.run_later(self._close_session, may_wait=False)
 
     def _close_session(self) -> None:
         """Runs in a pool thread."""
         try:
             self.let_go()
         finally:
-            self._scheduler.in_loop(self._scheduler.links.discard, self)
+            self._service.in_loop(self._service.links.discard, self)
 
     def end(self, error: Error) -> None:
         """Begin the shutdown (rule 3)."""
@@ -350,7 +350,7 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Input]):
 
     def _end_by_command(self, error: Error) -> None:
         """``pg_terminate_backend``, or the loss of an advisory lock. A client that does not read is cut off."""
-        if self in self._scheduler.links:
+        if self in self._service.links:
             self.end(error)
             asyncio.get_running_loop().call_later(TERMINATE_S, self.cut_off)
 

@@ -12,7 +12,7 @@ from typing import Any, Final
 from exdbsql.protocol import messages
 from exdbsql.protocol.messages import FrameReader
 from exdbsql.replication import commit_ids
-from exdbsql.scheduling.scheduler import ScheduledConnection, Scheduler
+from exdbsql.scheduling.scheduler import BaseService, ScheduledConnection
 from exdbsql.schema.errors import Error
 from exdbsql.schema.threads.cancellation import StatementCancelled
 from exdbsql.server.request_handler import Request, RequestHandler
@@ -29,11 +29,11 @@ class ClientConnection(ScheduledConnection[Request]):
     _handler: RequestHandler
 
     def __init__(
-        self, scheduler: Scheduler, session: Session, frame_limit: int, greeting: dict[str, Any], *, forms: int
+        self, service: BaseService, session: Session, frame_limit: int, greeting: dict[str, Any], *, forms: int
     ) -> None:
-        super().__init__(scheduler, session)
+        super().__init__(service, session)
         self._reader = FrameReader(frame_limit)
-        replication = scheduler.database.replication
+        replication = service.database.replication
         names = None if replication is None else commit_ids.new_session()
         self._welcome = {**greeting, "names": names, "database": session.database_name}
         self._handler = RequestHandler(self._executor, frame_limit, names, replication)

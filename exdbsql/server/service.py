@@ -34,7 +34,7 @@ from exdbsql.common.shared_socket import BACKLOG, is_strangers, listen_as
 from exdbsql.database.database import Database
 from exdbsql.protocol import messages
 from exdbsql.scheduling.executors import Pools
-from exdbsql.scheduling.scheduler import Scheduler
+from exdbsql.scheduling.scheduler import BaseService
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, OperationalError
 from exdbsql.schema.threads.locks import new_lock
@@ -51,7 +51,7 @@ LAST_STATEMENTS_S: Final = 1.0
 HANG_CHECK_S: Final = 1.0
 
 
-class SqlService(Scheduler):
+class SqlService(BaseService):
     """Listens at an address and serves a database. `start` and `stop` may be called from any thread.
 
     Args:

@@ -20,7 +20,7 @@ from typing import Any, Final
 from weakref import WeakSet
 
 from exdbsql.commands.planning.statement_cache import PlannedStatement
-from exdbsql.commands.result_rows import OnDemand
+from exdbsql.commands.result_rows import QueryPages
 from exdbsql.common.result import Row
 from exdbsql.engine.query.functions.output_forms import with_output_forms
 from exdbsql.engine.query.open_query import OpenQuery
@@ -157,7 +157,7 @@ class Streams:
         self._open: WeakSet[RowStream] | None = None
 
     def open(self, planned: PlannedStatement, whole: Run, transaction: Transaction, values: Any) -> Any:
-        """Return the first `demand` rows and an `OnDemand`, a stream that waits, or else the result of `whole`."""
+        """Return the first `demand` rows and a `QueryPages`, a stream that waits, or else the result of `whole`."""
         has_effects = bool(planned.statement.has_effects.get())
         is_lazy = has_effects or self.follows_settings
         if is_lazy and not planned.statement.is_timed.get():
@@ -168,7 +168,7 @@ class Streams:
             return whole(transaction, values) if self.demand else self._deferred(planned, stream, transaction, values)
         run = with_output_forms(run, [column.type for column in planned.statement.columns or ()], is_lazy=True)
         query = OpenQuery(transaction, run, values, planned.tables, planned.statement)
-        return query.fetch(query.batch_size(self.demand)) if self.demand else [], OnDemand(query, self.fetch)
+        return query.fetch(query.batch_size(self.demand)) if self.demand else [], QueryPages(query, self.fetch)
 
     def _stream(self, planned: PlannedStatement, transaction: Transaction) -> Run | None:
         """Unlike an `OpenQuery`, a stream need not store a large result before DDL."""

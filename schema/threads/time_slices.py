@@ -48,7 +48,7 @@ _IDLE_TICKS: Final = 20
 
 
 @dataclass(slots=True, eq=False)
-class Task:
+class SlicedRequest:
     """A connection's request in a pool thread. The connection uses one object for all its requests.
 
     Attributes:
@@ -89,15 +89,15 @@ class Task:
         return (thread > 0 or (not thread and self.is_sending())) and not (self.is_blocked or self.running.requested)
 
 
-def choose(tasks: list[Task], is_aging: bool, stalled_s: float) -> list[Task]:
-    """The preemptible tasks that may run in the next slice. No task has been resumed for `stalled_s`."""
-    chosen = [min(tasks, key=lambda task: task.used_s), min(tasks, key=lambda task: task.total_s)]
+def choose(requests: list[SlicedRequest], is_aging: bool, stalled_s: float) -> list[SlicedRequest]:
+    """The preemptible requests that may run in the next slice. No request has been resumed for `stalled_s`."""
+    chosen = [min(requests, key=lambda request: request.used_s), min(requests, key=lambda request: request.total_s)]
     if is_aging:
-        chosen.append(min(tasks, key=lambda task: task.ran_at))
-    others = sum(task.is_overdue and not task.is_paused for task in tasks if task not in chosen)
+        chosen.append(min(requests, key=lambda request: request.ran_at))
+    others = sum(request.is_overdue and not request.is_paused for request in requests if request not in chosen)
     if others > 1 and stalled_s < others * YIELD_TIMEOUT_S:
-        chosen = [task for task in chosen if not task.is_paused]
-    newest = max(tasks, key=lambda task: task.connected_at)
+        chosen = [request for request in chosen if not request.is_paused]
+    newest = max(requests, key=lambda request: request.connected_at)
     return [*chosen, newest] if newest.total_s < NEW_S else chosen
 
 
@@ -115,9 +115,9 @@ class TimeSlicer:
         self._pool, self._overrun = pool, overrun
         self._in_loop: dict[greenlet, float] = {}
         self._loop_thread = self._quick_ticks = 0
-        self._tasks: dict[int, Task] = {}
+        self._requests: dict[int, SlicedRequest] = {}
         self._lock = new_lock()
-        self._has_tasks = threading.Event()
+        self._has_requests = threading.Event()
         self._has_paused = self._has_ended = False
         self._resumed_at = 0.0
         self._crowd = 0
@@ -130,31 +130,31 @@ class TimeSlicer:
     def stop(self) -> None:
         """End the timer, and let all statements run."""
         self._has_ended = True
-        self._has_tasks.set()
+        self._has_requests.set()
         self._timer.join()
         self._schedule()
 
-    def run(self, task: Task, work: Callable[[], Result]) -> Result:
-        """Call `work` in this pool thread, as the next request of `task`."""
-        thread = task.thread = threading.get_ident()
-        task.began_at = task.ran_at = monotonic()
-        if not task.is_sending():
-            task.used_s = 0.0
-        self._tasks[thread] = task
-        current.on_blocking = partial(self._on_blocking, task)
+    def run(self, request: SlicedRequest, work: Callable[[], Result]) -> Result:
+        """Call `work` in this pool thread, as the connection's next request."""
+        thread = request.thread = threading.get_ident()
+        request.began_at = request.ran_at = monotonic()
+        if not request.is_sending():
+            request.used_s = 0.0
+        self._requests[thread] = request
+        current.on_blocking = partial(self._on_blocking, request)
         if self._crowd > CROWD:
-            preempted[thread] = partial(self._pause, task)
-        if not self._has_tasks.is_set():
-            self._has_tasks.set()
+            preempted[thread] = partial(self._pause, request)
+        if not self._has_requests.is_set():
+            self._has_requests.set()
         try:
             return work()
         finally:
             current.on_blocking = None
             with self._lock:
-                del self._tasks[thread]
+                del self._requests[thread]
                 preempted.pop(thread, None)
-            self._pool.set_exempt(task, False)
-            task.is_long, task.is_overdue, task.waits = False, False, 0
+            self._pool.set_exempt(request, False)
+            request.is_long, request.is_overdue, request.waits = False, False, 0
             if self._has_paused:
                 self._schedule()
 
@@ -165,7 +165,7 @@ class TimeSlicer:
         try:
             if self._quick_ticks < _IDLE_TICKS:
                 self._loop_thread, self._quick_ticks = threading.get_ident(), _IDLE_TICKS
-                self._has_tasks.set()
+                self._has_requests.set()
             return work(*arguments)
         finally:
             del self._in_loop[fiber]
@@ -185,30 +185,30 @@ class TimeSlicer:
         if began is not None and _is_overdue(began):
             raise self._overrun
 
-    def _on_blocking(self, task: Task, is_blocked: bool) -> None:
-        task.waits += 1 if is_blocked else -1
-        self._pool.set_exempt(task, task.is_blocked or task.is_long)
+    def _on_blocking(self, request: SlicedRequest, is_blocked: bool) -> None:
+        request.waits += 1 if is_blocked else -1
+        self._pool.set_exempt(request, request.is_blocked or request.is_long)
 
-    def _pause(self, task: Task) -> None:
+    def _pause(self, request: SlicedRequest) -> None:
         """Runs at a yield point."""
-        task.is_paused = self._has_paused = True
-        if task.is_preemptible and not self._has_ended:
-            task.wakeups.get()
-        task.is_paused = False
+        request.is_paused = self._has_paused = True
+        if request.is_preemptible and not self._has_ended:
+            request.wakeups.get()
+        request.is_paused = False
 
     def _tick(self) -> None:
         slices = 0
-        while self._has_tasks.wait() and not self._has_ended:
+        while self._has_requests.wait() and not self._has_ended:
             began = monotonic()
             while (left_s := began + SLICE_S - monotonic()) > 0:
                 sleep(QUICK_S if self._quick_ticks else left_s)
                 self._watch_loop()
             slices += 1
             self._pool.supervisor.attempt("time-slices", self._end_slice, began, slices)
-            if not (self._tasks or self._quick_ticks):
-                self._has_tasks.clear()
-                if self._tasks or self._in_loop or self._quick_ticks or self._has_ended:
-                    self._has_tasks.set()
+            if not (self._requests or self._quick_ticks):
+                self._has_requests.clear()
+                if self._requests or self._in_loop or self._quick_ticks or self._has_ended:
+                    self._has_requests.set()
         preempted.pop(self._loop_thread, None)
 
     def _end_slice(self, began: float, number: int) -> None:
@@ -216,33 +216,35 @@ class TimeSlicer:
         self._schedule(is_aging=number % AGING_PERIOD == 0)
 
     def _account(self, since: float) -> None:
-        """Charge the past slice to the tasks that computed, and apply rule 5."""
+        """Charge the past slice to the requests that computed, and apply rule 5."""
         with self._lock:
-            tasks = [task for task in self._tasks.copy().values() if not task.is_blocked]
+            requests = [request for request in self._requests.copy().values() if not request.is_blocked]
             now = monotonic()
-            computing = [task for task in tasks if task.is_preemptible and not task.is_paused]
-            for task in computing:
-                share_s = (now - max(since, task.began_at)) / len(computing)
-                task.used_s, task.total_s, task.ran_at = task.used_s + share_s, task.total_s + share_s, now
-            for task in tasks:
-                task.is_overdue = task.thread in preempted
-                if not task.is_long and (task.is_paused or now - task.began_at > LONG_S):
-                    task.is_long = True
+            computing = [request for request in requests if request.is_preemptible and not request.is_paused]
+            for request in computing:
+                share_s = (now - max(since, request.began_at)) / len(computing)
+                request.used_s += share_s
+                request.total_s += share_s
+                request.ran_at = now
+            for request in requests:
+                request.is_overdue = request.thread in preempted
+                if not request.is_long and (request.is_paused or now - request.began_at > LONG_S):
+                    request.is_long = True
                     with suppress(RuntimeError):  # the system has no thread left, so queued requests wait longer
-                        self._pool.set_exempt(task, True)
+                        self._pool.set_exempt(request, True)
 
     def _schedule(self, is_aging: bool = False) -> None:
-        """Resume the tasks that may run, and ask the others to pause."""
+        """Resume the requests that may run, and ask the others to pause."""
         with self._lock:
-            now, tasks = monotonic(), self._tasks.copy().values()
-            competing = [task for task in tasks if task.is_preemptible and not self._has_ended]
+            now, requests = monotonic(), self._requests.copy().values()
+            competing = [request for request in requests if request.is_preemptible and not self._has_ended]
             waiting = set(competing).difference(competing and choose(competing, is_aging, now - self._resumed_at))
             self._has_paused, self._crowd = bool(waiting), len(competing)
-            for task in tasks:
-                if task not in waiting:
-                    preempted.pop(task.thread, None)
-                    if task.is_paused:
-                        task.is_paused, self._resumed_at = False, now
-                        task.wakeups.put(None)
-                elif not task.is_paused:
-                    preempted[task.thread] = partial(self._pause, task)
+            for request in requests:
+                if request not in waiting:
+                    preempted.pop(request.thread, None)
+                    if request.is_paused:
+                        request.is_paused, self._resumed_at = False, now
+                        request.wakeups.put(None)
+                elif not request.is_paused:
+                    preempted[request.thread] = partial(self._pause, request)

@@ -79,7 +79,7 @@ class AppliedLog(Protocol):
 
 
 @dataclass(slots=True)
-class _Job:
+class _MemberPreparation:
     """One preparation on a member. It starts at the log position `starts_at`, and is useless from `ends_at` on.
 
     `origin` has announced it. On the leader, `relay` passes that on, and `awaits_relay` says that it still waits.
@@ -106,7 +106,7 @@ class BuildService:
 
     def __init__(self, engine: Engine, applied: AppliedLog, node: Callable[[], Any], fallback: PeerService) -> None:
         self._engine, self._applied, self._node, self._fallback = engine, applied, node, fallback
-        self._jobs: dict[bytes, _Job] = {}
+        self._preparations: dict[bytes, _MemberPreparation] = {}
 
     def answer(self, node_id: int, arguments: list[Any]) -> Any:
         """See PeerService. A start or a poll returns whether a preparation is ready, and its rows done and in total."""
@@ -114,14 +114,16 @@ class BuildService:
             case [str(kind), [*table_ids], int(added), int(decoded), int(encoded)] if kind == _ROOM:
                 return self._has_room(table_ids, Demand(added, decoded, encoded))
             case [str(kind), bytes(key), int(position), bytes(plan)] if kind == _START:
-                if key not in self._jobs:
-                    job = self._jobs[key] = _Job(node_id, position, Builds(self._engine.jobs))
-                    job.builds.is_busy = True
-                    self._engine.online_builds[key] = job.builds
+                if key not in self._preparations:
+                    preparation = self._preparations[key] = _MemberPreparation(
+                        node_id, position, Builds(self._engine.jobs)
+                    )
+                    preparation.builds.is_busy = True
+                    self._engine.online_builds[key] = preparation.builds
                     try:
-                        self._engine.supervisor.start("build", self._run, key, job, plan)
+                        self._engine.supervisor.start("build", self._run, key, preparation, plan)
                     except RuntimeError:  # The entry builds what was not prepared.
-                        self._end(key, job)
+                        self._end(key, preparation)
                 return self._state(key)
             case [str(kind), bytes(key), int(start)] if kind == _FETCH:
                 builds = self._engine.online_builds.get(key)
@@ -129,7 +131,7 @@ class BuildService:
             case [str(kind), bytes(key)] if kind == _POLL:
                 return self._state(key)
             case [str(kind), bytes(key), int(position)] if kind == _END:
-                if (ending := self._jobs.get(key)) is not None:
+                if (ending := self._preparations.get(key)) is not None:
                     ending.ends_at = position
                 return None
         return self._fallback.answer(node_id, arguments)
@@ -159,93 +161,104 @@ class BuildService:
         return engine.placement.fits_entry(demand) and not engine.placement.wants_any_on_disk(tables, demand.added)
 
     def _state(self, key: bytes) -> list[object] | None:
-        job = self._jobs.get(key)
-        if job is None:
+        preparation = self._preparations.get(key)
+        if preparation is None:
             return None
-        job.polled = monotonic()
-        builds = job.builds
-        return [not (builds.is_busy or builds.is_behind or job.awaits_relay), *(builds.job.progress or ("", 0, 0))[1:]]
+        preparation.polled = monotonic()
+        builds = preparation.builds
+        return [
+            not (builds.is_busy or builds.is_behind or preparation.awaits_relay),
+            *(builds.job.progress or ("", 0, 0))[1:],
+        ]
 
     def peer_lost(self, node_id: int) -> None:
         """Stop the node's unfinished preparations. The entry of a finished one may be on its way."""
-        for job in list(self._jobs.values()):
-            if job.origin == node_id and job.builds.is_busy and not job.builds.is_awaited:
-                job.ends_at = 0
-                job.builds.close()
+        for preparation in list(self._preparations.values()):
+            if preparation.origin == node_id and preparation.builds.is_busy and not preparation.builds.is_awaited:
+                preparation.ends_at = 0
+                preparation.builds.close()
         self._fallback.peer_lost(node_id)
 
     def close(self) -> None:
         """Stop all preparations."""
-        for job in list(self._jobs.values()):
-            job.builds.close()
+        for preparation in list(self._preparations.values()):
+            preparation.builds.close()
 
-    def _run(self, key: bytes, job: _Job, plan: bytes) -> None:
+    def _run(self, key: bytes, preparation: _MemberPreparation, plan: bytes) -> None:
         engine = self._engine
 
         def check_wanted() -> None:
-            if monotonic() > job.polled + KEPT_S and not job.builds.is_awaited:
-                job.ends_at = 0
-            if (job.ends_at is not None and self._applied.position >= job.ends_at) or job.builds.is_closed:
+            if monotonic() > preparation.polled + KEPT_S and not preparation.builds.is_awaited:
+                preparation.ends_at = 0
+            if (
+                preparation.ends_at is not None and self._applied.position >= preparation.ends_at
+            ) or preparation.builds.is_closed:
                 raise AbandonedError
-            if job.relay is not None:
-                job.relay.keep_alive()
+            if preparation.relay is not None:
+                preparation.relay.keep_alive()
 
         try:
-            while self._applied.position < job.starts_at and not job.builds.is_awaited:
+            while self._applied.position < preparation.starts_at and not preparation.builds.is_awaited:
                 check_wanted()
                 sleep(POLL_S)
-            plan = plan or self._fetch(key, job, check_wanted)
-            self._relay(key, job, plan)
-            builder = OnlineBuilder(job.builds, engine.commit_lock, check_wanted)
+            plan = plan or self._fetch(key, preparation, check_wanted)
+            self._relay(key, preparation, plan)
+            builder = OnlineBuilder(preparation.builds, engine.commit_lock, check_wanted)
             self._applied.prepare_bulk(plan, builder)
-            sites_s = 2 * job.builds.elapsed_s
+            sites_s = 2 * preparation.builds.elapsed_s
             while True:
                 builder.catch_up()
-                job.awaits_relay = job.relay is not None and bool(job.relay.awaited(sites_s))
-                job.builds.is_busy = False
+                preparation.awaits_relay = preparation.relay is not None and bool(preparation.relay.awaited(sites_s))
+                preparation.builds.is_busy = False
                 sleep(POLL_S)
                 check_wanted()
         except AbandonedError:
             pass
         except FAILURES as error:
-            log.debug("a build for node %d failed: %s", job.origin, type(error).__name__)
+            log.debug("a build for node %d failed: %s", preparation.origin, type(error).__name__)
         finally:
-            self._end(key, job)
+            self._end(key, preparation)
 
-    def _fetch(self, key: bytes, job: _Job, check_wanted: Callable[[], None]) -> bytes:
+    def _fetch(self, key: bytes, preparation: _MemberPreparation, check_wanted: Callable[[], None]) -> bytes:
         """Return the plan. Raises AbandonedError, also if the entry would have to wait for the origin."""
-        job.builds.job.report("receiving the plan", 0, 1)
+        preparation.builds.job.report("receiving the plan", 0, 1)
         plan = bytearray()
         while True:
-            request = self._node().send_to_peer(job.origin, [_FETCH, key, len(plan)])
+            request = self._node().send_to_peer(preparation.origin, [_FETCH, key, len(plan)])
             end = monotonic() + KEPT_S
             while not request.wait(POLL_S):
                 check_wanted()
-                if job.builds.is_awaited or monotonic() > end:
+                if preparation.builds.is_awaited or monotonic() > end:
                     raise AbandonedError
-            if job.builds.is_awaited or not isinstance(request.result, bytes):
+            if preparation.builds.is_awaited or not isinstance(request.result, bytes):
                 raise AbandonedError
             plan += request.result
             if len(request.result) < SLICE_BYTES:
                 return bytes(plan)
 
-    def _relay(self, key: bytes, job: _Job, plan: bytes) -> None:
+    def _relay(self, key: bytes, preparation: _MemberPreparation, plan: bytes) -> None:
         node = self._node()
         status = node.status()
-        if status.leader == status.node_id and job.origin in status.learners and node.feature_level >= RELAYED_BUILDS:
-            job.builds.plan = plan
-            job.relay = Announcement(node, key, job.starts_at, plan, status.learners - {job.origin})
-            job.relay.poll()
+        if (
+            status.leader == status.node_id
+            and preparation.origin in status.learners
+            and node.feature_level >= RELAYED_BUILDS
+        ):
+            preparation.builds.plan = plan
+            preparation.relay = Announcement(
+                node, key, preparation.starts_at, plan, status.learners - {preparation.origin}
+            )
+            preparation.relay.poll()
 
-    def _end(self, key: bytes, job: _Job) -> None:
+    def _end(self, key: bytes, preparation: _MemberPreparation) -> None:
         self._engine.online_builds.pop(key, None)
         try:
-            if job.relay is not None and job.ends_at is not None:
-                job.relay.end(job.ends_at)
-            job.builds.close()
+            if preparation.relay is not None and preparation.ends_at is not None:
+                preparation.relay.end(preparation.ends_at)
+            preparation.builds.close()
         finally:
-            del self._jobs[key]
-            job.builds.is_busy = False  # The entry may be waiting for this.
+            del self._preparations[key]
+            preparation.builds.is_busy = False  # The entry may be waiting for this.
 
 
 @dataclass(slots=True)

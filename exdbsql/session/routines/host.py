@@ -11,7 +11,7 @@ from exdbsql.commands.cursor_keys import KeyedQuery
 from exdbsql.commands.declared_cursors import current_key, run_cursor
 from exdbsql.commands.open_cursor import OpenCursor
 from exdbsql.commands.planning.statement_cache import read_refused
-from exdbsql.commands.result_rows import OnDemand, ResultRows
+from exdbsql.commands.result_rows import QueryPages, ResultRows
 from exdbsql.commands.syntax.control import CreateTableAs, Modes, parse_control
 from exdbsql.commands.syntax.cursor_syntax import ALL, Close, Fetch, turned
 from exdbsql.common.result import Answer
@@ -386,7 +386,7 @@ class SessionHost:
             )
         while name is None or name in self._block.cursors:
             name = f"<unnamed portal {next(self._portals)}>"
-        more = None if query is None else OnDemand(query, self.session.pipeline.streams.fetch)
+        more = None if query is None else QueryPages(query, self.session.pipeline.streams.fetch)
         self._block.cursors[name] = OpenCursor(
             statement.sql,
             statement.shape,

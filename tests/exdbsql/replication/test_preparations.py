@@ -134,7 +134,7 @@ def rows_of(con):
 
 def nothing_is_left(con):
     engine, replication = con.session.engine, con.session.coordination.database.replication
-    kept = replication is not None and (replication._builds._jobs or len(replication.log._parts))
+    kept = replication is not None and (replication._builds._preparations or len(replication.log._parts))
     return not (kept or engine.online_builds or engine.tables["large"]._journals)
 
 

@@ -477,7 +477,7 @@ def test_an_entry_waits_for_a_late_preparation_outside_the_commit_lock(made, mon
         is_free.set()
     assert count(made) == ROWS
     assert threads == {"exdbsql-build"}
-    eventually(lambda: not made.databases[1].replication._builds._jobs)
+    eventually(lambda: not made.databases[1].replication._builds._preparations)
 
 
 def test_a_closing_node_begins_no_preparation(database, monkeypatch):

@@ -352,8 +352,8 @@ def test_the_leader_ends_the_relayed_preparations_of_a_failed_commit(linked, mon
             eventually(lambda: all(member.request.done for member in announcement._members.values()))
             announcement._members.clear()
             for voter in 0, 1:
-                for job in list(linked.databases[voter].replication._builds._jobs.values()):
-                    job.polled = -NEVER
+                for preparation in list(linked.databases[voter].replication._builds._preparations.values()):
+                    preparation.polled = -NEVER
         raise ClusterError("given up")
 
     monkeypatch.setattr(peer_builds, "KEPT_S", 10 * DEADLINE_S)

@@ -12,7 +12,7 @@ import exdbsql
 from exdbsql.schema.threads import time_slices
 from exdbsql.schema.threads.cancellation import BUSY, Cancellation
 from exdbsql.schema.threads.preemption import blocking, preempted
-from exdbsql.schema.threads.time_slices import YIELD_TIMEOUT_S, Task, choose
+from exdbsql.schema.threads.time_slices import YIELD_TIMEOUT_S, SlicedRequest, choose
 from exdbsql.server.service import RESERVED_CONNECTIONS
 from waiting import DEADLINE_S, eventually
 
@@ -79,11 +79,13 @@ def test_a_new_session_stops_statements_while_all_workers_are_busy(service, data
 def test_paused_statements_time_out_and_others_finish(service):
     finite = "SELECT count(*) FROM generate_series(1, 500) a, generate_series(1, 500) b WHERE a + b <= 501"
     with running(service, [JOIN] * 8), connect(service, "native") as other:
-        eventually(lambda: sum(task.is_paused for task in list(service.pools.time_slices._tasks.values())) >= 5)
+        eventually(
+            lambda: sum(request.is_paused for request in list(service.pools.time_slices._requests.values())) >= 5
+        )
         assert other.execute(finite).fetchone() == (125_250,)
         other.execute("SET statement_timeout = 100")
         assert sqlstate_of(other, JOIN) == "57014"
-    assert not service.pools.time_slices._tasks
+    assert not service.pools.time_slices._requests
     assert not service.pools.statements._exempt
 
 
@@ -102,11 +104,11 @@ def test_work_without_a_yield_point_does_not_keep_its_worker(service, database, 
 def test_pg_cancel_backend_reaches_a_request_that_is_not_yet_cancellable(service, monkeypatch):
     run, has_begun, is_cancelled = service.pools.time_slices.run, threading.Event(), threading.Event()
 
-    def run_late(task, work):
+    def run_late(request, work):
         if not has_begun.is_set():
             has_begun.set()
             assert is_cancelled.wait(DEADLINE_S)
-        return run(task, work)
+        return run(request, work)
 
     monkeypatch.setattr(service.pools.time_slices, "run", run_late)
     with running(service, [JOIN]) as clients:
@@ -147,17 +149,17 @@ def test_statements_have_yield_points(database, monkeypatch, sql):
 def test_sending_a_result_can_pause_and_counts_as_one_statement(service, monkeypatch, sql):
     run, seen = service.pools.time_slices.run, []
 
-    def run_preempted(task, work):
+    def run_preempted(request, work):
         def preempt_and_work():
             if was_sending:
-                observe = lambda: seen.append((task.running.thread, task.is_preemptible, task.used_s >= 1000))
+                observe = lambda: seen.append((request.running.thread, request.is_preemptible, request.used_s >= 1000))
                 with service.pools.time_slices._lock:  # the timer would withdraw the request to pause
-                    preempted[task.thread] = observe
+                    preempted[request.thread] = observe
                     client_session.streams.check_sending()
             return work()
 
-        was_sending, task.used_s = task.is_sending(), 1000
-        return run(task, preempt_and_work)
+        was_sending, request.used_s = request.is_sending(), 1000
+        return run(request, preempt_and_work)
 
     with connect(service, "postgresql") as client:
         (client_session,) = [link._handler.session for link in list(service.links)]
@@ -167,31 +169,31 @@ def test_sending_a_result_can_pause_and_counts_as_one_statement(service, monkeyp
     assert seen[0] == (0, True, True)
 
 
-def tasks(*fields):
-    """Paused tasks. The first has the newest connection."""
+def requests(*fields):
+    """Paused requests. The first has the newest connection."""
     return [
-        Task(Cancellation(), -number, is_paused=True, used_s=used, total_s=total, ran_at=at)
+        SlicedRequest(Cancellation(), -number, is_paused=True, used_s=used, total_s=total, ran_at=at)
         for number, (used, total, at) in enumerate(fields)
     ]
 
 
 def test_the_shortest_statement_and_the_lightest_connection_go_first():
-    oldest, _, short, new = every = tasks((9, 9, 1), (5, 5, 2), (0.001, 20, 3), (0.2, 0.2, 4))
+    oldest, _, short, new = every = requests((9, 9, 1), (5, 5, 2), (0.001, 20, 3), (0.2, 0.2, 4))
     assert choose(every, False, 0) == [short, new]
     assert choose(every, True, 0) == [short, new, oldest]
 
 
 def test_the_newest_connection_overtakes_a_burst_until_it_has_computed_for_long():
-    newest, unstarted, _ = every = tasks((0.1, 0.1, 0), (0, 0, 0), (0, 0, 0))
+    newest, unstarted, _ = every = requests((0.1, 0.1, 0), (0, 0, 0), (0, 0, 0))
     assert set(choose(every, False, 0)) == {newest, unstarted}
     newest.total_s = time_slices.NEW_S
     assert set(choose(every, False, 0)) == {unstarted}
 
 
 def test_statements_that_have_not_paused_delay_the_next_one_for_a_limited_time():
-    *overdue, new = every = tasks((2, 2, 1), (2, 2, 1), (0, 0, 0))
-    for task in overdue:
-        task.is_paused, task.is_overdue = False, True
+    *overdue, new = every = requests((2, 2, 1), (2, 2, 1), (0, 0, 0))
+    for request in overdue:
+        request.is_paused, request.is_overdue = False, True
     assert not choose(every, False, YIELD_TIMEOUT_S)
     assert set(choose(every, False, 2 * YIELD_TIMEOUT_S)) == {new}
 
@@ -201,12 +203,12 @@ def test_statements_that_have_not_paused_delay_the_next_one_for_a_limited_time()
     [(7, False, False, True), (BUSY, False, False, False), (7, True, False, False), (7, False, True, False)],
 )
 def test_commits_waits_and_cancelled_statements_are_not_paused(thread, is_cancelled, is_blocked, expected):
-    task = Task(Cancellation(), waits=int(is_blocked))
-    task.running.thread, task.running.started = thread, 1.0
+    request = SlicedRequest(Cancellation(), waits=int(is_blocked))
+    request.running.thread, request.running.started = thread, 1.0
     if is_cancelled:
-        task.running.cancel()
-    assert task.is_preemptible == expected
-    task.running.started = 0.0
+        request.running.cancel()
+    assert request.is_preemptible == expected
+    request.running.started = 0.0
 
 
 @pytest.mark.parametrize("protocol", ["postgresql", "native"])
@@ -224,13 +226,13 @@ def test_only_superusers_get_the_reserved_connections(service, protocol):
 
 
 def test_a_wait_outlasts_one_within_it():
-    task = Task(Cancellation())
+    request = SlicedRequest(Cancellation())
 
     def work():
         with blocking():
             with blocking():
                 pass
-            is_blocked = task.is_blocked
-        return is_blocked, task.is_blocked
+            is_blocked = request.is_blocked
+        return is_blocked, request.is_blocked
 
-    assert time_slices.TimeSlicer(Mock(), Exception).run(task, work) == (True, False)
+    assert time_slices.TimeSlicer(Mock(), Exception).run(request, work) == (True, False)
