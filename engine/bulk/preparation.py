@@ -1,13 +1,13 @@
 """Builds the tables, indexes and staged batches of a commit ahead, outside the commit lock (R15)."""
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import suppress
+from time import monotonic
 from typing import Final
 
 from exdbsql.engine.builds.builder import OnlineBuilder
-from exdbsql.engine.bulk.exchange_waits import ExchangeWait
 from exdbsql.engine.bulk.prevalidation import Known, prevalidate, rules_of
-from exdbsql.engine.ddl.definitions import SchemaChange
+from exdbsql.engine.ddl.definitions import SchemaChange, affected_tables, installer_of
 from exdbsql.engine.ddl.online_builds import add_created_tables, alter_tables, finish_conversion
 from exdbsql.engine.ddl.reference_checks import hidden_removals
 from exdbsql.engine.ddl.resolution import resolve
@@ -27,12 +27,17 @@ from exdbsql.engine.txn.large.spilling import must_move
 from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.waivers import waivers_of
+from exdbsql.schema.distribution.shipment import Progress
 from exdbsql.schema.errors import ConflictError
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.objects.system_tables import EVENT_TABLES
 from exdbsql.schema.threads.decimal_context import in_own_context
 
 _MOST_PREPARATIONS: Final = 3
 _MOST_LINKINGS: Final = 8
+
+EXCHANGE_IDLE_S: Final = 5.0
+LONGEST_WAIT_S: Final = 60.0
 
 
 @in_own_context
@@ -73,7 +78,7 @@ class _Preparation:
         self._attempts = _MOST_PREPARATIONS
         self._is_still_valid: Callable[[], bool] = lambda: True
         self._staged_for: object = None
-        self._wait: ExchangeWait | None = None
+        self._wait: _ExchangeWait | None = None
 
     def _build_tables(self, builder: OnlineBuilder) -> tuple[SchemaChange, Known]:
         """Return the tables after the commit's DDL. A later call finds the builds of an earlier one."""
@@ -88,7 +93,7 @@ class _Preparation:
         if self._resolved is not None:
             alter_tables(database, tables, self._resolved, self._written, builder, transaction is not None)
             if database.in_cluster and self._wait is None:
-                self._wait = ExchangeWait(database, tables.made, tables.touched)
+                self._wait = _ExchangeWait(database, tables.made, tables.touched)
                 builder.awaited_work = self._wait.poll
         reindexed = [one for one, made in tables.indexes.items() if {*made.values()} - {*one.indexes.values()}]
         return tables, known._replace(reindexed=reindexed)
@@ -210,3 +215,43 @@ def move_tables(database: EngineState, written: Mapping[int, object]) -> None:
         store = database.tables_by_id.get(table_id)
         if type(writes) is SpilledWrites and store is not None and store.count() and must_move(database, store, writes):
             database.placement.move_to_disk(store)
+
+
+class _ExchangeWait:
+    """Lets DDL wait on one node for the large exchanges of its tables, before its entry is proposed.
+
+    The entry would convert or install their remaining rows in one step. No outcome depends on the wait, so it has
+    limits:
+
+    1. An exchange that makes no progress for `EXCHANGE_IDLE_S` is not awaited. Its outcome may depend on a sick node.
+    2. Exchanges do not queue behind the DDL, because one that needs several nodes could deadlock with it. Instead, the DDL
+       ignores those that begin after it has waited for `LONGEST_WAIT_S`.
+    3. The origin waits for a member only as it does for builds: not for a sick node, and only briefly for a site.
+
+    The DDL changes the tables `touched`, and leads to the dictionary `made`.
+    """
+
+    def __init__(self, database: EngineState, made: Dictionary, touched: Collection[int]) -> None:
+        self._database, self._made, self._touched = database, made, touched
+        self._seen: dict[str, tuple[Progress, float]] = {}
+        """By operation, its latest progress and when that was first seen."""
+        self._waited_s = 0.0
+        self._waits_since: float | None = None
+
+    def poll(self) -> tuple[str, int, int] | None:
+        """Return the progress of the wait, or None if nothing is awaited now. The caller holds no lock."""
+        database, now = self._database, monotonic()
+        installer = installer_of(database)
+        assert installer is not None
+        with database.commit_lock:
+            running = installer.long_work_on(affected_tables(database, self._made, self._touched))
+        if self._waits_since is not None:
+            self._waited_s += now - self._waits_since
+        self._seen = {
+            name: seen if seen and seen[0] == progress else (progress, now)
+            for name, progress in running.items()
+            if (seen := self._seen.get(name)) or self._waited_s < LONGEST_WAIT_S
+        }
+        awaited = next((progress for progress, since in self._seen.values() if now < since + EXCHANGE_IDLE_S), None)
+        self._waits_since = None if awaited is None else now
+        return None if awaited is None else ("waiting for an exchange", awaited.done, awaited.total)

@@ -8,7 +8,7 @@ import pytest
 
 import exdbsql as exdb
 from exdbsql.engine.builds.builder import Builder
-from exdbsql.engine.bulk import exchange_waits
+from exdbsql.engine.bulk import preparation
 from exdbsql.engine.distributed import pieces
 from exdbsql.engine.distributed.exchange import Exchange
 from exdbsql.engine.distributed.installation import Installation
@@ -28,7 +28,7 @@ def pair(tmp_path, monkeypatch, request):
     """Node 1 has rows for node 0, which is the leader."""
     monkeypatch.setattr(pieces, "PIECE_ROWS", 10)
     monkeypatch.setattr("exdbsql.engine.mvcc.staged_batch._JOURNALED_BYTES", 0)
-    monkeypatch.setattr(exchange_waits, "IDLE_S", DEADLINE_S)
+    monkeypatch.setattr(preparation, "EXCHANGE_IDLE_S", DEADLINE_S)
     place = getattr(request, "param", "disk")
     with real_nodes.nodes(tmp_path, (2, 1), is_disk=True) as nodes:
         run(
@@ -118,9 +118,9 @@ def test_the_wait_can_be_cancelled(pair, monkeypatch):
     assert pair.connect(0).execute("SELECT count(*) FROM d").fetchall() == [(ROWS + 1,)]
 
 
-@pytest.mark.parametrize("limit", ["IDLE_S", "LONGEST_WAIT_S"])
+@pytest.mark.parametrize("limit", ["EXCHANGE_IDLE_S", "LONGEST_WAIT_S"])
 def test_the_wait_has_limits(pair, monkeypatch, long_steps, limit):
-    monkeypatch.setattr(exchange_waits, limit, 0)
+    monkeypatch.setattr(preparation, limit, 0)
     with held_scatter(pair, monkeypatch, "finish"):
         run(pair.connect(1), f"SET synchronous_commit = 'all'; {RELABEL}")
     assert long_steps == ["move"]
