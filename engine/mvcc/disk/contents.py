@@ -20,10 +20,9 @@ from exdbsql.engine.mvcc.base.advisory_work import size_estimator
 from exdbsql.engine.mvcc.base.projection import Projection
 from exdbsql.engine.mvcc.base.row_sizes import row_size_function
 from exdbsql.engine.mvcc.base.versions import Key, Row, row_before
-from exdbsql.engine.mvcc.disk.changed_keys import BulkKeys, ChangedKeys
 from exdbsql.engine.mvcc.disk.column_cache import ENTRIES
 from exdbsql.engine.mvcc.disk.entry_values import EntryValues
-from exdbsql.engine.mvcc.disk.generations import Generation
+from exdbsql.engine.mvcc.disk.generations import BulkKeys, ChangedKeys, Generation
 from exdbsql.engine.mvcc.disk.old_versions import OldVersions
 from exdbsql.engine.mvcc.disk.row_cache import CachedRows
 from exdbsql.engine.mvcc.encoding.entry_keys import encode_parts, entry_keys

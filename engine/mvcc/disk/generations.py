@@ -7,21 +7,75 @@ A generation that no snapshot reads is dropped, and the newest one is pruned for
 removed versions are first added to `Contents.changes`. A reader takes these steps in reverse order.
 """
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
 from itertools import chain
 from typing import TYPE_CHECKING, NamedTuple
 
 from exdbsql.engine.disk.errors import DiskError
+from exdbsql.engine.disk.key_space import KeySpace
 from exdbsql.engine.mvcc.base.snapshots import Readers
 from exdbsql.engine.mvcc.base.versions import Key, Row
-from exdbsql.engine.mvcc.disk.changed_keys import BulkKeys, ChangedKeys
 from exdbsql.engine.mvcc.disk.pinned_rows import PinnedRows
 from exdbsql.engine.mvcc.tables.storage import LISTED_KEYS, NEWEST
-from exdbsql.schema.types.codec import is_identical
+from exdbsql.schema.types.codec import is_identical, pack, unpack_tuples
 
 if TYPE_CHECKING:
     from exdbsql.engine.mvcc.disk.contents import Contents
+
+
+class ChangedKeys:
+    """The version of each key's last change.
+
+    The record is on disk, so conflicts are still found after the old rows have left memory.
+
+    Attributes:
+        begin: that of the generation which was the oldest when the record was made.
+        latest: the highest recorded version.
+        size: the number of keys.
+    """
+
+    def __init__(self, space: KeySpace, encode: Callable[[Key], bytes], begin: int) -> None:
+        self._space, self._encode, self.begin = space, encode, begin
+        self.latest = self.size = 0
+
+    def add(self, versions: Mapping[Key, int]) -> None:
+        """Record changes. An earlier one does not replace a later one."""
+        stored_keys = list(map(self._encode, versions))
+        known = self._space.get_many(stored_keys)
+        self.latest, self.size = max(self.latest, *versions.values()), self.size + known.count(None)
+        self._space.write(
+            (stored_key, pack(change))
+            for stored_key, change, data in zip(stored_keys, versions.items(), known, strict=True)
+            if data is None or unpack_tuples(data)[1] < change[1]
+        )
+
+    def has_changed(self, key: Key, snapshot: int) -> bool:
+        """Whether a key has changed after a snapshot."""
+        data = self._space.get(self._encode(key))
+        return data is not None and unpack_tuples(data)[1] > snapshot
+
+    def keys_since(self, snapshot: int) -> Iterator[Key]:
+        """Yield the keys that have changed after a snapshot."""
+        for _, datas in self._space.batches():
+            yield from (key for key, version in map(unpack_tuples, datas) if version > snapshot)
+
+
+class BulkKeys(NamedTuple):
+    """The keys that one large commit has written. It reads like `ChangedKeys`."""
+
+    latest: int
+    keys: Collection[Key]
+
+    @property
+    def size(self) -> int:
+        return len(self.keys)
+
+    def has_changed(self, key: Key, snapshot: int) -> bool:
+        return self.latest > snapshot and key in self.keys
+
+    def keys_since(self, snapshot: int) -> Iterator[Key]:
+        return iter(self.keys if self.latest > snapshot else ())
 
 
 class Generation(NamedTuple):

@@ -1,22 +1,38 @@
-"""Lookups and ordered scans in the indexes of a table on disk, merged with the reader's own writes."""
+"""Lookups, ordered scans and searches in the indexes of a table on disk.
 
-from collections.abc import Callable, Collection, Iterator
+They are merged with the reader's own writes. The short reads (:mod:`.tables.shortcuts`) instead decline if the reader
+has written to the table.
+"""
+
+from collections.abc import Callable, Collection, Iterator, Sequence
 from heapq import merge
 from itertools import chain, compress, islice
 from operator import attrgetter, itemgetter
 from typing import Any, Final
 
+from exdbsql.engine.disk.key_space import KeySpace
+from exdbsql.engine.disk.range_cache import is_last
 from exdbsql.engine.mvcc.base.batches import FIRST_BATCH
+from exdbsql.engine.mvcc.base.keys import TOP
 from exdbsql.engine.mvcc.base.sorted_set import Bound, Resumption
-from exdbsql.engine.mvcc.base.versions import Key
-from exdbsql.engine.mvcc.disk.ranges import Stretch, beyond, stretches
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.disk.contents import Contents
+from exdbsql.engine.mvcc.disk.ranges import Stretch, beyond, read_stretch, stretches
 from exdbsql.engine.mvcc.disk.rows import DiskRows
+from exdbsql.engine.mvcc.encoding.conflicts import find_overlapping
 from exdbsql.engine.mvcc.encoding.entry_keys import END, NULL_HIGH, encode_bounds, encode_value, find_values
 from exdbsql.engine.mvcc.encoding.layouts import Columns
+from exdbsql.engine.mvcc.encoding.term_search import find
 from exdbsql.engine.mvcc.indexing.entries import keys_of_bucket
-from exdbsql.engine.mvcc.tables.index import OUTSIDE, Index
+from exdbsql.engine.mvcc.indexing.term_search import Matches
+from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
+from exdbsql.engine.mvcc.tables.index import ALL_GROUPS, OUTSIDE, Index
+from exdbsql.engine.mvcc.tables.inverted_scan import Branch, overlap_probe, own_candidates
 from exdbsql.engine.mvcc.tables.overlay import Overlay
+from exdbsql.engine.mvcc.tables.shortcuts import SHORT_RANGE
 from exdbsql.engine.mvcc.tables.storage import NEWEST, View
+from exdbsql.schema.threads.preemption import give_way, yielding
 
 _Found = tuple[bytes, Key, Any]
 """A position in an index, a key and its row."""
@@ -28,6 +44,12 @@ _position: Final = itemgetter(0)
 _item: Final = itemgetter(1, 2)
 _row: Final = itemgetter(2)
 _rows: Final[Callable[[Stretch], list[Any]]] = attrgetter("rows")
+
+_MOST_COUNTED: Final = 4096
+"""A short read cannot be cancelled."""
+
+_MOST_FOUND_KEYS: Final = 100_000
+"""The result is a list, so a search for more rows scans the table."""
 
 
 def bounds_of(index: Index, value: Any) -> tuple[bytes, bytes]:
@@ -214,3 +236,110 @@ def _unwritten(
                 skips.clear()
             skips[origin] = (bounds[0], rest) if reverse else (rest, bounds[1])
         yield Stretch([*compress(entries, kept)], [*compress(keys, kept)], [*compress(rows, kept)], rest)
+
+
+def read_short(
+    store: DiskRows,
+    index: Index,
+    prefix: Any,
+    near: Bound,
+    far: Bound,
+    reverse: bool,
+    limit: int,
+    snapshot: int,
+    own: Any,
+) -> list[Row] | None:
+    """See `Shortcuts.read_short`."""
+    if store.table in own:
+        return None
+    bounds = _range_bounds(index, prefix, far, near) if reverse else _range_bounds(index, prefix, near, far)
+    return _first_rows(store, index, bounds, reverse, limit, snapshot)
+
+
+def read_group(
+    store: DiskRows, index: Index, values: Row, reverse: bool, limit: int | None, snapshot: int, own: Any
+) -> list[Row] | None:
+    """See `Shortcuts.read_group`."""
+    size = FIRST_BATCH if limit is None else limit
+    if store.table in own or size > SHORT_RANGE:
+        return None
+    found = _first_rows(store, index, bounds_of(index, values), reverse, size, snapshot)
+    return found if limit or found is None or len(found) < size else None
+
+
+def seek_short(store: DiskRows, index: Index, value: Any, limit: int, snapshot: int, own: Any) -> list[Row] | None:
+    """See `Shortcuts.seek_short`."""
+    return None if store.table in own else _first_rows(store, index, bounds_of(index, value), False, limit, snapshot)
+
+
+def count_short(
+    store: DiskRows, index: Index, prefix: Any, start: Bound, stop: Bound, snapshot: int, own: Any
+) -> int | None:
+    """See `Shortcuts.count_short`."""
+    contents = store._contents
+    if store.table in own or store.table.changed_at > snapshot or contents.versions.latest > snapshot:
+        return None
+    batch = contents.space_of(index).read_cached(*_range_bounds(index, prefix, start, stop), False, _MOST_COUNTED)
+    return len(batch[0]) if is_last(batch, _MOST_COUNTED) and store.table.changed_at <= snapshot else None
+
+
+def _first_rows(
+    store: DiskRows, index: Index, bounds: tuple[bytes, bytes], reverse: bool, limit: int, snapshot: int
+) -> list[Row] | None:
+    contents = store._contents
+    if store.table.changed_at > snapshot or limit < 1:
+        return None
+    _, _, rows, rest = read_stretch(contents, index, snapshot, bounds, limit, reverse)
+    return rows if (rest is None or len(rows) == limit) and store.table.changed_at <= snapshot else None
+
+
+def _range_bounds(index: Index, prefix: Any, start: Bound, stop: Bound) -> tuple[bytes, bytes]:
+    if prefix is not ALL_GROUPS:
+        head, is_scalar = (prefix,) if index.split == 1 else prefix, index.split == index.width - 1
+        start = (head + (start[:1] if is_scalar else start[0]), start[1]) if start else (head, False)
+        stop = (head + (stop[:1] if is_scalar else stop[0]), stop[1]) if stop else ((*head, TOP), False)
+    return encode_bounds(index, start, stop)
+
+
+def search(
+    store: DiskRows, branches: Sequence[Branch], snapshot: int, overlay: Overlay | None, most: int
+) -> list[Key] | None:
+    """See `Storage.search`. It reads the newest entries first, and then the keys that have changed since the snapshot."""
+    contents = store._contents.at(snapshot)
+    keys: dict[Key, object] = {}
+    is_exact = len(branches) == 1 and overlay is None
+    for branch in branches:
+        index, room = branch[0], max(0, min(most, _MOST_FOUND_KEYS - len(keys)))
+        if (found := _search_branch(contents.space_of(index), branch, room)) is None:
+            return None
+        is_exact = is_exact and type(found) is Matches
+        keys.update(dict.fromkeys(_keys_of(contents, found)))
+        if overlay is not None and type(writes := overlay.writes) is SpilledWrites:
+            if (own := _search_branch(writes.entries(index).space, branch, room)) is None:
+                return None
+            keys.update(dict.fromkeys(writes.item(stored_key)[0] for stored_key in yielding(own)))
+        elif overlay is not None:
+            keys.update(dict.fromkeys(own_candidates(overlay, *branch)))
+    if contents.versions.latest > snapshot:
+        return list(keys | contents.versions.former_rows(snapshot))
+    return Matches(keys) if is_exact else list(keys)
+
+
+def _search_branch(space: KeySpace, branch: Branch, most: int) -> list[bytes] | None:
+    index, conditions = branch
+    if not isinstance(index, ExclusionIndex):
+        return find(space, conditions, most)
+    probe = overlap_probe(index, conditions)
+    return probe and find_overlapping(space, *probe, most)
+
+
+def _keys_of(contents: Contents, stored_keys: list[bytes]) -> list[Key]:
+    """A key comes from its row. Few rows go through the cache, because the caller reads them next."""
+    step, keys = contents.batch_rows, []
+    if len(stored_keys) <= step // 2:
+        return [key for key, _ in filter(None, contents.items(stored_keys))]
+    for at in range(0, len(stored_keys), step):
+        give_way()
+        datas = contents.rows.get_many(stored_keys[at : at + step])
+        keys += contents.layouts.decode_many(list(filter(None, datas)), frozenset())[0]
+    return keys

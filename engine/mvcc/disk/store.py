@@ -11,11 +11,10 @@ from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.builds.build import Build, Source
 from exdbsql.engine.mvcc.builds.journal import Journal
 from exdbsql.engine.mvcc.builds.table_build import Conversion
-from exdbsql.engine.mvcc.disk import estimates, generations, index_reads, inverted_scan, short_reads, successors
+from exdbsql.engine.mvcc.disk import estimates, generations, index_reads, successors
 from exdbsql.engine.mvcc.disk.builds import DiskIndexBuild, DiskTableBuild
-from exdbsql.engine.mvcc.disk.changed_keys import BulkKeys
 from exdbsql.engine.mvcc.disk.contents import Contents
-from exdbsql.engine.mvcc.disk.generations import Generation
+from exdbsql.engine.mvcc.disk.generations import BulkKeys, Generation
 from exdbsql.engine.mvcc.disk.ranges import stretches
 from exdbsql.engine.mvcc.disk.rows import DiskRows
 from exdbsql.engine.mvcc.encoding.conflicts import among, candidates
@@ -43,16 +42,16 @@ class DiskStore(DiskRows):
     seek = index_reads.seek
     read_range = index_reads.read_range
     read_columns = index_reads.read_columns
-    search = inverted_scan.search
+    search = index_reads.search
     estimate_value = estimates.estimate_value
     estimate_range = estimates.estimate_range
     distinct = estimates.distinct
     sample = estimates.sample
     stored_bytes = estimates.stored_bytes
-    read_short = short_reads.read_short
-    read_group = short_reads.read_group
-    seek_short = short_reads.seek_short
-    count_short = short_reads.count_short
+    read_short = index_reads.read_short
+    read_group = index_reads.read_group
+    seek_short = index_reads.seek_short
+    count_short = index_reads.count_short
 
     def scan(
         self, snapshot: int, select: Select, with_keys: bool, key_of: Callable[[Any], Key], columns: Columns = None

@@ -7,7 +7,7 @@ import pytest
 
 import exdbsql
 from exdbsql.engine.disk.key_space import KeySpace
-from exdbsql.engine.mvcc.disk import column_reads, contents, ranges, row_cache
+from exdbsql.engine.mvcc.disk import contents, ranges, row_cache
 from exdbsql.engine.mvcc.disk.column_cache import ENTRIES, ColumnCache
 
 PLACES = "memory", "disk"
@@ -55,7 +55,7 @@ CHANGES = [
 def connect(monkeypatch, tmp_path):
     monkeypatch.setattr(ranges, "_LONG_READ", 13)
     monkeypatch.setattr(contents, "BATCH_KEYS", 30)
-    monkeypatch.setattr(column_reads, "_FEWEST_ENTRIES", 3)
+    monkeypatch.setattr(ranges, "_FEWEST_ENTRIES", 3)
     with ExitStack() as stack:
         yield lambda: stack.enter_context(closing(exdbsql.connect(tmp_path / "db")))
 
@@ -117,7 +117,7 @@ def test_commits_own_writes_and_old_snapshots(connect, seed):
 @pytest.mark.sampled
 @pytest.mark.parametrize("change", CHANGES)
 def test_a_commit_between_the_entries_and_the_rows(connect, monkeypatch, change):
-    writer, reader, original = filled(connect()), connect(), column_reads.from_entries
+    writer, reader, original = filled(connect()), connect(), ranges._from_entries
     sql, pending = "SELECT count(*), sum(b), sum(c) FROM {t} WHERE a = 1", [change]
 
     def commit_first(*arguments):
@@ -126,7 +126,7 @@ def test_a_commit_between_the_entries_and_the_rows(connect, monkeypatch, change)
             writer.commit()
         return original(*arguments)
 
-    monkeypatch.setattr(column_reads, "from_entries", commit_first)
+    monkeypatch.setattr(ranges, "_from_entries", commit_first)
     both(reader, sql)
     assert not pending
     both(writer, sql)
@@ -154,8 +154,8 @@ def test_commits_stop_evicting_chunks_that_nobody_reads(connect, monkeypatch):
 
 
 def test_a_scan_decodes_other_columns_only_near_the_rows_that_pass(connect, monkeypatch):
-    con, decoded, read = filled(connect()), [], ranges.read_columns
-    monkeypatch.setattr(ranges, "read_columns", lambda *arguments: decoded.append(arguments[-1]) or read(*arguments))
+    con, decoded, read = filled(connect()), [], ranges._read_columns
+    monkeypatch.setattr(ranges, "_read_columns", lambda *arguments: decoded.append(arguments[-1]) or read(*arguments))
     both(con, "SELECT * FROM {t} WHERE b = 200")
     assert [one for one in decoded if one != {2}] == [{0, 1, 2, 3}]
 
