@@ -2,11 +2,10 @@
 
 A checkpoint reads a snapshot and blocks no transaction. Each committing thread writes a part, in proportion to what it
 has logged. Log size and recovery time thus stay proportional to the database size.
-Schema changes count by the time that their replay would take (:mod:`exdbsql.engine.durability.replay_cost`).
+Schema changes count by the time that their replay would take (`ReplayCost`).
 
-With tables on disk, a checkpoint can become due without a commit (:mod:`exdbsql.engine.durability.disk_schedule`). A
-thread therefore also writes checkpoints while the disk is open, after a shortage (:mod:`.space_schedule`), and for
-CHECKPOINT.
+With tables on disk, a checkpoint can become due without a commit (:mod:`.checkpoint_schedules`). A thread therefore also
+writes checkpoints while the disk is open, after a shortage, and for CHECKPOINT.
 """
 
 import logging
@@ -21,9 +20,7 @@ from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.disk.reserve import RECOVERY
 from exdbsql.engine.disk.scrub import FIRST_PASS_S, Check
 from exdbsql.engine.disk.ticker import Ticker
-from exdbsql.engine.durability.disk_schedule import DiskSchedule
-from exdbsql.engine.durability.replay_cost import ReplayCost
-from exdbsql.engine.durability.space_schedule import SpaceSchedule
+from exdbsql.engine.durability.checkpoint_schedules import DiskSchedule, ReplayCost, SpaceSchedule
 from exdbsql.engine.durability.stored_checks import stored_checks
 from exdbsql.engine.log.io_errors import io_error
 from exdbsql.engine.log.wal import NODE_FORMAT, CheckpointFile, LogReader, WriteAheadLog

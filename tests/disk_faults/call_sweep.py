@@ -32,7 +32,7 @@ import failing_calls
 import exdbsql
 from exdbsql.engine.disk import damage, rebuild, ticker
 from exdbsql.engine.disk.scrub import Scrub
-from exdbsql.engine.durability import disk_schedule
+from exdbsql.engine.durability import checkpoint_schedules
 from exdbsql.engine.history import recorder
 from exdbsql.engine.log import wal
 from exdbsql.engine.mvcc import staged_batch
@@ -68,7 +68,7 @@ def shorten_waits():
     settings.DEFAULT = settings.StorageSettings(cache=4 << 20, spill=20_000)
     ticker.TICK_S = bad_sectors.RETRY_S = bad_sectors.CONFIRMATION_S = 0.1
     damage.FAILURE_S, wal.REFUSED_WRITE_S = 1.5, 0.3  # RocksDB pauses for a second after an error.
-    rebuild.RETRY_S = disk_schedule._AFTER_FAILURE_S = recorder.RETRY_S = 0.2
+    rebuild.RETRY_S = checkpoint_schedules._AFTER_FAILURE_S = recorder.RETRY_S = 0.2
     staged_batch.FEW_ROWS = 0
 
 

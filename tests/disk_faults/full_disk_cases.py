@@ -10,7 +10,7 @@ import pytest
 
 import exdbsql
 from exdbsql.engine.disk.rocks import Rocks
-from exdbsql.engine.durability import space_schedule
+from exdbsql.engine.durability import checkpoint_schedules
 from exdbsql.engine.durability.checkpoints import Checkpoints
 from exdbsql.engine.log.wal import CheckpointFile
 from exdbsql.engine.placement import settings
@@ -253,7 +253,7 @@ def test_a_drop_frees_its_files_although_another_program_takes_each_loan(small, 
 
 def test_a_checkpoint_that_does_not_fit_waits_for_a_removal(small, monkeypatch, caplog):
     now = [1.0]
-    monkeypatch.setattr(space_schedule, "monotonic", lambda: now[0])
+    monkeypatch.setattr(checkpoint_schedules, "monotonic", lambda: now[0])
     with with_waste(exdbsql.connect(small / "db"), "memory") as con:
         con.execute("CREATE TABLE numbers AS SELECT generate_series(1, 100) AS n")
         os.truncate(small / "db/ballast", 30 * ROW)
@@ -272,7 +272,7 @@ def test_a_checkpoint_that_does_not_fit_waits_for_a_removal(small, monkeypatch, 
 
 
 def test_updates_do_not_fill_a_small_disk_with_log(small, monkeypatch):
-    monkeypatch.setattr(space_schedule, "PAUSE_S", 0.0)
+    monkeypatch.setattr(checkpoint_schedules, "PAUSE_S", 0.0)
     with filled(exdbsql.connect(small / "db")) as con:
         for _ in range(3 * SIZE // ROW):
             con.execute("UPDATE item SET body = ? WHERE id = 0", [os.urandom(ROW)])

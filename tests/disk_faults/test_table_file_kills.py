@@ -12,11 +12,11 @@ PROGRAM = """
 import itertools, os, random, signal, sys
 import exdbsql
 from exdbsql.engine.disk import rocks, ticker
-from exdbsql.engine.durability import disk_schedule
+from exdbsql.engine.durability import checkpoint_schedules
 from exdbsql.engine.placement import settings
 
 settings.DEFAULT = settings.StorageSettings(budget=100_000, cache=1 << 20, spill=50_000)
-ticker.TICK_S, disk_schedule.BUSY_WORK_S = 0.01, 0.005
+ticker.TICK_S, checkpoint_schedules.BUSY_WORK_S = 0.01, 0.005
 SITES = [(rocks.Rocks, "write", 60), (rocks.Rocks, "save", 4), (os, "pwrite", 30), (os, "rename", 4), (os, "unlink", 30)]
 seed = int(sys.argv[2])
 owner, name, most = SITES[seed % len(SITES)]

@@ -11,7 +11,7 @@ import exdbsql
 from exdbsql.database.database import Database
 from exdbsql.engine.disk import rocks, ticker
 from exdbsql.engine.disk.errors import disk_error
-from exdbsql.engine.durability import disk_schedule
+from exdbsql.engine.durability import checkpoint_schedules
 from exdbsql.engine.durability.storage import Storage
 from exdbsql.engine.placement import settings
 from waiting import eventually
@@ -141,7 +141,7 @@ def test_a_logged_commit_that_cannot_be_applied_is_recovered(folder, ddl):
         assert (count(con), con.execute("SELECT n FROM small").fetchall()) == (ROWS - 1, [(1,)])
 
 
-@pytest.mark.parametrize("limit", ["disk_schedule.BUSY_WORK_S", "checkpoints.SMALL_LOG"])
+@pytest.mark.parametrize("limit", ["checkpoint_schedules.BUSY_WORK_S", "checkpoints.SMALL_LOG"])
 def test_a_large_commit_returns_with_its_checkpoint(folder, monkeypatch, limit):
     monkeypatch.setattr(f"exdbsql.engine.durability.{limit}", 0.001)
     monkeypatch.setattr(ticker, "TICK_S", 1000)
@@ -170,7 +170,7 @@ def test_a_checkpoint_is_a_job_until_it_fails(folder, monkeypatch):
 
 def test_an_idle_database_saves_a_move(tmp_path, monkeypatch):
     monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings())
-    monkeypatch.setattr(disk_schedule, "IDLE_WORK_S", 0.001)
+    monkeypatch.setattr(checkpoint_schedules, "IDLE_WORK_S", 0.001)
     with opened(tmp_path) as (con, storage):
         fill(con)
         storage.engine.placement.move_to_disk(storage.engine.tables["item"])

@@ -8,7 +8,7 @@ import pytest
 import exdbsql
 from exdbsql.engine.disk import ticker
 from exdbsql.engine.disk.errors import disk_error
-from exdbsql.engine.durability import disk_schedule
+from exdbsql.engine.durability import checkpoint_schedules
 from exdbsql.engine.placement import settings
 from exdbsql.replication.durability.node_storage import NodeStorage
 from exdbsql.replication.replicator import Replication
@@ -26,7 +26,7 @@ def on_disk(monkeypatch):
 
 @pytest.mark.slow
 def test_restart_and_rebuild(tmp_path, monkeypatch):
-    monkeypatch.setattr(disk_schedule, "IDLE_WORK_S", 0.001)
+    monkeypatch.setattr(checkpoint_schedules, "IDLE_WORK_S", 0.001)
     with nodes(tmp_path, ranks=(1, 1, 1), is_disk=True) as made:
         fill(made)
         with made.connect(0) as con:

@@ -9,7 +9,7 @@ import pytest
 import exdbsql
 from exdbsql.engine.disk import ticker
 from exdbsql.engine.disk.errors import damaged
-from exdbsql.engine.durability import disk_schedule
+from exdbsql.engine.durability import checkpoint_schedules
 from exdbsql.engine.mvcc.damaged_stores import uses_damaged_file
 from exdbsql.engine.placement import settings
 from waiting import eventually
@@ -97,7 +97,7 @@ class Cluster:
 def cluster(tmp_path, monkeypatch):
     monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings("auto", cache=4 << 20))
     monkeypatch.setattr(ticker, "TICK_S", 0.02)
-    monkeypatch.setattr(disk_schedule.DiskSchedule, "is_due", lambda self: False)
+    monkeypatch.setattr(checkpoint_schedules.DiskSchedule, "is_due", lambda self: False)
     with nodes(tmp_path, (1, 1, 1), SCHEMA, is_disk=True) as made:
         cluster = Cluster(made)
         for database in made.databases.values():

@@ -11,7 +11,7 @@ import exdbsql
 import forked
 import local_cluster
 import loopback
-from exdbsql.engine.durability import checkpoints, progress, replay_cost
+from exdbsql.engine.durability import checkpoint_schedules, checkpoints, progress
 from waiting import eventually
 
 from ..real_nodes import nodes
@@ -46,7 +46,7 @@ def cluster(folder):
 @pytest.mark.parametrize("kind", CHURN)
 @pytest.mark.parametrize("database", [standalone, cluster])
 def test_short_ddl_triggers_a_checkpoint_only_if_its_table_is_large(tmp_path, monkeypatch, database, kind):
-    monkeypatch.setattr(replay_cost, "ROW_S", 0.001)
+    monkeypatch.setattr(checkpoint_schedules, "ROW_S", 0.001)
     with database(tmp_path / "data") as (connection, folders):
         for sql in CHURN[kind] * 4:
             connection.execute(sql)
@@ -59,7 +59,7 @@ def test_short_ddl_triggers_a_checkpoint_only_if_its_table_is_large(tmp_path, mo
 
 
 def test_many_small_changes_count_also_across_restarts(tmp_path, monkeypatch):
-    monkeypatch.setattr(checkpoints, "SHORT_REPLAY_S", 50 * replay_cost.CHANGE_S)
+    monkeypatch.setattr(checkpoints, "SHORT_REPLAY_S", 50 * checkpoint_schedules.CHANGE_S)
     numbers = []
     for _ in range(8):
         with exdbsql.connect(str(tmp_path)) as connection:
@@ -73,7 +73,7 @@ def test_many_small_changes_count_also_across_restarts(tmp_path, monkeypatch):
 
 @pytest.mark.memory_store
 def test_a_large_database_tolerates_as_much_replay_as_its_loading_takes(tmp_path, monkeypatch):
-    monkeypatch.setattr(replay_cost, "ROW_S", 0.01)
+    monkeypatch.setattr(checkpoint_schedules, "ROW_S", 0.01)
     with standalone(tmp_path) as (connection, _):
         connection.execute(FILL.format(1000))
         for _ in range(4):
@@ -86,7 +86,7 @@ def test_a_large_database_tolerates_as_much_replay_as_its_loading_takes(tmp_path
 
 def test_an_index_counts_with_the_time_of_its_expression(tmp_path, monkeypatch):
     clock = iter(range(10**6))
-    monkeypatch.setattr(replay_cost, "thread_time", lambda: next(clock))
+    monkeypatch.setattr(checkpoint_schedules, "thread_time", lambda: next(clock))
     with standalone(tmp_path) as (connection, _):
         connection.execute(FILL.format(10))
         before = newest_checkpoint(tmp_path)

@@ -90,7 +90,7 @@ class Histories(StagedDurableExchanges):
 
         with (
             patch("exdbsim.durable_exchanges.DurableMachine", ResolvingMachine),
-            patch("exdbsql.engine.durability.replay_cost.thread_time", float),
+            patch("exdbsql.engine.durability.checkpoint_schedules.thread_time", float),
             patch.object(History, "_work", lambda _: None),
             patch.object(History, "close", lambda _: None),
             patch.object(SegmentFiles, "sync", sync),

@@ -29,7 +29,7 @@ def failing_function(table):
         ("placement.placement.added_bytes", fail),
         ("placement.sizes.rows_size_function", fail),
         ("durability.gathering.rows_size_function", fail),
-        ("durability.replay_cost.changed_tables", fail),
+        ("durability.checkpoint_schedules.changed_tables", fail),
     ],
 )
 def test_a_failure_changes_no_row(tmp_path, monkeypatch, target, broken):
