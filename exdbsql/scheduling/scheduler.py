@@ -12,6 +12,7 @@ handler passes long work to the pool through the connection's :class:`~exdbsql.s
 """
 
 import asyncio
+import logging
 import os
 import select
 from abc import ABC, abstractmethod
@@ -25,11 +26,13 @@ from exdbsql.auth.tls_transport import TlsTransport
 from exdbsql.cluster.threads.event_loop import EventLoop
 from exdbsql.cluster.threads.fibers import Fibers
 from exdbsql.cluster.threads.request_queue import Call
+from exdbsql.commands.configuration.setting_definitions import milliseconds
+from exdbsql.commands.configuration.settings import Values
+from exdbsql.common.interface import IDLE
 from exdbsql.database.database import Database
 from exdbsql.engine.disk.cold_reads import delegate_cold_reads
 from exdbsql.scheduling.disk_waits import DiskWaits
 from exdbsql.scheduling.executors import SHARE, Executor, Pools
-from exdbsql.scheduling.idle_timeout import IdleTimeout
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, OperationalError
 from exdbsql.session.session import Client, Session
@@ -41,6 +44,10 @@ QUEUE_LIMIT: Final = 64
 GOODBYE_S: Final = 0.1
 TERMINATE_S: Final = 2.0
 CANCEL_AGAIN_S: Final = 0.05
+
+log = logging.getLogger("exdbsql.service")
+
+_IDLE_SETTING: Final = "idle_in_transaction_session_timeout"
 
 
 class Handler(Protocol[Input_contra]):
@@ -97,7 +104,7 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Input]):
         self._drained: Call | None = None
         self._farewell: Error | None = None
         self._cancel_again: asyncio.TimerHandle | None = None
-        self._idle_timeout = IdleTimeout(session, self._terminate)
+        self._idle_timeout = _IdleTimeout(session, self._terminate)
         self._served_at = monotonic()
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -373,3 +380,42 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Input]):
     def let_go(self) -> None:
         """Close the session. This needs neither the event loop nor the pool."""
         self._handler.close()
+
+
+class _IdleTimeout:
+    """Enforces `idle_in_transaction_session_timeout` for one connection, in the event loop.
+
+    It calls `terminate` if a transaction stays open for too long between `start` and `stop`.
+
+    Attributes:
+        unlimited_for: settings that have no timeout. `start` has no effect while they apply.
+    """
+
+    def __init__(self, session: Session, terminate: Callable[[Error], None]) -> None:
+        self._session, self._terminate = session, terminate
+        self._settings: Values | None = None
+        self._limit_s = 0.0
+        self.unlimited_for: Values | None = None
+        self.timer: asyncio.TimerHandle | None = None
+
+    def start(self) -> None:
+        """Call when a request has ended. A session in the middle of a COPY is not idle."""
+        session = self._session
+        if session.settings.values is not self._settings:
+            self._settings = session.settings.values
+            self._limit_s = milliseconds(session.settings.get(_IDLE_SETTING)) / 1000
+            self.unlimited_for = None if self._limit_s else self._settings
+        if self._limit_s and session.transaction_state != IDLE and session.copying is None:
+            self.timer = asyncio.get_running_loop().call_later(self._limit_s, self._expire)
+
+    def stop(self) -> None:
+        """Call when a request begins, or the connection ends."""
+        if self.timer is not None:
+            self.timer.cancel()
+            self.timer = None
+
+    def _expire(self) -> None:
+        message = "terminating connection due to idle-in-transaction timeout"
+        log.warning(message)
+        hint = f"The transaction was rolled back. End transactions sooner, or raise {_IDLE_SETTING}."
+        self._terminate(OperationalError(message, sqlstate="25P03", hint=hint))

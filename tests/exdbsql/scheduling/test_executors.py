@@ -12,9 +12,8 @@ import pytest
 import exdbsql
 from exdbsql.cluster.threads.fibers import Fibers, offload
 from exdbsql.common.address import Address
-from exdbsql.scheduling import loop_budget
-from exdbsql.scheduling.executors import Executor
-from exdbsql.scheduling.loop_budget import PROBATION_RUNS
+from exdbsql.scheduling import executors
+from exdbsql.scheduling.executors import PROBATION_RUNS, Executor
 from exdbsql.schema.threads import time_slices
 from exdbsql.schema.threads.preemption import is_scheduled, preempted
 from exdbsql.server.request_handler import RequestHandler
@@ -51,7 +50,7 @@ def runner(service):
 
 @pytest.fixture
 def run(service, monkeypatch):
-    monkeypatch.setattr(loop_budget, "Slice", lambda: Mock(used_s=0))
+    monkeypatch.setattr(executors, "Slice", lambda: Mock(used_s=0))
     monkeypatch.setattr(time_slices, "thread_time", float)
     monkeypatch.setattr(time_slices, "perf_counter", float)
     return runner(service)
