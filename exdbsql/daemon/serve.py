@@ -37,7 +37,6 @@ from exdbsql.daemon.drain import drain
 from exdbsql.daemon.ignored_data import refuse_ignored_data
 from exdbsql.daemon.log_writer import Output
 from exdbsql.daemon.signals import handling_stop_signals
-from exdbsql.daemon.waiting_imports import waiting_imports
 from exdbsql.database.database import Database
 from exdbsql.database.exchange_schedule import ExchangeSchedule
 from exdbsql.database.startup_schema import load_startup_schema
@@ -45,6 +44,7 @@ from exdbsql.engine.disk.ticker import Ticker
 from exdbsql.engine.history.recorder import ARCHIVE, LIMIT_BYTES
 from exdbsql.engine.log.unapplied import describe
 from exdbsql.schema.errors import DuplicateNodeIdError, Error
+from exdbsql.schema.files.shortages import waiting_imports
 from exdbsql.schema.memory.allocator import use_one_arena
 from exdbsql.schema.memory.collector import short_collections
 from exdbsql.schema.threads.switch_interval import switch_interval

@@ -1,6 +1,9 @@
 """Waits out the failures that pass by themselves: a lack of disk space or of file descriptors."""
 
-from collections.abc import Callable
+import os
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from time import monotonic, sleep
 from typing import Final, TypeVar
 
@@ -26,3 +29,26 @@ def awaiting_descriptors(work: Callable[[], T], can_stall: Callable[[], bool]) -
             if classify(problem) is not Fault.NO_DESCRIPTOR or (monotonic() > deadline and not can_stall()):
                 raise
         sleep(RETRY_S)
+
+
+class _WaitingFinder:
+    def __init__(self, can_stall: Callable[[], bool]) -> None:
+        self._can_stall = can_stall
+
+    def find_spec(self, name: str, path: object, target: object = None, /) -> None:
+        """Leave the search to the other finders, once they can open a file."""
+        with suppress(OSError):
+            os.close(awaiting_descriptors(lambda: os.open(os.devnull, os.O_RDONLY), self._can_stall))
+
+
+@contextmanager
+def waiting_imports(can_stall: Callable[[], bool]) -> Iterator[None]:
+    """Make the imports of the whole process wait for a file descriptor during the block.
+
+    Modules load on first use, also in a commit that must not fail. See `awaiting_descriptors`.
+    """
+    sys.meta_path.insert(0, waiter := _WaitingFinder(can_stall))
+    try:
+        yield
+    finally:
+        sys.meta_path.remove(waiter)
