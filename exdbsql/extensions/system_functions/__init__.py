@@ -32,10 +32,10 @@ The two functions of ``pg_dump --statistics`` report that they have stored nothi
 
 _FILES: Final = "name text, size int8, modification timestamptz"
 OF_SESSION: Final = {
-    "inet_client_addr() inet": "client_views.client_address",
-    "inet_client_port() int4": "client_views.client_port",
-    "inet_server_addr() inet": "client_views.server_address",
-    "inet_server_port() int4": "client_views.server_port",
+    "inet_client_addr() inet": "client_address",
+    "inet_client_port() int4": "client_port",
+    "inet_server_addr() inet": "server_address",
+    "inet_server_port() int4": "server_port",
     "pg_conf_load_time() timestamptz": "views.start_time",
     "pg_control_system() pg_control_version int4, catalog_version_no int4, system_identifier int8,"
     " pg_control_last_modified timestamptz": "node_views.identity",

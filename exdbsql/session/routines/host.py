@@ -55,8 +55,7 @@ from exdbsql.session.routines.call_stack import Activation, CallStack, too_deep
 from exdbsql.session.routines.context import RoutineSession
 from exdbsql.session.routines.functions import SessionFunction
 from exdbsql.session.routines.loops import LoopRows
-from exdbsql.session.routines.non_volatile import NonVolatilePlan
-from exdbsql.session.routines.statements import NestedPlan
+from exdbsql.session.routines.statements import NestedPlan, NonVolatilePlan
 from exdbsql.session.routines.utilities import NestedUtility, record_of
 from exdbsql.session.transactions.concurrency_guard import ConcurrencyGuard, as_error
 

@@ -1,17 +1,19 @@
 """The object through which SQL functions and system views reach their session and its node."""
 
+from collections.abc import Iterator
+from datetime import UTC, datetime
 from typing import Any
 
+from exdbsql.commands.open_cursor import OpenCursor
+from exdbsql.common.result import Shape
 from exdbsql.schema.model.names.search_path import Names
 from exdbsql.session.session import Session, SessionRegistry
 from exdbsql.session.system.activity_scope import ActivityScope
-from exdbsql.session.system.client_views import ClientViews
 from exdbsql.session.system.file_listings import FileListings
 from exdbsql.session.system.job_views import JobViews
 from exdbsql.session.system.node_activity import NodeActivity
 from exdbsql.session.system.node_views import NodeViews
 from exdbsql.session.system.segment_functions import SegmentFunctions
-from exdbsql.session.system.statement_views import StatementViews
 from exdbsql.session.system.statistics_views import StatisticsViews
 
 
@@ -22,7 +24,6 @@ class Activity:
         self._session, self._database = session, database
         self.scope = ActivityScope(session, node)
         self.views = StatisticsViews(session, database)
-        self.statement_views = StatementViews(session)
         self.snapshots = session.snapshots
         self.segments = SegmentFunctions(session, database)
 
@@ -58,11 +59,6 @@ class Activity:
         return rows
 
     @property
-    def client_views(self) -> ClientViews:
-        """The addresses of the session's connection."""
-        return ClientViews(self._session)
-
-    @property
     def names(self) -> Names:
         """The session's dictionary and search path."""
         return self._session.names
@@ -74,3 +70,50 @@ class Activity:
     def current_query(self) -> str:
         """The client's statement, also within a routine."""
         return self._session.last_query
+
+    def cursors(self) -> Iterator[dict[str, object]]:
+        """``pg_cursors``."""
+        cursors = dict(self._session.block.cursors)
+        if (text := self._session.unnamed_portal()) is not None:
+            cursors[""] = OpenCursor(text, Shape(""))
+        for name, cursor in cursors.items():
+            yield {
+                "name": name,
+                "statement": cursor.text,
+                "is_holdable": cursor.hold,
+                "is_binary": cursor.is_binary,
+                "is_scrollable": cursor.backward,
+                "creation_time": datetime.fromtimestamp(cursor.opened_at, UTC),
+            }
+
+    def prepared_statements(self) -> Iterator[dict[str, object]]:
+        """``pg_prepared_statements``. Plans are shared between statements, so they are not counted."""
+        for name, prepared in self._session.prepared.items():
+            yield {
+                "name": name,
+                "statement": prepared.source,
+                "prepare_time": datetime.fromtimestamp(prepared.prepared_at, UTC),
+                "parameter_types": list(map(self._session.names.shown_sql, prepared.parameter_types)),
+                "from_sql": prepared.is_from_sql,
+            }
+
+    def client_address(self) -> str | None:
+        """``inet_client_addr``."""
+        return _address_and_port(self._session.client and self._session.client.peer)[0]
+
+    def client_port(self) -> int | None:
+        """``inet_client_port``."""
+        return _address_and_port(self._session.client and self._session.client.peer)[1]
+
+    def server_address(self) -> str | None:
+        """``inet_server_addr``."""
+        return _address_and_port(self._session.client and self._session.client.server)[0]
+
+    def server_port(self) -> int | None:
+        """``inet_server_port``."""
+        return _address_and_port(self._session.client and self._session.client.server)[1]
+
+
+def _address_and_port(address: object) -> tuple[str | None, int | None]:
+    """Embedded sessions and Unix sockets have neither."""
+    return (address[0].partition("%")[0], address[1]) if isinstance(address, tuple) else (None, None)
