@@ -20,9 +20,9 @@ from exdbsql.commands.definitions import large_objects
 from exdbsql.commands.definitions.catalog_update import invalidate_constraints
 from exdbsql.commands.definitions.create_table_as import create_table_as
 from exdbsql.commands.definitions.ddl import execute_ddl
+from exdbsql.commands.definitions.ddl_notices import ddl_notices
 from exdbsql.commands.definitions.materialized_views import materialize
 from exdbsql.commands.definitions.roles import has_effect, parse_access, skips_unknown_role
-from exdbsql.commands.definitions.skip_notices import skip_notices
 from exdbsql.commands.definitions.truncate import truncate
 from exdbsql.commands.lock_table import lock_tables
 from exdbsql.commands.maintenance import maintain_tables
@@ -176,7 +176,7 @@ def run_utility(session: CopyingSession, statement: Control | DdlText) -> Answer
             session.coordination.verify()
             before = session.dictionary
             execute_ddl(session, statement)
-            for notice in skip_notices(statement.statement, before, session.dictionary):
+            for notice in ddl_notices(statement.statement, before, session.dictionary):
                 session.notice(notice)
             return _done(statement.tag)
     raise InternalError(f"unhandled utility statement {statement}")
