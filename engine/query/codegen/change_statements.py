@@ -3,14 +3,12 @@
 from exdbsql.engine.query.codegen import change_steps as steps
 from exdbsql.engine.query.codegen.changes import ChangeCompiler, StatementState
 from exdbsql.engine.query.codegen.module import indented
-from exdbsql.engine.query.codegen.part_order import parts_in_order
 from exdbsql.engine.query.codegen.partition_changes import PartitionChangeCompiler
 from exdbsql.engine.query.codegen.routine_calls import use_statement_reads
 from exdbsql.engine.query.codegen.trigger_conditions import compile_triggers
-from exdbsql.engine.query.ir.plan import Plan
-from exdbsql.engine.query.ir.statements import (
-    Change,
-)
+from exdbsql.engine.query.ir.plan import CteScan, Plan, walk
+from exdbsql.engine.query.ir.statements import BoundStatement, Change, Delete, Insert, Update, as_tuple
+from exdbsql.schema.threads.recursion import recursive
 
 
 class StatementCompiler(StatementState):
@@ -25,7 +23,7 @@ class StatementCompiler(StatementState):
         if bound.change is not None:
             compilers[id(bound.change)].begin()
         result = ""
-        for number, part in parts_in_order(bound, frees_keys_first=not self.is_observed):
+        for number, part in _parts_in_order(bound, frees_keys_first=not self.is_observed):
             if number is None and isinstance(part, Plan):
                 result = frame.assign("result", self.rows.rows(part, frame))
             elif number is None:
@@ -53,3 +51,36 @@ class StatementCompiler(StatementState):
         names = bind("names", tuple(change.row.table.name for change in bound.changes))
         triggers = bind("reached", relations) if bound.has_triggers else None
         return [f"with Statement(txn, {triggers}, {names}) as statement:", *indented(lines)]
+
+
+def _parts_in_order(bound: BoundStatement, *, frees_keys_first: bool) -> list[tuple[int | None, Plan | Change]]:
+    """The parts that run, with their table numbers. The main statement has the number None.
+
+    The order is PostgreSQL's. A common table runs before its first reader. The changes that the main statement does not
+    need run after it, the last first.
+
+    With `frees_keys_first`, an INSERT may use a key that an unread part frees. PostgreSQL raises 23505 there, but
+    existing programs rely on it.
+    """
+    waiting = dict(bound.tables)
+    ordered: list[tuple[int | None, Plan | Change]] = []
+
+    @recursive
+    def add(number: int | None, part: Plan | Change) -> None:
+        for node in walk(as_tuple(part)) if waiting else ():
+            if type(node) is CteScan and node.cte in waiting:
+                add(node.cte, waiting.pop(node.cte))
+        ordered.append((number, part))
+
+    main = bound.change or bound.query
+    assert main is not None
+    inserts = (change for change in bound.changes if isinstance(change, Insert) and change.conflict is None)
+    inserted = {change.row.table.name for change in inserts if frees_keys_first}
+    for number, part in bound.tables:
+        if number in waiting and isinstance(part, (Update, Delete)) and part.row.table.name in inserted:
+            add(number, waiting.pop(number))
+    add(None, main)
+    for number, part in reversed(bound.tables):
+        if number in waiting and not isinstance(part, Plan):
+            add(number, waiting.pop(number))
+    return ordered

@@ -5,7 +5,6 @@ from collections.abc import Sequence
 from exdbsql.engine.mvcc.tables.catalog import Catalog
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.query.codegen.harmless import is_column
-from exdbsql.engine.query.codegen.part_order import may_change_a_row_twice
 from exdbsql.engine.query.codegen.sequence_calls import uses_sequences
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import CteScan, ParamRows, Plan, PointAccess, Project, Scan, Values, walk
@@ -195,3 +194,10 @@ def _updated_columns(change: Insert | Update) -> frozenset[int]:
     if (conflict := change.conflict) is None or conflict.new_row is None:
         return frozenset()
     return assigned_columns(change.row, conflict.new_row, conflict.old_rel)
+
+
+def may_change_a_row_twice(bound: BoundStatement) -> bool:
+    """Whether two parts update or delete in one table. The later one must skip the rows that the earlier one changed."""
+    changed = (change.row.table for change in bound.changes if events_of(change) != ("INSERT",))
+    tables = [None if table.partition_key or table.partition_of else table.name for table in changed]  # may be one tree
+    return len(set(tables)) < len(tables)
