@@ -1,4 +1,4 @@
-"""Lookups and ordered scans in the indexes of a table in memory.
+"""Lookups, ordered scans and searches in the indexes of a table in memory.
 
 A scan reads batches of index entries, and searches again from the last entry for each batch. A batch merges three
 sources: the committed entries, those that commits after the snapshot have removed, and those of the transaction's own
@@ -8,7 +8,7 @@ validated as in :mod:`exdbsql.engine.mvcc.memory.rows`.
 What a snapshot sees never changes. A reader that has passed many invisible entries therefore remembers the outcome.
 """
 
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
 from itertools import chain, filterfalse, islice
 from sys import maxsize
@@ -21,9 +21,13 @@ from exdbsql.engine.mvcc.base.keys import same
 from exdbsql.engine.mvcc.base.sorted_set import Bound, Resumption, SortedBlocks
 from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.indexing.entries import LONG_QUEUE, keys_of_bucket
+from exdbsql.engine.mvcc.indexing.term_search import Condition, find
 from exdbsql.engine.mvcc.memory.recent_commits import MANY_VERSIONS, keys_since
 from exdbsql.engine.mvcc.memory.rows import MemoryRows
+from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex, SearchedEntries
 from exdbsql.engine.mvcc.tables.index import Index
+from exdbsql.engine.mvcc.tables.inverted_scan import Branch, overlap_probe, own_candidates
+from exdbsql.engine.mvcc.tables.overlay import Overlay
 from exdbsql.engine.mvcc.tables.scan_state import scan_state
 from exdbsql.engine.mvcc.tables.storage import NEWEST, View, Writes
 from exdbsql.schema.memory.gc_untracking import untrack
@@ -344,3 +348,50 @@ def _visible(
         if row is not None and key not in writes and same(index.value_of(row), value):
             found.append((key, row) if with_keys else row)
     return found
+
+
+def search(
+    store: MemoryRows, branches: Sequence[Branch], snapshot: int, overlay: Overlay | None, most: int
+) -> list[Key] | None:
+    """Search the inverted indexes and EXCLUDE constraints of a table.
+
+    Return distinct keys that include those of all visible matches, or None if an index may have more than `most`.
+
+    The result is `Matches` only if the transaction sees the committed entries.
+    """
+    if overlay is not None and overlay.is_spilled:
+        return None
+    found: list[Key] = []
+    for index, conditions in branches:
+        if isinstance(index, ExclusionIndex):
+            if (keys := _overlapping_keys(index, conditions, snapshot, overlay, most)) is None:
+                return None
+            found = list(dict.fromkeys(found + keys))
+            continue
+        keys = find(index._postings, conditions, most)
+        if keys is None:
+            return None
+        if overlay is not None:
+            keys += own_candidates(overlay, index, conditions)
+        if store.table.changed_at > snapshot:
+            keys += index.changed_keys(snapshot)
+        elif not found and overlay is None:
+            found = keys
+            continue
+        found = list(dict.fromkeys(found + keys))
+    return found
+
+
+def _overlapping_keys(
+    index: ExclusionIndex, conditions: Sequence[Condition], snapshot: int, overlay: Overlay | None, most: int
+) -> list[Key] | None:
+    """Return keys that include those of all visible matches of a query, or None if it must scan the table."""
+    entries, probe = index._entries, overlap_probe(index, conditions)
+    assert isinstance(entries, SearchedEntries)
+    keys = probe and entries.overlapping(*probe, most)
+    if keys is not None and overlay is not None:
+        keys += own_candidates(overlay, index, conditions)
+    if keys is not None and index.store.changed_at > snapshot:
+        for gone in index._former_values(snapshot):
+            keys += [key for value in list(gone) for key in list(gone[value])]
+    return keys

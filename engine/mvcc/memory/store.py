@@ -24,7 +24,7 @@ from exdbsql.engine.mvcc.base.versions import (
 from exdbsql.engine.mvcc.builds.build import Build, Source
 from exdbsql.engine.mvcc.builds.journal import Journal
 from exdbsql.engine.mvcc.builds.table_build import Conversion, TableBuild
-from exdbsql.engine.mvcc.memory import estimates, history, index_reads, scan_cache, searches, short_scan, table_scans
+from exdbsql.engine.mvcc.memory import estimates, history, index_reads, scan_cache, short_scan, table_scans
 from exdbsql.engine.mvcc.memory.apply_code import compile_and_apply
 from exdbsql.engine.mvcc.memory.converting_rows import ConvertingRows
 from exdbsql.engine.mvcc.memory.index_build import IndexBuild, InvertedBuild
@@ -62,7 +62,7 @@ class MemoryStore(MemoryRows):
     lookup = index_reads.lookup
     seek = index_reads.seek
     read_range = index_reads.read_range
-    search = searches.search
+    search = index_reads.search
     estimate_value = estimates.estimate_value
     estimate_range = estimates.estimate_range
     distinct = estimates.distinct
