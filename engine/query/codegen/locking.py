@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, Final
 from exdbsql.engine.partitions.tree import tree_of
 from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.codegen.recheck import recheck
-from exdbsql.engine.query.codegen.top_rows import top_rows
 from exdbsql.engine.query.ir.expressions import Call, Expr, null
 from exdbsql.engine.query.ir.plan import (
     CteScan,
@@ -86,7 +85,7 @@ class LockCompiler:
         if not (isinstance(child, Sort) and plan.limit is not None and is_flat and gives_the_same(child)):
             return self.rows.iterators.iterator(child, frame)
         name, count, body = module.name("first"), module.name("count"), frame.child(list(frame.env))
-        frame.define(name, [count], body, top_rows(self.rows, child, count, body))
+        frame.define(name, [count], body, self.rows.top_rows(child, count, body))
         spare = "0" if child.presorted else spare  # That sort computes only the rows that it selects.
         return f"{module.bind('best_first', best_first)}({name}, {stop}, {module.bind('locked', tables)}[0], {spare})"
 

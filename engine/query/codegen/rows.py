@@ -13,11 +13,11 @@ from exdbsql.engine.query.codegen.deferral import must_wait, on_first_use, only_
 from exdbsql.engine.query.codegen.iterators import IteratorCompiler, united
 from exdbsql.engine.query.codegen.locking import LockCompiler
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
+from exdbsql.engine.query.codegen.nearest import nearest_clauses
 from exdbsql.engine.query.codegen.sequence_calls import batch_draw, batch_template, draws, late_draws
 from exdbsql.engine.query.codegen.spilling import SpillingCompiler
 from exdbsql.engine.query.codegen.streams import StreamCompiler
 from exdbsql.engine.query.codegen.subqueries import SubqueryCompiler
-from exdbsql.engine.query.codegen.top_rows import top_rows
 from exdbsql.engine.query.codegen.yield_points import YIELD_LINE
 from exdbsql.engine.query.ir.expressions import Accumulator, Column, Expr, RowSubquery
 from exdbsql.engine.query.ir.plan import (
@@ -27,6 +27,7 @@ from exdbsql.engine.query.ir.plan import (
     LimitWithTies,
     OrderColumn,
     Plan,
+    PointAccess,
     Project,
     Recursive,
     Scan,
@@ -36,11 +37,13 @@ from exdbsql.engine.query.ir.plan import (
     Window,
     With,
     holds_plan,
+    leading_scan,
     provided_rels,
     relation_widths,
     rewrite,
+    walk,
 )
-from exdbsql.engine.query.ir.volatility import has_effects
+from exdbsql.engine.query.ir.volatility import gives_the_same, has_effects
 from exdbsql.engine.query.runtime.pipelines import Spool
 from exdbsql.schema.threads.recursion import recursive
 
@@ -258,8 +261,48 @@ class RowsCompiler:
             return f"list(islice({self.iterators.iterator(plan.child, frame)}, {offset}, {stop}))"
         if isinstance(plan.child, Sort) and plan.limit is not None:
             cut = f"[{offset}:]" if plan.offset is not None else ""
-            return f"{top_rows(self, plan.child, stop, frame)}{cut}"
+            return f"{self.top_rows(plan.child, stop, frame)}{cut}"
         return f"{self.rows(plan.child, frame)}[{offset if offset != 'None' else ''}:{stop if stop != 'None' else ''}]"
+
+    def top_rows(self, plan: Sort, count: str, frame: Frame) -> str:
+        """Return the source of the first `count` rows of a sort, which :mod:`..runtime.ordering` selects."""
+        project, keys = plan.child, self.order_keys(plan.keys)
+        if isinstance(project, Project):
+            if clauses := nearest_clauses(self.streams, plan, count, frame):
+                rows = f"[{self.element(project, frame)} {self.streams.joined(clauses)}]"
+                return f"first_rows({rows}, {count}, {keys})"
+            if plan.presorted:
+                self.streams.scans.expect_first(project.child, count)
+                return f"first_of_presorted({self.generator(project, frame)}, {count}, {keys}, {plan.presorted})"
+            if rows := self.discarding(plan, top := self.module.name("top"), frame):
+                frame.add(f"{top} = TopRows()")
+                return f"{top}.select({rows}, {count}, {keys})"
+        if project in self.module.pipelined:
+            rows = self.iterators.iterator(project, frame)
+            if plan.presorted:
+                return f"first_of_presorted(iter({rows}), {count}, {keys}, {plan.presorted})"
+            return f"TopRows().select(iter({rows}), {count}, {keys})"
+        return f"first_rows({self.rows(project, frame)}, {count}, {keys})"
+
+    def discarding(self, plan: Sort, top: str, frame: Frame) -> str:
+        """Source of the input of a sort without the rows beyond the cutoff of `top`, or "" if none can be skipped."""
+        if not isinstance(project := plan.child, Project):
+            return ""
+        column = project.exprs[plan.keys[0].index]
+        if not (isinstance(column, Column) and _can_discard(project, column)):
+            return ""
+        self.streams.scans.ignore_order(project.child)
+        clauses = self.streams.stream(project.child, frame, once=True)
+        value = self.streams.expressions(frame).value(column)
+        test = f"not {value} {'<' if plan.keys[0].descending else '>'} {top}.cutoff"
+        leading = leading_scan(project.child)
+        assert leading is not None
+        is_leading = clauses[0].startswith(f"for {frame.env[column.rel]} in ")
+        is_leading = is_leading and not isinstance(leading.access, PointAccess)
+        if column.nullable or not is_leading:
+            test = f"{value} is None or {test}"
+        clauses.insert(1 if is_leading else len(clauses), f"if {test}")
+        return f"({self.element(project, frame)} {self.streams.joined(clauses)})"
 
     def _limit_with_ties(self, plan: LimitWithTies, frame: Frame) -> str:
         offset = "None" if plan.offset is None else frame.assign("offset", self._count(plan.offset, "OFFSET", frame))
@@ -327,3 +370,9 @@ class RowsCompiler:
         frame.add(f"    {newest} = {step}")
         frame.add(f"    {every} += {newest}")
         return every
+
+
+def _can_discard(project: Project, column: Column) -> bool:
+    """Whether the sort key is a stored value, and skipping the work for a row has no side effect."""
+    is_stored = any(isinstance(node, Scan) and node.rel == column.rel for node in walk(project.child))
+    return is_stored and leading_scan(project.child) is not None and gives_the_same(project)

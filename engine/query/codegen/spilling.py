@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING, Any, Final
 from exdbsql.engine.query.codegen.iterators import united
 from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.codegen.nearest import nearest_clauses
-from exdbsql.engine.query.codegen.top_rows import discarding
 from exdbsql.engine.query.ir import plan as p
 from exdbsql.engine.query.ir.expressions import Call, Param
 from exdbsql.engine.query.ir.volatility import has_effects
@@ -115,7 +114,7 @@ class SpillingCompiler:
             compiler.streams.scans.expect_first(child.child, count)
             rows = compiler.generator(child, frame)
         else:
-            rows = discarding(compiler, plan, top, frame) or compiler.iterators.iterator(child, frame)
+            rows = compiler.discarding(plan, top, frame) or compiler.iterators.iterator(child, frame)
         if plan.presorted:
             leading = compiler.order_keys(plan.keys[: plan.presorted])
             rows = f"{bind('through_ties', through_ties)}({rows}, {count}, {leading})"
