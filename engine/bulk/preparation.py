@@ -224,8 +224,8 @@ class _ExchangeWait:
     limits:
 
     1. An exchange that makes no progress for `EXCHANGE_IDLE_S` is not awaited. Its outcome may depend on a sick node.
-    2. Exchanges do not queue behind the DDL, because one that needs several nodes could deadlock with it. Instead, the DDL
-       ignores those that begin after it has waited for `LONGEST_WAIT_S`.
+    2. Exchanges do not queue behind the DDL, because one that needs several nodes could deadlock with it. Instead, the
+       DDL ignores those that begin after it has waited for `LONGEST_WAIT_S`.
     3. The origin waits for a member only as it does for builds: not for a sick node, and only briefly for a site.
 
     The DDL changes the tables `touched`, and leads to the dictionary `made`.

@@ -4,8 +4,8 @@ A checkpoint reads a snapshot and blocks no transaction. Each committing thread 
 has logged. Log size and recovery time thus stay proportional to the database size.
 Schema changes count by the time that their replay would take (`ReplayCost`).
 
-With tables on disk, a checkpoint can become due without a commit (:mod:`.checkpoint_schedules`). A thread therefore also
-writes checkpoints while the disk is open, after a shortage, and for CHECKPOINT.
+With tables on disk, a checkpoint can become due without a commit (:mod:`.checkpoint_schedules`). A thread therefore
+also writes checkpoints while the disk is open, after a shortage, and for CHECKPOINT.
 """
 
 import logging

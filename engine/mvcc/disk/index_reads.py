@@ -304,7 +304,7 @@ def _range_bounds(index: Index, prefix: Any, start: Bound, stop: Bound) -> tuple
 def search(
     store: DiskRows, branches: Sequence[Branch], snapshot: int, overlay: Overlay | None, most: int
 ) -> list[Key] | None:
-    """See `Storage.search`. It reads the newest entries first, and then the keys that have changed since the snapshot."""
+    """See `Storage.search`. It reads the newest entries, and then the keys that have changed since the snapshot."""
     contents = store._contents.at(snapshot)
     keys: dict[Key, object] = {}
     is_exact = len(branches) == 1 and overlay is None

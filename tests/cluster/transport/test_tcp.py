@@ -263,7 +263,7 @@ def test_what_is_wrong_with_a_node_is_said_once_until_it_has_been_let_in(caplog:
         let_in = b.check_hello
         a.transport.connect_to(1, b.addr)
         for times in (1, 2):
-            b.check_hello = lambda hello: Refusal("mode", "the modes differ")  # type: ignore[method-assign]  # for a while
+            b.check_hello = lambda hello: Refusal("mode", "the modes differ")  # type: ignore[method-assign]
             for link in b.transport._peers[0].links() if times > 1 else ():
                 link.abort()
             tries = len(a.refusals) + 3
