@@ -303,7 +303,8 @@ def _set_constraints(session: CommandSession, names: tuple[str, ...] | None, def
         _warn_of_no_block(session, "SET CONSTRAINTS")
     else:
         if not deferred and session.block.transaction is not None:
-            session.coordination.lock_deferred(session.block.transaction)
+            # Finding the locks reads rows, so it needs a snapshot of its own. The checks need one after the waits.
+            session.coordination.lock_deferred(session.enter_statement(replicated=False))
         transaction = session.enter_statement(replicated=not deferred)
         set_constraints(transaction, names, deferred=deferred)
         if not deferred and transaction.deferred_events is not None:

@@ -6,7 +6,8 @@ others have changed. When old versions accumulate, the pruning thread finds thes
 
 1. The transaction keeps its version and log position, so its conflicts and its certification stay the same. A stale key
    is a conflict for as long as the transaction has a write to it.
-2. A released transaction calls `refresh` before it reads again, also at its commit.
+2. A released transaction calls `refresh` before it reads again, also at its commit. The search for the locks of
+   its writes also reads rows.
 3. The pruning thread holds the commit lock. It sets `Transaction.released`, and then tests whether the session is idle.
    A session becomes busy, and then tests `released`. If that is set, it waits for the lock before it changes its writes.
 4. Cursors, unfinished results, exported snapshots and open large objects keep their versions.

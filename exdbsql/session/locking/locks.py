@@ -229,12 +229,15 @@ class SessionLocks(StatementLocks):
     def before_commit(self, transaction: Transaction) -> None:
         """Take the locks that a commit needs. Call it before every commit, if `guarded`.
 
+        A transaction that still `lacks_versions` has met a conflict in `refresh`. It cannot read which rows to lock.
+        It locks none, and the checks of the commit report that conflict.
+
         Raises:
             ConflictError: a row or table is still locked, or a selected row has changed.
         """
         if not self.waits:
             self._lock_for_commit(transaction)
-        elif self._engine.code.has_deferrable:
+        elif self._engine.code.has_deferrable and not transaction.lacks_versions:
             self.lock_deferred(transaction)
         if self._shared:
             transaction.shared = self._shared_reads(transaction) or None
@@ -250,7 +253,7 @@ class SessionLocks(StatementLocks):
             raise self.locked(f"table {name}", name, began)
         locks_all = self.manager.has_waiting_sessions
         guarded = () if locks_all else self.manager.guarded()
-        if not (locks_all or guarded):
+        if not (locks_all or guarded) or transaction.lacks_versions:
             return
         changes, snapshot = changes_of(transaction), transaction.snapshot
         for store, writes in changes:

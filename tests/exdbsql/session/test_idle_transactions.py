@@ -117,6 +117,54 @@ def test_a_pruned_change_of_a_written_row_is_not_lost(database, other, con, last
     assert outcome(con, "SELECT price FROM t WHERE id = 0") == [(2,)]
 
 
+@pytest.fixture
+def releasing(database, monkeypatch):
+    """Two sessions, and a table on disk. Each commit replaces its generation and releases the idle snapshots."""
+    release_always(monkeypatch)
+    monkeypatch.setattr(database.engine.placement, "spill_bytes", 1)
+    monkeypatch.setattr("exdbsql.engine.txn.large.spilling.UNMEASURED_ROWS", 0)
+    with closing(database.connect()) as con, closing(database.connect()) as other:
+        read_committed(con, "wait").execute("CREATE TABLE p (id int PRIMARY KEY)")
+        read_committed(other, "wait").execute(
+            "CREATE TABLE c (id int PRIMARY KEY, u int UNIQUE, p int REFERENCES p INITIALLY DEFERRED)"
+            " WITH (storage = disk)"
+        )
+        con.execute("INSERT INTO c SELECT generate_series(1, 5)")
+        yield con, other
+
+
+def release(con, other):
+    for _ in range(3):
+        other.execute("UPDATE c SET p = NULL WHERE id > 1")
+    assert con.session.block.transaction.lacks_versions
+
+
+@pytest.mark.rocksdb
+@pytest.mark.parametrize(("parent", "expected"), [(1, [0, "55P03"]), (2, ["23503", 1])])
+def test_set_constraints_finds_its_locks_in_a_new_snapshot(releasing, parent, expected):
+    con, other = releasing
+    con.execute("BEGIN")
+    con.execute(f"UPDATE c SET p = {parent} WHERE id = 1")
+    other.execute("INSERT INTO p VALUES (1)")
+    release(con, other)
+    assert [outcome(con, "SET CONSTRAINTS ALL IMMEDIATE"), outcome(other, "DELETE FROM p")] == expected
+
+
+@pytest.mark.rocksdb
+@pytest.mark.parametrize("last_locks", ["wait", "optimistic"])
+@pytest.mark.parametrize(("rival", "expected"), [(1, "40001"), (2, "23505")])
+def test_a_commit_reports_the_conflict_that_keeps_its_released_snapshot(releasing, last_locks, rival, expected):
+    con, other = releasing
+    con.execute("SET row_locks = optimistic")
+    con.execute("BEGIN")
+    con.execute("UPDATE c SET u = 7 WHERE id = 1")
+    con.execute("SET row_locks = wait")  # This prevents a replay.
+    con.execute(f"SET row_locks = {last_locks}")
+    other.execute(f"UPDATE c SET u = 7 WHERE id = {rival}")
+    release(con, other)
+    assert outcome(con, "COMMIT") == expected
+
+
 @pytest.mark.slow
 def test_a_release_at_any_line_of_a_transaction_loses_no_update(database, monkeypatch):
     release_always(monkeypatch)
