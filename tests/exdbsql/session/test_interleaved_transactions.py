@@ -62,7 +62,7 @@ class Two:
     """Two connections to a database."""
 
     def __init__(self, database: Database) -> None:
-        self.engine = database.engine
+        self.engine, self._lock_table = database.engine, database.locks.local
         self.one, self.other = database.connect(), database.connect()
         self.one.autocommit = self.other.autocommit = True
 
@@ -86,17 +86,22 @@ class Two:
                 own += play(self.one, "; ".join(statements[at:]))
             yield [["refused"] if "refused" in own else own, others, play(self.one, EVERYTHING)]
 
+    def _would_wait(self, commits: bool) -> bool:
+        """Whether another thread would need a mutex that this one holds.
+
+        A commit uses the lock table only while rows are guarded, for example by the priority of a replay.
+        """
+        needs_table = bool(self._lock_table.guarded) and self._lock_table.mutex.locked()
+        return self.engine.recent.lock.locked() or (commits and (needs_table or self.engine.commit_lock.locked()))
+
     def hold(self, script: str, deed: str, earlier: str = "", *, commits: bool = True) -> None:
         """The other one, which has done `earlier`, does `deed` at each point; not within a commit if it `commits` itself."""
         allowed = list(self.between(script, deed, earlier))
         if "BEGIN" not in script and commits:  # its commit may come too late, as any
             late = self.between(f"BEGIN; {script}; COMMIT", deed, earlier)
             allowed += [[own if "refused" in own else own[1:-1], *rest] for own, *rest in late]
-        locks = [self.engine.recent.lock, *([self.engine.commit_lock] if commits else [])]
         others: list[Any] = []
-        for intruder in intruders(
-            lambda: others.extend(play(self.other, deed)), lambda: not any(lock.locked() for lock in locks)
-        ):
+        for intruder in intruders(lambda: others.extend(play(self.other, deed)), lambda: not self._would_wait(commits)):
             self._begin_anew(earlier)
             others.clear()
             with at_each_line(intruder):
