@@ -40,6 +40,7 @@ from exdbsim.range_world import RangeWorld
 from exdbsim.reads import Leases, Reads, WildClocks
 from exdbsim.regrets import Regrets
 from exdbsim.repairs import Repairs
+from exdbsim.rooms import Rooms
 from exdbsim.sectors import Sectors
 from exdbsim.sequence_world import SequenceWorld
 from exdbsim.serial_key_world import SerialKeyWorld
@@ -122,6 +123,7 @@ KINDS: dict[str, Callable[[int, bool], Life]] = {
     "aborts": lambda seed, trace: SiteAborts(seed),
     "policies": lambda seed, trace: PolicyWorld(seed),
     "ranges": lambda seed, trace: RangeWorld(seed),
+    "rooms": lambda seed, trace: Rooms(seed),
     "scopes": Wanderings,
     "blackouts": lambda seed, trace: Blackouts(seed, trace=trace),
 }
