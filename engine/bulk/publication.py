@@ -3,11 +3,14 @@
 from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager, suppress
 from functools import partial
+from itertools import islice
 
+from exdbsql.engine.builds.builder import BULK_CHANGE
 from exdbsql.engine.bulk import costs, preparation
 from exdbsql.engine.mvcc.dots.version_vectors import DotRun
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.txn.commits import changes_of
+from exdbsql.engine.txn.large.late_dots import STEP_DOTS
 from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.errors import OperationalError
@@ -78,13 +81,18 @@ def late_run_to_await(database: EngineState, transaction: Transaction) -> DotRun
 
     On finding such a write it calls `spill_for_commit`, because spilled writes queue behind the runs without a wait.
     """
-    late = database.late_dots
+    job = database.jobs.job(BULK_CHANGE)
     for overlay in transaction.overlays:
-        if overlay.store.definition.counters and not overlay.is_spilled:
+        keys = iter(overlay.writes if overlay.store.definition.counters and not overlay.is_spilled else ())
+        while not overlay.is_spilled and (some := dict.fromkeys(islice(keys, STEP_DOTS))):
             with database.commit_lock:
-                run = late.runs[-1][1] if late.has_totals_for(overlay.store.distributed, overlay.writes) else None
+                late = database.late_dots
+                run = late.runs[-1][1] if late.has_totals_for(overlay.store.distributed, some) else None
             if run is not None:
                 costs.spill_for_commit(transaction)
                 if not overlay.is_spilled:
                     return run
+            # Few writes may commit in the event loop, which must not sleep.
+            if len(overlay.writes) > costs.MOST_ON_DISK:
+                job.pause()
     return None
