@@ -190,7 +190,7 @@ def test_a_backfill_takes_effect_with_its_entry(storage, seeds):
 @pytest.mark.soak
 @pytest.mark.parametrize("storage", ["memory", "disk"])
 def test_a_new_table_that_omits_the_written_rows_is_found(monkeypatch, storage):
-    for module in ("preparation", "ddl_commits"):
+    for module in ("online_builds", "ddl_commits"):
         monkeypatch.setattr(f"exdbsql.engine.ddl.{module}.as_unlogged", lambda writes: writes)
     assert first_failure(range(4), lambda replica: None, says="the rows differ", **options(storage)) is not None
 

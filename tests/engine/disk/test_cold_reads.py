@@ -1,86 +1,124 @@
-"""Threads share a long multi-get on a slow disk."""
+"""Reads by key whose blocks are not cached, and what can happen while they wait."""
 
-import threading
+import subprocess
+import sys
 from contextlib import closing
+from random import Random
 
 import pytest
 
-import exdbsql
-from exdbsql.engine.disk import cold_reads
-from exdbsql.engine.disk.cold_reads import MOST_READERS, SAMPLE_KEYS, read_overlapped
-from exdbsql.engine.disk.rocks import Rocks
-from waiting import DEADLINE_S
+from exdbsql.engine.disk import rocks
+from exdbsql.engine.disk.disk import Disk
+from exdbsql.engine.disk.errors import DiskError
+from exdbsql.schema.threads import preemption
 
-
-def keys_of(count):
-    return [b"%d" % number for number in range(count)]
-
-
-def values_of(keys):
-    return [None if key.endswith(b"3") else key * 2 for key in keys]
+PAIRS = {number.to_bytes(4): Random(number).randbytes(500) for number in range(200)}
+KEY = (100).to_bytes(4)
 
 
 @pytest.fixture
-def slow_disk(monkeypatch):
-    monkeypatch.setattr(cold_reads, "SLOW_SAMPLE_S", 0)
+def space(tmp_path):
+    with closing(Disk(tmp_path / "work")) as disk:
+        disk._rebuilding.stop()
+        space = disk.new_space()
+        space.write(PAIRS.items())
+        disk.flush()
+        yield space
 
 
-@pytest.mark.parametrize("count", [1, SAMPLE_KEYS, 3 * SAMPLE_KEYS - 1, 3 * SAMPLE_KEYS, 100, 257, 1001])
-def test_each_key_is_read_once_and_keeps_its_place(slow_disk, count):
-    keys, read = keys_of(count), []
-    assert read_overlapped(lambda some: read.extend(some) or values_of(some), keys) == values_of(keys)
-    assert sorted(read) == sorted(keys)
+@pytest.fixture(params=[0, 1, rocks.FEW_KEYS + 1], ids=["one", "few", "many"])
+def read(request, space):
+    return lambda: space.get_many([KEY] * request.param)[0] if request.param else space.get(KEY)
 
 
-def test_the_reads_after_the_sample_are_under_way_together(slow_disk):
-    keys, together, caller = keys_of(1000), threading.Barrier(MOST_READERS), threading.get_ident()
+@pytest.fixture
+def meanwhile(monkeypatch):
+    def meanwhile(action):
+        monkeypatch.setattr(rocks, "read_cold", lambda read: (monkeypatch.undo(), action(), read())[2])
 
-    def multi_get(some):
-        if some[0] != keys[0]:
-            assert threading.get_ident() != caller
-            together.wait(DEADLINE_S)
-        return values_of(some)
-
-    assert read_overlapped(multi_get, keys) == values_of(keys)
+    return meanwhile
 
 
-def test_a_fast_disk_needs_no_thread(monkeypatch):
-    monkeypatch.setattr(cold_reads, "SLOW_SAMPLE_S", DEADLINE_S)
-    keys, threads = keys_of(1000), []
-    assert read_overlapped(lambda some: threads.append(threading.get_ident()) or values_of(some), keys) == values_of(
-        keys
-    )
-    assert threads == [threading.get_ident()] * 2
+def test_only_a_cold_read_gives_up_its_time_slice(space, monkeypatch):
+    monkeypatch.setattr(preemption.current, "on_blocking", (calls := []).append, raising=False)
+    assert space.get(KEY) == PAIRS[KEY]
+    assert calls == [True, False]
+    assert [space.get(KEY), *space.get_many([KEY, b"absent"])] == [PAIRS[KEY], PAIRS[KEY], None]
+    assert calls == [True, False]
+    assert space.get_many([KEY, bytes(4), b"absent"]) == [PAIRS[KEY], PAIRS[bytes(4)], None]
 
 
-def test_the_caller_gets_the_error_of_a_thread(slow_disk):
-    def multi_get(some):
-        if b"700" in some:
-            raise OSError("bad sector")
-        return values_of(some)
-
-    with pytest.raises(OSError, match="bad sector"):
-        read_overlapped(multi_get, keys_of(1000))
-
-
-def test_the_caller_reads_if_no_thread_can_start(slow_disk, monkeypatch):
-    def refuse(*arguments, **options):
-        raise RuntimeError("can't start new thread")
-
-    monkeypatch.setattr(cold_reads.PROCESS, "start_bare", refuse)
-    assert read_overlapped(values_of, keys_of(1000)) == values_of(keys_of(1000))
+def test_an_evicted_index_block_gives_no_empty_or_replaced_value(tmp_path):
+    keys = [number.to_bytes(4) for number in range(50)]
+    with closing(Disk(tmp_path / "work", memory_bytes=64)) as disk:
+        space = disk.new_space()
+        for values in [b"old"] * 50, [b"new", b"", None, b"a", b"b"] * 10:
+            space.write(zip(keys, values, strict=True))
+            disk.flush()
+        assert list(map(space.get, keys)) == values
+        assert space.get_many(keys[:9]) == values[:9]
 
 
-@pytest.mark.rocksdb
-def test_a_commit_overlaps_the_reads_of_its_replaced_rows(slow_disk, tmp_path, monkeypatch):
-    threads, multi_get = set(), Rocks._multi_get
-    with closing(exdbsql.connect(tmp_path / "db")) as con:
-        con.execute("CREATE TABLE t (id int PRIMARY KEY, n int) WITH (storage = disk)")
-        con.execute("INSERT INTO t SELECT g, g FROM generate_series(1, 3000) g")
-        con.commit()
-        con.execute("UPDATE t SET n = -n WHERE id % 10 = 0")
-        con.session.engine.table("t").storage.drop_caches()
-        monkeypatch.setattr(Rocks, "_multi_get", lambda *given: threads.add(threading.get_ident()) or multi_get(*given))
-        con.commit()
-        assert threads - {threading.get_ident()}
-        assert con.execute("SELECT count(*), sum(n) FROM t WHERE n < 0").fetchone() == (300, -451_500)
+def test_a_handle_that_is_frozen_meanwhile_keeps_its_value(space, read, meanwhile):
+    meanwhile(lambda: space.fork().write([(KEY, b"later")]))
+    assert (read(), space.is_frozen) == (PAIRS[KEY], True)
+
+
+def test_a_read_outlasts_the_close(space, read, meanwhile):
+    meanwhile(space.disk.close)
+    assert read() == PAIRS[KEY]
+    with pytest.raises(DiskError, match="closed"):
+        read()
+
+
+def test_a_rebuild_keeps_the_files_of_a_waiting_read(space, read, meanwhile):
+    disk, former = space.disk, space.disk.files
+
+    def rebuild():
+        disk.damaged_files.report(former, "a test")
+        while disk.files == former:
+            disk._rebuild_step()
+        disk._rebuild_step()
+        assert former.exists()
+
+    meanwhile(rebuild)
+    assert read() == PAIRS[KEY]
+    assert disk.files != former
+
+
+def test_a_damaged_block_is_never_an_absent_key(space, read):
+    (file,) = space.disk.files.glob("*.sst")
+    file.write_bytes(file.read_bytes().replace(PAIRS[KEY][20:40], bytes(20)))
+    for _ in range(2):
+        with pytest.raises(DiskError, match=file.name):
+            read()
+    assert file.name in space.disk.damage
+
+
+READS_AT_EXIT = """
+import threading
+from exdbsql.engine.disk.disk import Disk
+
+disk, has_begun = Disk(), threading.Barrier(5)
+
+def read(rocks):
+    has_begun.wait()
+    while True:
+        rocks.get_many([b"key"] * 100)
+
+for _ in range(4):
+    threading.Thread(target=read, args=[disk.rocks], daemon=True).start()
+has_begun.wait()
+threading.Event().wait(0.02)
+"""
+
+
+def test_the_interpreter_can_end_while_threads_read():
+    done = subprocess.run([sys.executable, "-c", READS_AT_EXIT], capture_output=True, timeout=60, check=False)
+    assert (done.returncode, done.stderr) == (0, b"")
+
+
+def test_a_prefetch_of_wide_values_ends_with_the_batch(space, monkeypatch):
+    monkeypatch.setattr("exdbsql.engine.disk.key_space.BATCH_BYTES", 1200)
+    space.prefetch(keys := list(PAIRS)[::20])
+    assert [key for key in keys if not space.is_cold(key)] == keys[:3]

@@ -168,6 +168,8 @@ class Session:
         replica._route_proposals()
         if epoch is None or epoch[0] != core.term or outbox._sent_up_to < outbox.next_number - 1:
             return 0
+        if core.leader == core.id and not core.leading.accepts():
+            return 0  # A leader retries nothing. In a real cluster, only the followers of that release send it these.
         number = outbox._sent_up_to = replica.submit_read_mark()
         proposal = (core.cluster, core.incarnation, number, outbox._low(), data)
         self.service.client._send(
