@@ -8,7 +8,7 @@ reasons are checked in this order:
 - protocol (fatal): the protocol versions differ. Nothing after the version is read.
 - self: the node dialled its own address under another name.
 - cluster (fatal): the cluster ids differ, and neither cluster succeeded the other (cluster/core/lineage.py).
-- duplicate (fatal): a live process has the node id. The transport verifies this with a ping.
+- duplicate (mostly fatal): a live process has the node id. The transport verifies this with a ping.
 - address: the dialler is already connected to this node and is looking for a member that formerly had this address.
 - mode (fatal): the nodes' modes differ.
 - dictionary (fatal): the dictionaries differ. The refusal lists the differences.
@@ -321,14 +321,16 @@ def _may_go_over(hello: Hello, own: Hello) -> bool:
     return kin and not (hello.running and own.running)
 
 
-def refuse_duplicate(hello: Hello, addr: str, own: Hello) -> Refusal:
+def refuse_duplicate(hello: Hello, addr: str, own: Hello, listed_addr: str | None = None) -> Refusal:
     """The refusal of a node whose id is taken by the process at `addr`.
 
     Fatal for a member of a cluster only where this node runs in the same one: else it may be the process at `addr` that
-    is wrong, or this node, which was given another's id, or addresses of two clusters.
+    is wrong, or this node, which was given another's id, or addresses of two clusters. A member at its `listed_addr`
+    tries again while a process at another address has its id, because that id may be provisional.
     """
     message = f"node id {hello.node_id} is taken by the node at {addr}"
-    fatal = not hello.cluster_id or (own.running and own.cluster_id == hello.cluster_id)
+    is_rightful = hello.addr == listed_addr != addr
+    fatal = not hello.cluster_id or (own.running and own.cluster_id == hello.cluster_id and not is_rightful)
     return Refusal("duplicate", message, fatal=fatal, refused_by=own.node_id)
 
 

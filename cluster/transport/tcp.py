@@ -725,10 +725,7 @@ class TcpTransport:
         while link.is_open and peer.links() and peer.incarnation != hello.incarnation:
             if any(old.last_pong >= number for old, number in asked):
                 addr = peer.advertised_addr or peer.addr or asked[0][0].peer_name
-                refusal = refuse_duplicate(hello, addr, self._acceptor.own_hello(CONTROL))
-                if hello.cluster_id and hello.addr == peer.addr != addr:
-                    # A member at its listed address tries again. The other process may have a provisional id.
-                    refusal = replace(refusal, fatal=False)
+                refusal = refuse_duplicate(hello, addr, self._acceptor.own_hello(CONTROL), peer.addr)
                 self._refuse(link, refusal, hello.node_id)
                 return
             await asyncio.sleep(POLL_S)
