@@ -10,6 +10,7 @@ suspended.
 RocksDB reads the blocks of a multi-get one after another. On a slow disk, several threads therefore share a long one.
 """
 
+import sys
 import threading
 from collections.abc import Callable
 from contextlib import suppress
@@ -53,7 +54,7 @@ def read_overlapped(multi_get: MultiGet, keys: list[bytes]) -> list[Any]:
     if readers < 3:
         return multi_get(keys)
     began, values, rest = monotonic(), multi_get(keys[:SAMPLE_KEYS]), keys[SAMPLE_KEYS:]
-    if monotonic() - began < SLOW_SAMPLE_S:
+    if monotonic() - began < SLOW_SAMPLE_S + sys.getswitchinterval():  # The time includes one wait for the GIL.
         return values + multi_get(rest)
     size = -(-len(rest) // readers)
     for share in [_Share(multi_get, rest[at : at + size]) for at in range(0, len(rest), size)]:

@@ -4,10 +4,11 @@ import subprocess
 import sys
 from contextlib import closing
 from random import Random
+from unittest.mock import patch
 
 import pytest
 
-from exdbsql.engine.disk import rocks
+from exdbsql.engine.disk import cold_reads, rocks
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.schema.threads import preemption
@@ -26,9 +27,10 @@ def space(tmp_path):
         yield space
 
 
-@pytest.fixture(params=[0, 1, rocks.FEW_KEYS + 1], ids=["one", "few", "many"])
+@pytest.fixture(params=[0, 1, rocks.FEW_KEYS + 1, 100], ids=["one", "few", "many", "overlapped"])
 def read(request, space):
-    return lambda: space.get_many([KEY] * request.param)[0] if request.param else space.get(KEY)
+    with patch.object(cold_reads, "SLOW_SAMPLE_S", -1):
+        yield lambda: space.get_many([KEY] * request.param)[-1] if request.param else space.get(KEY)
 
 
 @pytest.fixture
