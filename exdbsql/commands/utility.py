@@ -302,9 +302,9 @@ def _set_constraints(session: CommandSession, names: tuple[str, ...] | None, def
     if session.block.autocommitting:
         _warn_of_no_block(session, "SET CONSTRAINTS")
     else:
-        if not deferred and session.block.transaction is not None:
+        if not deferred and session.block.transaction is not None and session.coordination.waits:
             # Finding the locks reads rows, so it needs a snapshot of its own. The checks need one after the waits.
-            session.coordination.lock_deferred(session.enter_statement(replicated=False))
+            session.coordination.lock_deferred(session.enter_statement(replicated=True))
         transaction = session.enter_statement(replicated=not deferred)
         set_constraints(transaction, names, deferred=deferred)
         if not deferred and transaction.deferred_events is not None:

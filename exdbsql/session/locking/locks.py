@@ -26,7 +26,7 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.overlay import changed_among
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn.commits import changes_of
+from exdbsql.engine.txn.commits import changes_of, check_commit
 from exdbsql.engine.txn.integrity import constraints
 from exdbsql.engine.txn.lock_needs import commit_needs, deferred_needs, rows_of
 from exdbsql.engine.txn.reading.read_set import ReadSet, TableReads
@@ -229,15 +229,13 @@ class SessionLocks(StatementLocks):
     def before_commit(self, transaction: Transaction) -> None:
         """Take the locks that a commit needs. Call it before every commit, if `guarded`.
 
-        A transaction that still `lacks_versions` has met a conflict in `refresh`. It cannot read which rows to lock.
-        It locks none, and the checks of the commit report that conflict.
-
         Raises:
             ConflictError: a row or table is still locked, or a selected row has changed.
         """
         if not self.waits:
             self._lock_for_commit(transaction)
-        elif self._engine.code.has_deferrable and not transaction.lacks_versions:
+        elif self._engine.code.has_deferrable:
+            self._require_versions(transaction)
             self.lock_deferred(transaction)
         if self._shared:
             transaction.shared = self._shared_reads(transaction) or None
@@ -246,6 +244,19 @@ class SessionLocks(StatementLocks):
                     keys = reads.keys & self._held_keys(rows_of(store), CLAIM)
                     self._claimed.update((store.definition.id, key) for key in keys)
 
+    def _require_versions(self, transaction: Transaction) -> None:
+        """Finding the locks reads rows. A transaction that still lacks their versions has met a conflict in `refresh`.
+
+        The checks of the commit name that conflict. If it has ended meanwhile, the transaction still fails.
+        """
+        if transaction.lacks_versions:
+            engine, changes = self._engine, changes_of(transaction)
+            with engine.commit_lock:
+                check_commit(changes, transaction, transaction, engine.links, engine.code, engine.head[0])
+            raise ConflictError(
+                "could not serialize access due to concurrent update", hint="Run the transaction again."
+            )
+
     def _lock_for_commit(self, transaction: Transaction) -> None:
         began, stores = monotonic(), [store for store in transaction.by_table if transaction.is_shared(store)]
         if not self.lock_weakly(frozenset([(store.definition.id, COMMIT) for store in stores])):
@@ -253,8 +264,9 @@ class SessionLocks(StatementLocks):
             raise self.locked(f"table {name}", name, began)
         locks_all = self.manager.has_waiting_sessions
         guarded = () if locks_all else self.manager.guarded()
-        if not (locks_all or guarded) or transaction.lacks_versions:
+        if not (locks_all or guarded):
             return
+        self._require_versions(transaction)
         changes, snapshot = changes_of(transaction), transaction.snapshot
         for store, writes in changes:
             if store.changed_at > snapshot and changed_among(store, snapshot, writes):

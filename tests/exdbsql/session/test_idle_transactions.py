@@ -7,7 +7,7 @@ import pytest
 
 import exdbsql
 from exdbsql.engine.txn.shared import pruning
-from exdbsql.session.locking.locks import Losses
+from exdbsql.session.locking.locks import Losses, SessionLocks
 from tests.interleaving import at_each_line, intruders
 
 ROWS = 300
@@ -163,6 +163,28 @@ def test_a_commit_reports_the_conflict_that_keeps_its_released_snapshot(releasin
     other.execute(f"UPDATE c SET u = 7 WHERE id = {rival}")
     release(con, other)
     assert outcome(con, "COMMIT") == expected
+
+
+@pytest.mark.rocksdb
+def test_a_commit_whose_conflict_has_just_ended_changes_no_locked_row(database, releasing, monkeypatch):
+    (con, other), before_commit = releasing, SessionLocks.before_commit
+
+    def free_the_value(*arguments):
+        monkeypatch.setattr(SessionLocks, "before_commit", before_commit)
+        other.execute("UPDATE c SET u = 8 WHERE id = 2")
+        before_commit(*arguments)
+
+    con.execute("SET row_locks = optimistic")
+    con.execute("BEGIN")
+    con.execute("UPDATE c SET u = 7 WHERE id = 1")
+    with closing(database.connect()) as holder:
+        read_committed(holder, "wait").execute("BEGIN")
+        holder.execute("SELECT FROM c WHERE id = 1 FOR UPDATE")
+        other.execute("UPDATE c SET u = 7 WHERE id = 2")
+        release(con, other)
+        monkeypatch.setattr(SessionLocks, "before_commit", free_the_value)
+        assert outcome(con, "COMMIT") == "40001"
+        assert outcome(holder, "SELECT u FROM c WHERE id = 1") == [(None,)]
 
 
 @pytest.mark.slow
