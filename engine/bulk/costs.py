@@ -4,7 +4,7 @@ Preparation costs several times as much as a plain commit in memory. Such a comm
 would keep the lock for more than about 2 s, or if it is long and some node may lack the memory for one step.
 A standalone database with only one session omits the preparation, as do recovery and a node that is closing.
 
-Other commits wait only for the last step of a prepared commit. That step takes time for each row in these cases:
+Other commits wait only for the last step of a prepared commit. That step does the whole work in these cases:
 
 - The table is on disk on this node, but the origin has it in memory and the commit is no `LONG_COMMIT`.
 - The table cannot move to disk, and the node is full. Without a cluster or without temporary files, this applies once

@@ -27,7 +27,7 @@ def serves(store: MemoryRows, snapshot: int, commit_lock: AbstractContextManager
         except DataError:  # The index is newer than the rows.
             return False
         with commit_lock:
-            if store.table._journals or store.table.dropped:  # A build may have read the chains already.
+            if store.table._journals or store.table.dropped:  # A build may have read the chains.
                 return False
             if store._predecessor is old and indexes == store.table.secondary_indexes():
                 for index, values in zip(indexes, gone, strict=True):

@@ -75,7 +75,7 @@ class StagedRows:
         self._journal: Journal | None = source.new_journal()
         self._changes = list(map(_IndexChange, indexes))
         self._keys: dict[Key, None] = {}
-        self._old: list[tuple[list[Key], dict[Key, Row]]] = []  # the keys and the replaced rows of each batch
+        self._old: dict[Key, Row] = {}
         self._new: dict[Key, Row] = {}
         self._deleted: list[Key] = []
         self.growth = 0
@@ -107,9 +107,9 @@ class StagedRows:
         for change in self._changes:
             change.compare(old, batch)
         self._new.update(new)
-        untrack_each(chain(batch, new.values(), (old, self._new)))
+        self._old.update(old)
         self._keys.update(dict.fromkeys(batch))
-        self._old.append((list(batch), old))
+        untrack_each(chain(batch, new.values(), (self._old, self._new, self._keys)))
         self._deleted += [key for key in old if key not in new]
         self.growth += self._table.size_of_rows(new.values()) - self._table.size_of_rows(old.values())
 
@@ -174,10 +174,8 @@ class StagedRows:
         table._journals.note(self._keys)
         forget(store, version)
         store._has_gone = True
-        for keys, old in self._old:
-            store._lengthen_chains(version, keys, old)
-        spent = [*(old for _, old in self._old), *(one.lost for one in changes.values())]
-        store._spent.append((version, LazyFree(spent)))
+        store._lengthen_chains(version, self._keys, self._old)
+        store._spent.append((version, LazyFree([self._old, *(one.lost for one in changes.values())])))
         for index, change in changes.items():
             if change.lost and not index.is_primary:
                 index.note_all_gone(change.lost, version)

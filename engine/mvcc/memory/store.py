@@ -230,18 +230,21 @@ class MemoryStore(MemoryRows):
             index.move_many(found, version)
         return inserted
 
-    def _lengthen_chains(self, version: int, keys: Collection[Key], preimage: Preimage) -> None:
+    def _lengthen_chains(self, version: int, keys: Mapping[Key, object], preimage: Preimage) -> None:
         """Store a preimage of many keys. Those that share a chain, or have none, go on to share one."""
-        chains = self._chains
+        chains, linked = self._chains, dict.fromkeys(keys, longer(None, version, preimage))
         if not chains:
-            self._chains = dict.fromkeys(keys, longer(None, version, preimage))
+            self._chains = linked
             return
-        former = list(map(chains.get, keys))
+        smaller, larger = (chains, linked) if len(chains) < len(linked) else (linked, chains)
+        chained = list(filter(larger.__contains__, smaller))
+        former = list(map(chains.__getitem__, chained))
         distinct = dict(zip(map(id, former), former, strict=True))
         links = {identity: longer(chain, version, preimage) for identity, chain in distinct.items()}
-        chains.update(zip(keys, map(links.__getitem__, map(id, former)), strict=True))
+        linked.update(zip(chained, map(links.__getitem__, map(id, former)), strict=True))
         if any(map(wants_thinning, links.values())):
-            self._deep += [key for key in keys if wants_thinning(chains[key])]
+            self._deep += [key for key in chained if wants_thinning(linked[key])]
+        chains.update(linked)
 
     # New definitions
 
