@@ -32,7 +32,7 @@ def _shipment(fields: list[Any], ledger: DotLedger) -> str:
     table, vector, packed, more, form, *by_column = fields
     changes = [
         f"all since {dict(row or ())}" if origin < 0 else f"{ledger.dot((origin, counter))} {key!r} {row}"
-        for key, row, origin, counter in frames._changes(packed, bool(by_column))
+        for key, row, origin, counter, *_ in frames.changes_from_wire(packed, bool(by_column), may_exclude=True)
     ]
     rest = "; more follows" if more else ""
     known = ledger.vector(frames.vector_from_wire(vector))
