@@ -26,6 +26,7 @@ from exdbsql.schema.model.text.references import (
 from exdbsql.schema.model.text.stored_calls import Call, calls_in, implied_label, trees
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.tree import walk
+from exdbsql.schema.types.collations import built_in_collation
 from exdbsql.schema.types.type_names import user_array_element
 from exdbsql.schema.versioning.overrides import in_startup_schema, overridable
 
@@ -76,7 +77,10 @@ def _resolve_slice(reader: ResolvingReader, start: int, end: int, names: Names) 
         if not is_contested(call, names):
             reader.resolve_call(call, start)
     for parts, first, last in collate_clauses(text):
-        reader.resolve_entry("collations", parts, start + first, start + last)
+        if (built_in := built_in_collation(parts)) is not None:  # Releases do not read a quoted "pg_catalog" here.
+            reader.replacements[start + first, start + last] = f" {quote_name(built_in)} "
+        else:
+            reader.resolve_entry("collations", parts, start + first, start + last)
 
 
 @overridable

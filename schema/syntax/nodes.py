@@ -337,7 +337,7 @@ class Cast(Expression):
 
 @lazy_dataclass(eq=False, repr=False)
 class Collate(Expression):
-    """``operand COLLATE name``. The name has no ``pg_catalog.`` before it."""
+    """``operand COLLATE name``. An unquoted ``pg_catalog.`` before the name is omitted."""
 
     operand: Expression
     name: str

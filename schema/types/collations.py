@@ -5,6 +5,7 @@ of a built-in collation is its name. Any other has a locale, and a suffix that s
 """
 
 import re
+from collections.abc import Sequence
 from typing import Final
 
 from exdbsql.schema import sqlstate
@@ -28,6 +29,12 @@ def is_icu(name: str | None) -> bool:
 def is_collation(name: str) -> bool:
     """Whether a built-in collation has the name."""
     return name in CODE_POINT_COLLATIONS or is_icu(name)
+
+
+def built_in_collation(parts: Sequence[str]) -> str | None:
+    """The built-in collation that ``[pg_catalog.]name`` means, if any."""
+    *schema, name = parts
+    return name if schema in ([], ["pg_catalog"]) and is_collation(name) else None
 
 
 def is_libc_locale(name: str) -> bool:

@@ -17,7 +17,7 @@ from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.collations import (
     CODE_POINT_COLLATIONS,
     ICU_SUFFIX,
-    is_collation,
+    built_in_collation,
     is_icu,
     is_nondeterministic,
     missing_collation,
@@ -43,8 +43,8 @@ class Derivation(NamedTuple):
 
 def stored_collation(names: Names, parts: tuple[str, ...]) -> str:
     """The name of a built-in collation, or the stored name of a user-defined one (42704)."""
-    if len(parts) == 1 and is_collation(parts[0]):
-        return parts[0]
+    if (built_in := built_in_collation(parts)) is not None:
+        return built_in
     if (stored := names.entry("collations", parts)) not in names.dictionary.collations:
         raise missing_collation(".".join(parts))
     return stored

@@ -14,7 +14,10 @@ from exdbsql.schema.types.domain_types import Domain
 
 
 def collate_clauses(text: str) -> Iterator[tuple[tuple[str, ...], int, int]]:
-    """The name after each COLLATE in an expression or a query, with its offsets. Built-in collations are omitted."""
+    """The name after each COLLATE in an expression or a query, with its offsets.
+
+    A built-in collation is omitted unless it has a quoted schema. A stored text has no such name.
+    """
     for offset, tree in trees(text) if "collate" in text.lower() else ():
         for node in find_all(tree, nodes.Collate):
             if node.schema or not is_collation(node.name):
