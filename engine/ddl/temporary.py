@@ -11,6 +11,7 @@ Temporary ids are negative, so they cannot collide with permanent ones.
 
 from collections.abc import Iterable
 from dataclasses import replace
+from functools import cache
 from typing import TYPE_CHECKING, Any
 
 from exdbsql.engine.ddl.private_catalog import execute_privately, with_tables
@@ -40,6 +41,7 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entries.optional_parts import SESSION_PARTS
 from exdbsql.schema.model.entries.parts import Entry, changed_entries, parts_of, value_of, with_entries
 from exdbsql.schema.model.entries.stored_texts import CODE_PARTS
+from exdbsql.schema.model.names.search_path import Names
 from exdbsql.schema.model.objects.access import INITIAL_ACCESS
 from exdbsql.schema.model.objects.table import ForeignKey, OnCommit
 from exdbsql.schema.model.statements.access_actions import GrantPrivileges, SetOwner
@@ -77,6 +79,7 @@ from exdbsql.schema.model.statements.ddl_statements import (
 )
 from exdbsql.schema.model.text.queries import read_relations
 from exdbsql.schema.model.text.stored_calls import calls_in
+from exdbsql.schema.values.object_names import ResolverSource, with_names
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.transaction import Transaction
@@ -160,7 +163,8 @@ def after_permanent_ddl(
         return temporary
     own = with_own_ddl(current.dictionary, before.dictionary, statement)
     current = replace(current, dictionary=with_borrowed(current.dictionary, before.dictionary))
-    current = with_tables(transaction, current, statement, with_borrowed(own, after.dictionary), False)
+    names, made = _object_names(transaction, after.dictionary, own), with_borrowed(own, after.dictionary)
+    current = with_names(names, with_tables, transaction, current, statement, made, False)
     return replace(current, base=own, dictionary=own, permanent=PermanentDefinitions(after.dictionary, after.base))
 
 
@@ -177,7 +181,14 @@ def execute_temporary(
         transaction.catalog or transaction._database
     )
     assert before.permanent is not None
-    return _executed(transaction, before, statement, before.permanent.seen)
+    names = _object_names(transaction, before.permanent.seen, before.dictionary)
+    return with_names(names, _executed, transaction, before, statement, before.permanent.seen)
+
+
+def _object_names(transaction: "Transaction", below: Dictionary, own: Dictionary) -> ResolverSource:
+    """The session's names for values such as a ``regclass``. The dictionary of the DDL lacks most permanent objects."""
+    path = transaction.given_values.path
+    return cache(lambda: below.binder.object_names(Names(merged_dictionary(below, own), path)))
 
 
 def _executed(

@@ -13,6 +13,7 @@ from exdbsql.schema.lexer.stored_names import (
     SYSTEM_SCHEMAS,
     TEMPORARY_SCHEMA,
     bare_name,
+    is_temporary_name,
     schema_of,
     split_name,
     stored_schema,
@@ -289,6 +290,9 @@ class ResolvingReader(UtilityReader):
                 self.replacements[reference.start, reference.end] = f"pg_catalog.{quote_name(parts[-1])}"
                 return
             stored = names.referenced(reference)
+            if reference.kind == "string" and not names.is_relation(stored):
+                created = self._created.get(parts, "")  # A temporary table may name itself.
+                stored = created if is_temporary_name(created) else stored
             system = stored_system_relation(stored)
             is_catalog = reference.kind != "type" and len(parts) == 1 and (system or parts[0].startswith("pg_"))
             if is_catalog and not names.is_relation(stored):

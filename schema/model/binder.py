@@ -47,6 +47,7 @@ class Binder(NamedTuple, Generic[D]):
     bound_check: Callable[[D, Table, Check], Any]
     reads_zone: Callable[[D, Table, str], bool]
     catalog_source: Callable[[Any], Any]
+    object_names: Callable[[Any], Any]
     column_names: Callable[[str, D], Sequence[str]]
     shown: Callable[[StoredText, Any, bool], str]
     same_expression: Callable[[str, str, Table, D], bool]

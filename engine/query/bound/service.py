@@ -15,6 +15,7 @@ from exdbsql.engine.query.bound.definition import BoundDefinition
 from exdbsql.engine.query.bound.explicit import explicit_text
 from exdbsql.engine.query.bound.printer import printed_text
 from exdbsql.engine.query.bound.retyping import retyped_text
+from exdbsql.engine.query.catalog.object_names import ObjectNames
 from exdbsql.engine.query.definitions.expression_checks import check_row_filter
 from exdbsql.engine.query.definitions.partition_keys import check_partition_key, partition_key_types
 from exdbsql.engine.query.definitions.time_zones import reads_zone
@@ -84,6 +85,7 @@ BINDER: Final[Binder[Dictionary]] = Binder(
     bound_check=bound_check,
     reads_zone=reads_zone,
     catalog_source=BoundSource,
+    object_names=lambda names: ObjectNames(BoundSource(names)),
     column_names=column_names,
     shown=shown_text,
     same_expression=same_expression,

@@ -24,7 +24,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.catalogs.read_only import refuse_system_relation
 from exdbsql.schema.errors import DatabaseError, Hint, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.identifiers import did_you_mean
-from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, split_name
+from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, is_temporary_name, split_name
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.names.search_path import ALL_NAMES, STORED_PATH, Names, note_names
 from exdbsql.schema.model.objects.access import ObjectKey, Requirement
@@ -36,6 +36,7 @@ from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import ParsedStatement, Placeholders
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.sql_types import TEXT, SqlType
+from exdbsql.schema.values import object_names
 from exdbsql.schema.values.object_names import read_oid
 
 STRICT: Final = "strict"
@@ -190,7 +191,7 @@ class StatementContext:
         """The names with which the catalog functions read and print the names of objects."""
         if not self.owner:
             return self.session_names or self.names
-        database, schema, _ = split_name(self.owner)
+        database, schema = owner_database(self.owner), split_name(self.owner)[1]
         return Names(self.dictionary, STORED_PATH._replace(database=database, schemas=(schema, PUBLIC_SCHEMA)))
 
     def per_dictionary(self, label: str, make: Callable[[Dictionary], Any]) -> Any:
@@ -469,3 +470,10 @@ def _compared_oid(kind: str, name: str) -> int:
         return read_oid(kind, name)
     except ProgrammingError:
         return _NO_OBJECT
+
+
+def owner_database(stored: str) -> str:
+    """The database in which an object's expressions look up names. A temporary object uses that of its session."""
+    session: Any = object_names.current.get() if is_temporary_name(stored) else None
+    database: str = split_name(stored)[0] if session is None else session().names.path.database
+    return database

@@ -12,10 +12,10 @@ from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.ir.plan import walk
 from exdbsql.engine.query.ir.statements import NEW_REL, OLD_REL, BoundTriggers, Firing
 from exdbsql.engine.query.semantics.collation_keys import collate_statement
-from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.engine.query.semantics.context import StatementContext, owner_database
 from exdbsql.engine.query.semantics.scope import table_source
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.names.search_path import note_names
+from exdbsql.schema.model.names.search_path import STORED_PATH, Names, note_names
 from exdbsql.schema.model.objects import table as model
 from exdbsql.schema.model.objects.row_types import row_type
 from exdbsql.schema.model.objects.table import ONLY_CHECKS, ReferentialAction, Table, TableKind, View
@@ -41,6 +41,7 @@ def bound_condition(dictionary: Dictionary, relation: Table | View, text: str) -
     table = view_as_table(dictionary, relation) if isinstance(relation, View) else relation
     parsed = parse_statement(f"SELECT {text}")
     context = StatementContext.of(parsed, dictionary, ())
+    context.session_names = Names(dictionary, STORED_PATH._replace(database=owner_database(table.name)))
     binder = row_binder(context, "WHEN", table_source(table, "old", OLD_REL), table_source(table, "new", NEW_REL))
     binder.scope.make_nullable()
     context.next_rel = NEW_REL + 1
