@@ -78,12 +78,12 @@ def deferrable_constraints(dictionary: Dictionary, table: Table) -> list[Deferra
 
 
 def named_constraints(
-    definitions: "CatalogWithForeignKeys", names: Sequence[str] | None
+    definitions: "CatalogWithForeignKeys", names: Sequence[str] | None, *, deferred: bool
 ) -> tuple[list[Reference], list[tuple[StoredTable, UniqueKey]]]:
-    """The deferrable foreign keys and unique keys of these names; of all names for None.
+    """The foreign keys and unique keys of these names; None includes all deferrable ones.
 
     Raises:
-        ProgrammingError: 42704, there is no such constraint; 42809, it is not deferrable.
+        ProgrammingError: 42704, there is no such constraint; 42809, it is to be `deferred` but is not deferrable.
     """
     stores = definitions.tables.values()
     references = [one for found in definitions.links.outgoing.values() for one in found]
@@ -100,7 +100,7 @@ def named_constraints(
         ]
         if not deferrable:
             raise ProgrammingError(f'constraint "{name}" does not exist', sqlstate=UNDEFINED_OBJECT)
-        if not all(deferrable):
+        if deferred and not all(deferrable):
             raise ProgrammingError(f'constraint "{name}" is not deferrable', sqlstate=WRONG_OBJECT_TYPE)
     wanted = set(names)
     return (

@@ -301,6 +301,8 @@ def _create_table_as(session: CommandSession, statement: CreateTableAs) -> Answe
 def _set_constraints(session: CommandSession, names: tuple[str, ...] | None, deferred: bool) -> Answer:
     if session.block.autocommitting:
         _warn_of_no_block(session, "SET CONSTRAINTS")
+        if names:  # The names must still be valid.
+            session.perform(lambda own: set_constraints(own, names, deferred=deferred), replicated=False)
     else:
         if not deferred and session.block.transaction is not None and session.coordination.waits:
             # Finding the locks reads rows, so it needs a snapshot of its own. The checks need one after the waits.

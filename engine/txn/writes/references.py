@@ -2,15 +2,19 @@
 
 The commit checks deferred keys and the changes of concurrent transactions
 (:mod:`exdbsql.engine.txn.integrity.foreign_key_checks`).
+
+As in PostgreSQL, a deferrable constraint ignores a row of the snapshot that has since stopped violating it.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import ExitStack
 from functools import partial
 from itertools import filterfalse
 
 from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.storage import NEWEST
 from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.engine.txn.commits import check_first_committer
 from exdbsql.engine.txn.deferral import named_constraints
 from exdbsql.engine.txn.integrity import constraints
 from exdbsql.engine.txn.integrity.foreign_key_checks import left_behind, orphaned_values
@@ -19,9 +23,11 @@ from exdbsql.engine.txn.large.backlog import Backlog, gathered
 from exdbsql.engine.txn.lock_needs import row_changes, rows_of
 from exdbsql.engine.txn.reading.table_scan import reads_disk
 from exdbsql.engine.txn.row_locks import catch_up, changed_rows, lock_rows
+from exdbsql.engine.txn.serializable import SerializableTransaction, check_reads
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.waivers import is_enforced, waive, waivers_of
-from exdbsql.engine.txn.writes.rows import Changed
+from exdbsql.engine.txn.writes.rows import Changed, newest_snapshot
+from exdbsql.schema.errors import IntegrityError
 from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
 from exdbsql.schema.isolation.lock_modes import KEY_SHARE
 from exdbsql.schema.model.objects.table import UniqueKey
@@ -135,8 +141,54 @@ def _refuse_new_children(txn: Transaction, reference: Reference, gone: Gone) -> 
 def check_children(txn: Transaction, reference: Reference, gone: Gone) -> None:
     """Raise 23503 if a row references a removed value that no other row has taken over."""
     if missing := {value: new for value, new in gone.items() if reference.parent_key_seen(txn, value) is None}:
-        for value, _, _ in locked_children(txn, reference, missing, KEY_SHARE):
+        if reference.key.deferrable and txn.isolation != READ_COMMITTED:
+            _refuse_remaining_children(txn, reference, missing)
+        else:
+            for value, _, _ in locked_children(txn, reference, missing, KEY_SHARE):
+                raise reference.remaining_child(value)
+
+
+def _refuse_remaining_children(txn: Transaction, reference: Reference, gone: Gone) -> None:
+    """Like `check_children`, but ignore the rows that others have deleted or given another reference."""
+    store, read = reference.child, reference.child_value
+    own = txn.by_table[store].writes if store in txn.by_table else ()
+
+    def remains(key: Key, row: Row) -> bool:
+        if key in own or not store.changed_since(key, txn.snapshot):
+            return True
+        return (newest := store.newest(key)) is not None and read(newest) == read(row)
+
+    if txn.takes_locks:
+        txn.locker.settle()
+    for value, key, row in yielding(reference.children_seen(txn, gone)):
+        if txn.takes_locks and remains(key, row):
+            lock_rows(txn, store, [key], KEY_SHARE, NEWEST)  # With NEWEST, a change of the row is no conflict.
+        if remains(key, row):
             raise reference.remaining_child(value)
+    if txn.takes_locks and store.changed_at > txn.snapshot:
+        _refuse_new_children(txn, reference, gone)
+
+
+def _referencing_rows(txn: Transaction, reference: Reference) -> Iterator[Iterable[Row]]:
+    """Yield batches of the written rows that have a new reference."""
+    read = reference.child_value
+    for changes in row_changes(txn, reference.child):
+        yield (row for _, old, row in changes if row and (old is None or read(old) != read(row)))
+
+
+def verify_deferred_parents(txn: Transaction, references: Iterable[Reference]) -> None:
+    """Above READ COMMITTED, raise 40001 if others have deleted a referenced row or changed its keys.
+
+    The caller has taken the locks of the deferred checks.
+    """
+    for reference in references if txn.isolation != READ_COMMITTED else ():
+        has_changed = any(one.changed_at > txn.snapshot and txn.is_shared(one) for one in reference.parent_stores)
+        if has_changed and txn.deferral.is_deferred(reference.key) and is_enforced(txn, reference.child):
+            for rows in _referencing_rows(txn, reference):
+                values = filterfalse(reference.is_null, dict.fromkeys(map(reference.child_value, rows)))
+                for one, some in reference.by_leaf(values):
+                    found = {key: value for value in some if (key := one.parent_key_seen(txn, value)) is not None}
+                    _verify_parents(txn, one, found)
 
 
 def check_all(txn: Transaction, references: Iterable[Reference]) -> None:
@@ -144,8 +196,7 @@ def check_all(txn: Transaction, references: Iterable[Reference]) -> None:
     waivers = waivers_of(txn)
     for reference in references:
         waived, read = waivers.get(reference.name, ()), reference.child_value
-        for changes in row_changes(txn, reference.child):
-            rows = (row for _, old, row in changes if row and (old is None or read(old) != read(row)))
+        for rows in _referencing_rows(txn, reference):
             check_parents(txn, reference, (row for row in rows if read(row) not in waived))
         for store in filter(txn.by_table.__contains__, reference.parent_stores):
             one = reference if store is reference.parent else reference.to_leaf(store)
@@ -190,21 +241,39 @@ def set_constraints(txn: Transaction, names: Sequence[str] | None, *, deferred: 
     """SET CONSTRAINTS, for the named constraints or for all. A constraint that becomes immediate is checked now.
 
     Raises:
-        ProgrammingError: 42704, there is no such constraint; 42809, it is not deferrable.
-        IntegrityError: 23503, 23505.
+        ProgrammingError: 42704, there is no such constraint; 42809, it cannot be deferred.
+        IntegrityError: 23503, 23505, 23P01.
+        ConflictError: another transaction has changed a referenced row, or caused a violation that a retry may avoid.
     """
-    references, keys = named_constraints(txn.definitions, names)
+    references, keys = named_constraints(txn.definitions, names, deferred=deferred)
     if names and (copies := _copies_in_partitions(txn, references, keys)):
-        references, keys = named_constraints(txn.definitions, names := [*dict.fromkeys((*names, *copies))])
+        names = [*dict.fromkeys((*names, *copies))]
+        references, keys = named_constraints(txn.definitions, names, deferred=deferred)
     if not deferred:
+        if txn.takes_locks:
+            verify_deferred_parents(txn, references)
         check_all(txn, [one for one in references if txn.deferral.is_deferred(one.key)])
         for store, key in keys:
             if preempted:
                 give_way()
-            overlay = txn.by_table.get(store)
-            if overlay is not None and txn.deferral.is_deferred(key):
-                constraints.check_index(overlay, store.indexes[key.name], txn.snapshot)
+            if store in txn.by_table and txn.deferral.is_deferred(key):
+                _check_key(txn, store, key)
     txn.deferral = txn.deferral.after(names, deferred=deferred)
+
+
+def _check_key(txn: Transaction, store: StoredTable, key: UniqueKey) -> None:
+    """Check a deferred key against the newest rows. As in the commit, a conflict precedes a violation."""
+    overlay = txn.by_table[store]
+    with newest_snapshot(txn, store) as snapshot:
+        try:
+            constraints.check_index(overlay, store.indexes[key.name], snapshot)
+        except IntegrityError:
+            if snapshot != txn.snapshot:
+                with txn._database.commit_lock:
+                    check_first_committer(store, overlay.writes, txn.snapshot)
+                    if isinstance(txn, SerializableTransaction):
+                        check_reads(txn._database, txn)
+            raise
 
 
 def _copies_in_partitions(

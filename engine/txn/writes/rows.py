@@ -7,7 +7,8 @@ With waiting locks, a check has three steps:
 3. It looks for a row that has got the value since the snapshot.
 """
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Sequence
+from contextlib import contextmanager
 from functools import partial
 from itertools import filterfalse
 from typing import Any
@@ -15,6 +16,7 @@ from typing import Any
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.tables.index import Index
+from exdbsql.engine.mvcc.tables.storage import NEWEST
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.integrity import constraints
 from exdbsql.engine.txn.lock_needs import (
@@ -118,13 +120,45 @@ def check_keys(txn: Transaction, store: StoredTable, changed: Changed) -> None:
         if not (values and (index.unique or isinstance(index, ExclusionIndex))):
             continue
         while index.name not in deferred and (clash := constraints.seen_clash(overlay, index, values, txn.snapshot)):
+            is_final = txn.isolation != READ_COMMITTED and any(one.name == index.name for one in store.deferrable_keys)
+            if is_final and not (clash := _remaining_clash(txn, index, values)):
+                break
             if isinstance(txn, SerializableTransaction):
                 txn.count(store)  # The error reveals a row, so the table counts as read.
-            if not _has_changed(txn, store, [key for key, _ in txn.seek_items(index, clash[1])]):
+            if is_final or not _has_changed(txn, store, [key for key, _ in txn.seek_items(index, clash[1])]):
                 row = next((writes[key] for key in reversed(values) if values[key] == clash[0]), None)
                 raise constraints.violation(index, *clash, row)
         if txn.takes_locks and txn.is_shared(store):
             _lock_values(txn, index, values, changed, is_deferred=index.name in deferred)
+
+
+@contextmanager
+def newest_snapshot(txn: Transaction, store: StoredTable) -> Iterator[int]:
+    """Hold the snapshot for the check of a deferrable key. READ COMMITTED already has the newest one."""
+    database = txn._database
+    is_visible = database.tables_by_id.get(store.definition.id) is store  # Other snapshots lack uncommitted DDL.
+    if txn.isolation == READ_COMMITTED or store.changed_at <= txn.snapshot or not is_visible:
+        yield txn.snapshot
+        return
+    reader = database.begin(read_only=True)
+    try:
+        yield reader.snapshot
+    finally:
+        reader.end()
+
+
+def _remaining_clash(txn: Transaction, index: Index, values: dict[Key, Any]) -> tuple[Any, Any] | None:
+    """Wait for open changes of the rows that exclude the values. Then repeat `seen_clash` on the newest rows.
+
+    Only a deferrable key allows this, because the transaction goes on to see both rows.
+    """
+    store, overlay = index.store, txn.by_table[index.store]
+    if txn.takes_locks:
+        new = yielding(filterfalse(index.is_null, values.values()))
+        others = [key for value in new for _, key in holders(index, value) if key not in overlay.writes]
+        lock_rows(txn, store, others, PROBE, NEWEST)  # With NEWEST, a change of these rows is no conflict.
+    with newest_snapshot(txn, store) as snapshot:
+        return constraints.seen_clash(overlay, index, values, snapshot)
 
 
 def _lock_values(

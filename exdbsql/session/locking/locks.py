@@ -31,6 +31,7 @@ from exdbsql.engine.txn.integrity import constraints
 from exdbsql.engine.txn.lock_needs import commit_needs, deferred_needs, rows_of
 from exdbsql.engine.txn.reading.read_set import ReadSet, TableReads
 from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.engine.txn.writes.references import verify_deferred_parents
 from exdbsql.schema.errors import ClusterError, ConflictError
 from exdbsql.schema.isolation import lock_modes as modes
 from exdbsql.schema.isolation.lock_modes import CLAIM, COMMIT, IMPLICIT, KEY_SHARE, PRIORITY
@@ -230,13 +231,17 @@ class SessionLocks(StatementLocks):
         """Take the locks that a commit needs. Call it before every commit, if `guarded`.
 
         Raises:
-            ConflictError: a row or table is still locked, or a selected row has changed.
+            ConflictError: a row or table is still locked, or a selected or referenced row has changed.
         """
         if not self.waits:
             self._lock_for_commit(transaction)
         elif self._engine.code.has_deferrable:
             self._require_versions(transaction)
             self.lock_deferred(transaction)
+            outgoing = transaction.links.outgoing
+            verify_deferred_parents(
+                transaction, (one for store in transaction.by_table for one in outgoing.get(store, ()))
+            )
         if self._shared:
             transaction.shared = self._shared_reads(transaction) or None
             for store, reads in (transaction.shared or {}).items():
