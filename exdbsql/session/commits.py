@@ -235,14 +235,14 @@ class Committer:
             if not transaction.is_plain or self._commits_wait or (locks.active and locks.notifications.pending):
                 self._commit_with_steps(transaction)
             elif transaction.by_table:
-                try:
-                    self._engine.commit_locally(transaction)
-                except IntegrityError as error:
-                    if was_looked_for(error, transaction.arbiters):  # as in `Database.commit`
-                        raise unique_conflict(error) from error
-                    raise
+                self._engine.commit_locally(transaction)
             else:
                 transaction.end()
+        except IntegrityError as error:
+            if not was_looked_for(error, transaction.arbiters):  # as in `Database.commit`
+                raise
+            locks.lost(transaction, taken := unique_conflict(error))
+            raise taken from error
         except ConflictError as conflict:
             locks.lost(transaction, conflict)
             raise

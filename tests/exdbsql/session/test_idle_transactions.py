@@ -166,6 +166,18 @@ def test_a_commit_reports_the_conflict_that_keeps_its_released_snapshot(releasin
 
 
 @pytest.mark.rocksdb
+def test_a_released_upsert_runs_again_if_its_value_was_taken(releasing):
+    con, other = releasing
+    con.execute("SET row_locks = optimistic")
+    con.execute("BEGIN")
+    con.execute("INSERT INTO c VALUES (6, 7) ON CONFLICT (u) DO UPDATE SET u = 9")
+    other.execute("UPDATE c SET u = 7 WHERE id = 2")
+    release(con, other)
+    con.execute("COMMIT")
+    assert outcome(con, "SELECT id, u FROM c WHERE u IS NOT NULL") == [(2, 9)]
+
+
+@pytest.mark.rocksdb
 def test_a_commit_whose_conflict_has_just_ended_changes_no_locked_row(database, releasing, monkeypatch):
     (con, other), before_commit = releasing, SessionLocks.before_commit
 
