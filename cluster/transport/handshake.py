@@ -8,7 +8,7 @@ reasons are checked in this order:
 - protocol (fatal): the protocol versions differ. Nothing after the version is read.
 - self: the node dialled its own address under another name.
 - cluster (fatal): the cluster ids differ, and neither cluster succeeded the other (cluster/core/lineage.py).
-- duplicate (mostly fatal): a live process has the node id. The transport verifies this with a ping.
+- duplicate: a live process has the node id, as a ping has shown. `refuse_duplicate` says when this is fatal.
 - address: the dialler is already connected to this node and is looking for a member that formerly had this address.
 - mode (fatal): the nodes' modes differ.
 - dictionary (fatal): the dictionaries differ. The refusal lists the differences.

@@ -98,6 +98,7 @@ def named_constraints(
         deferrable = [key.deferrable for key in found] + [
             one.is_deferrable for one in triggers if one.constraint_name == name
         ]
+        deferrable = deferrable or [False for store in stores for one in store.definition.checks if one.name == name]
         if not deferrable:
             raise ProgrammingError(f'constraint "{name}" does not exist', sqlstate=UNDEFINED_OBJECT)
         if deferred and not all(deferrable):

@@ -3,7 +3,7 @@
 The commit checks deferred keys and the changes of concurrent transactions
 (:mod:`exdbsql.engine.txn.integrity.foreign_key_checks`).
 
-As in PostgreSQL, a deferrable constraint ignores a row of the snapshot that has since stopped violating it.
+As in PostgreSQL, a deferrable key with NO ACTION ignores a row of the snapshot that has since stopped violating it.
 """
 
 from collections.abc import Iterable, Iterator, Sequence

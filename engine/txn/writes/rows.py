@@ -120,12 +120,13 @@ def check_keys(txn: Transaction, store: StoredTable, changed: Changed) -> None:
         if not (values and (index.unique or isinstance(index, ExclusionIndex))):
             continue
         while index.name not in deferred and (clash := constraints.seen_clash(overlay, index, values, txn.snapshot)):
-            is_final = txn.isolation != READ_COMMITTED and any(one.name == index.name for one in store.deferrable_keys)
-            if is_final and not (clash := _remaining_clash(txn, index, values)):
+            is_deferrable = any(one.name == index.name for one in store.deferrable_keys)
+            uses_newest = is_deferrable and txn.isolation != READ_COMMITTED
+            if uses_newest and not (clash := _remaining_clash(txn, index, values)):
                 break
             if isinstance(txn, SerializableTransaction):
                 txn.count(store)  # The error reveals a row, so the table counts as read.
-            if is_final or not _has_changed(txn, store, [key for key, _ in txn.seek_items(index, clash[1])]):
+            if uses_newest or not _has_changed(txn, store, [key for key, _ in txn.seek_items(index, clash[1])]):
                 row = next((writes[key] for key in reversed(values) if values[key] == clash[0]), None)
                 raise constraints.violation(index, *clash, row)
         if txn.takes_locks and txn.is_shared(store):

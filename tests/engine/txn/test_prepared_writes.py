@@ -497,7 +497,7 @@ def test_the_history_before_a_truncation_outlasts_a_staged_batch(sessions, monke
     run(con, "BEGIN; INSERT INTO p SELECT g FROM generate_series(-50, 50) g; COMMIT")
     assert store.storage.serves(reader.snapshot, engine.commit_lock)
     assert store.rows_at(reader.snapshot) == rows
-    assert len(served) == 1
+    assert served == [False], "the journal of a batch counts as that of a build, which may have read the chains"
     reader.end()
 
 

@@ -132,9 +132,17 @@ def test_a_conflict_precedes_a_violation_by_a_newer_row(begin, other, level, wri
 
 
 @pytest.mark.parametrize(
-    ("rest", "state"), [("nope IMMEDIATE", "42704"), ("p_pkey DEFERRED", "42809"), ("p_pkey IMMEDIATE", None)]
+    ("rest", "state"),
+    [
+        ("nope IMMEDIATE", "42704"),
+        ("p_pkey DEFERRED", "42809"),
+        ("p_pkey IMMEDIATE", None),
+        ("ck DEFERRED", "42809"),
+        ("ck IMMEDIATE", None),
+    ],
 )
 @pytest.mark.parametrize("first", ["SELECT 1", "BEGIN"])
 def test_names_are_checked_in_and_outside_a_block(other, first, rest, state):
+    other.execute("ALTER TABLE p ADD CONSTRAINT ck CHECK (id > 0)")
     sql = f"SET CONSTRAINTS {rest}"
     assert failure(other, first, sql) == (state and (sql, state))
