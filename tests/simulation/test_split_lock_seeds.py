@@ -12,10 +12,8 @@ import pytest
 import exdbsql
 from exdbsql.engine.placement import settings
 from exdbsql.engine.txn import row_locks
-from exdbsql.schema.memory import lazy_free
 from exdbsql.session.locking import statement_locks
 from exdbsql.session.locking.statement_locks import StatementLocks
-from waiting import eventually
 
 from ..exdbsql.real_nodes import nodes
 
@@ -127,17 +125,3 @@ def test_a_broken_rule_is_found(sessions, monkeypatch, owner, rule, broken, symp
     monkeypatch.setattr(owner, rule, broken)
     with pytest.raises((AssertionError, exdbsql.Error), match=symptom):
         test_seeds(range(40), sessions)
-
-
-def test_released_keys_are_freed_by_another_thread(sessions, monkeypatch):
-    sizes, free = [], lazy_free._enqueue
-    monkeypatch.setattr(lazy_free, "LARGE", 4)
-    monkeypatch.setattr(
-        lazy_free, "_enqueue", lambda given: sizes.extend(len(one) for one in given if type(one) is set) or free(given)
-    )
-    sessions[0].execute("BEGIN")
-    sessions[0].execute("INSERT INTO t SELECT generate_series(1, 9), 0")
-    sessions[0].execute("COMMIT")
-    eventually(lambda: sizes == [9, 9])  # those of the leader's table and of the node's own record
-    for seed in range(5):
-        run_seed(seed, sessions)

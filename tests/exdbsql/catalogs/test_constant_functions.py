@@ -6,6 +6,7 @@ import re
 from contextlib import closing
 from fnmatch import filter as matching
 from functools import partial
+from operator import attrgetter
 from pathlib import Path
 from textwrap import dedent
 
@@ -68,8 +69,7 @@ def constant_in_source(activity):
                 yield one.name
     yield from (name for name in SIGNATURES if returns_constant(getattr(Lookups, name, None)))
     for signature, path in declarations.OF_SESSION.items():
-        part, method = path.split(".")
-        if returns_constant(getattr(getattr(activity, part), method)):
+        if returns_constant(attrgetter(path)(activity)):
             yield signature.partition("(")[0]
     yield from (name for name, view in VIEWS.items() if relations_in("pg_catalog")[view].empty)
 
