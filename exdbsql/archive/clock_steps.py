@@ -15,8 +15,8 @@ from dataclasses import dataclass, field
 from itertools import pairwise
 from typing import Final, NamedTuple
 
-from exdbsql.archive.layout import NEVER, SALT_BYTES, Point, Series, shown
-from exdbsql.archive.reading import commit_id, noting_damage, noting_other_key
+from exdbsql.archive.layout import NEVER, SALT_BYTES, Base, Point, Series, shown
+from exdbsql.archive.reading import commit_id, commits, noting_damage, noting_other_key, point_of, seek
 from exdbsql.engine.history.records import read_commits
 from exdbsql.schema.distribution.hybrid_clock import wall_clock_us
 from exdbsql.schema.errors import InvalidParameterError
@@ -182,6 +182,30 @@ def find_step(own: list[Series], time_us: int, *, is_suspected: bool = False, is
         step = f"from {shown(scan.before_us)} to {shown(scan.after_us)}, which is in the future"
         return Step(f"the clock of node {own[0].node} stepped {step}", [*scan.passings, None], False)
     return None
+
+
+def may_hide_step(line: list[Series], series: Series, base: Base, time_us: int) -> bool:
+    """Whether a backup can contain commits after a time, although its point is not after it.
+
+    The point has a held time if the clock was behind at the last commits. `find_step` sees that only in these commits.
+    Without them, a reading that is not behind must lie between the backup and the time.
+    """
+    point = base.point
+    if point.time_us - TOLERANCE_US <= base.taken_us <= max(time_us, point.time_us + TOLERANCE_US):
+        return False
+    with noting_other_key():
+        later = (one.time_us for one in commits(series, point) if one.time_us > point.time_us)
+        if next(later, NEVER) <= time_us:
+            return False
+    return not any(_has_commit(one, point) for one in line if one.node == series.node)
+
+
+def _has_commit(series: Series, point: Point) -> bool:
+    """Whether the commit that ends at a point can be read."""
+    with noting_other_key():
+        points = map(point_of, commits(series, seek(series, lambda start: start.number < point.number)))
+        return next((one for one in points if one.number >= point.number), None) == point
+    return False
 
 
 def _starts(series: Series, time_us: int) -> list[Point]:

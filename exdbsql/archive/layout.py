@@ -85,7 +85,7 @@ def _point(time: str, entry: str = "0", serial: str = "0") -> Point:
 class Base(NamedTuple):
     """A backup in a series. The node had no commit between `point` and the time at which it was taken.
 
-    `taken_us` is before the time of `point` if the clock was set back.
+    If the clock was set back, the last commits can be later than the time of `point`, and `taken_us` can be before it.
     """
 
     point: Point

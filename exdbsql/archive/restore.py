@@ -13,7 +13,7 @@ from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from exdbsql.archive.clock_steps import find_step
+from exdbsql.archive.clock_steps import find_step, may_hide_step
 from exdbsql.archive.layout import NEVER, Base, Point, Series, as_time, shown
 from exdbsql.archive.reading import Warn, archive_at, commits, end_of, noting_damage, periods, point_of, seek
 from exdbsql.archive.targets import Moment, Target, choose, with_whole_transactions
@@ -77,6 +77,7 @@ class _Replay:
 
     Attributes:
         has_later: a backup or a node-local commit lies beyond the target. Its node may have lacked entries.
+        is_doubtful: its backup may contain commits after the target's time.
         is_complete: the next commit is known to lie beyond the target.
         is_blocked: a series continues from here with a missing or damaged object.
     """
@@ -87,6 +88,7 @@ class _Replay:
     series: Series
     point: Point
     has_later: bool
+    is_doubtful: bool = False
     is_complete: bool = False
     is_blocked: bool = False
 
@@ -98,6 +100,7 @@ class _Builder:
         self.state_id = b""
         self._folder, self._progress, self._warn = folder, progress, warn
         self._damage: dict[str, None] = {}
+        self._doubt = ""
         self._rows = 0
 
     def records(self, line: list[Series], target: Target, wanted: set[int]) -> Generator[tuple[int, bytes], None, None]:
@@ -129,10 +132,18 @@ class _Builder:
 
     @contextmanager
     def _replayed(self, line: list[Series], target: Target, kinds: Collection[TableKind]) -> Iterator[_Replay | None]:
-        """Load the last intact backup before the target, and follow its series."""
+        """Load the last intact backup before the target, and follow its series.
+
+        A backup that may hide a clock step is skipped if the time alone selects the commits.
+        """
+        uses_time = target.time_us != NEVER and target.series not in line
         bases = [(base, one) for one in line for base in one.bases if target.includes(one, base.point)]
         bases.sort(key=lambda pair: (pair[1] is target.series, pair[1].progress(pair[0].point), pair[0]), reverse=True)
         for base, series in bases:
+            is_doubtful = uses_time and may_hide_step(line, series, base, target.time_us)
+            if is_doubtful and target.entry == NEVER:
+                self._doubt = f"the backup of {shown(base.taken_us)} may contain later commits"
+                continue
             with ExitStack() as stack:
                 engine, replay = Engine(new_dictionary(), node_id=series.node, settings=SCRATCH), None
                 engine.disk.folder = self._folder / "tables"
@@ -141,7 +152,9 @@ class _Builder:
                 with noting_damage(self._damage.setdefault):
                     manifest = self._load(engine, series, base, kinds)
                     has_later = base.taken_us >= target.time_us and target.entry == NEVER
-                    replay = _Replay(engine, Player(engine, kinds), manifest, series, base.point, has_later)
+                    replay = _Replay(
+                        engine, Player(engine, kinds), manifest, series, base.point, has_later, is_doubtful
+                    )
                     replay.is_complete = has_later and TableKind.LOCAL in kinds
                 if replay is not None:
                     self._follow(replay, series, base.point, target)
@@ -216,8 +229,10 @@ class _Builder:
             has_gap = any(one.bases[0].point.time_us > replay.point.time_us for one in line)
             reason = "the archive has a gap there" if has_gap else "the archive ends earlier"
             hint = f"The last moment before it that can be restored is '{shown(replay.point.time_us)}'."
-            if not (has_gap or self._damage):
+            if not (has_gap or self._damage or self._doubt):
                 hint += " If nothing was committed after it, omit --to."
+        if self._doubt:
+            reason = f"the archive has a gap there, and {self._doubt}"
         return OperationalError(
             f"cannot restore {moment}: {'; '.join(self._damage) or reason}",
             sqlstate=DATA_CORRUPTED if self._damage else OBJECT_NOT_IN_PREREQUISITE_STATE,
@@ -247,6 +262,8 @@ class _Builder:
             if replay is None:
                 self._warn(f"{subject} are missing, because it has no earlier backup")
                 return
+            if replay.is_doubtful:
+                self._warn(f"{subject} may include later commits, because its archive has a gap at that time")
             is_behind = replay.point.entry < target.entry
             if not replay.is_complete and (is_behind or target.time_us != NEVER or replay.is_blocked):
                 self._warn(f"{subject} are those of {shown(replay.point.time_us)}, where its archived commits end")

@@ -14,6 +14,7 @@ from waiting import eventually
 from ..real_nodes import nodes
 from .conftest import Clock
 from .test_cluster_archive import ALL, archiving, everywhere
+from .test_holes import cut
 
 HOUR, DAY = 3600, 86400
 CREATE = "CREATE TABLE t (id int PRIMARY KEY)"
@@ -64,6 +65,40 @@ def test_a_clock_that_was_behind(archive, clock, has_level_5):
         clock.offset_s += 5
         archive.write(con, *inserts(3))
     assert archive.choices(to=moment) == [[1], [1, 2]]
+
+
+@pytest.mark.parametrize("is_still_behind", [False, True])
+def test_a_backup_that_hides_a_step_gives_no_later_rows(archive, clock, is_still_behind):
+    clock.offset_s = -DAY
+    with archive.connect() as con:
+        archive.write(con, CREATE, *inserts(1))
+        moment = clock.now()
+        clock.offset_s += 60
+        with clock.stepped(-2 * HOUR):
+            archive.write(con, *inserts(2))
+    archive.path.rename(archive.folder / "lost")
+    archive.path.mkdir()
+    with clock.stepped(-2 * HOUR * is_still_behind):
+        con = archive.connect()
+        eventually(lambda: archive.status(con).gap_end)
+    with con:
+        clock.offset_s += 60
+        archive.write(con, *inserts(3))
+        later = clock.now()
+        archive.write(con, *inserts(4))
+    with pytest.raises(exdbsql.OperationalError, match="may contain later commits"):
+        archive.restored(to=moment)
+    assert archive.restored(to=later) == [1, 2, 3]
+
+
+def test_a_backup_after_a_pause_restores_the_pause(archive, clock):
+    clock.offset_s = -3 * DAY
+    with archive.connect() as con:
+        archive.write(con, CREATE, *inserts(1))
+        clock.offset_s += 2 * DAY
+        await_backup(archive, con, clock)
+    cut(archive.objects("backups")[0])
+    assert archive.restored(to=clock.now() - timedelta(days=1)) == [1]
 
 
 def test_a_clock_that_is_still_ahead(archive, clock):
