@@ -6,6 +6,7 @@ row_merge.py makes the decisions. Every method and step needs the commit lock.
 an operation, so the error reports their number.
 """
 
+from collections import deque
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import field
 from itertools import chain
@@ -21,8 +22,11 @@ from exdbsql.engine.txn.integrity import constraints
 from exdbsql.engine.txn.integrity.constraints import key_text
 from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.distribution.knowledge import Knowledge
+from exdbsql.schema.distribution.shipment import ChangeColumns
 from exdbsql.schema.errors import ConflictError
+from exdbsql.schema.memory.gc_untracking import untrack
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.threads.steps import Steps
 from exdbsql.schema.types.codec import is_identical
 
 if TYPE_CHECKING:
@@ -89,6 +93,7 @@ class MergeTarget:
         self._store = incoming.store
         self._dots = dots
         self._conflicts = conflicts
+        self._runs: deque[ChangeColumns] = deque()
 
     def knowledge(self) -> Knowledge:
         """The table's knowledge after the changes of the earlier sources."""
@@ -128,6 +133,25 @@ class MergeTarget:
         if not self.earlier:
             return own
         return chain(own, chain.from_iterable(incoming.dot_batches()) if incoming.spilled else list(incoming.dots))
+
+    def add_run(self, changes: ChangeColumns) -> None:
+        """Take a whole piece of one origin. Its dots may wait for `add_dots`."""
+        incoming = self._incoming
+        if incoming.spilled is None:
+            incoming.rows.update(zip(changes.keys, changes.rows, strict=True))
+            untrack(incoming.rows)
+            self._runs.append(changes)
+        else:
+            incoming.add(Piece(changes.keys, changes.rows, changes.dots()))
+
+    def add_dots(self) -> Steps[None]:
+        """Add the dots of the pieces that were taken whole. In a single pass, all dicts would grow in the same step."""
+        while self._runs:
+            run = self._runs.popleft()
+            keys, dots = run.keys, run.dots()  # no collection may run while the large dict is tracked
+            self._incoming.dots.update(zip(keys, dots, strict=True))
+            untrack(self._incoming.dots)
+            yield len(keys)
 
     def remove(self, gone: Collection[Key]) -> int:
         """Remove rows without leaving tombstones. Return how many of them are stored."""

@@ -172,6 +172,7 @@ class RowMerge:
             if submission and sent.more:  # Even a piece without new rows can take long to decode.
                 yield piece_rows()
             yield from self._spill_if_large()
+        yield from self._target.add_dots()
         if self._present is not None:
             yield from self._remove_absent(self._present)
         return self._count
@@ -272,6 +273,7 @@ class RowMerge:
     def _spill_if_large(self) -> Steps[None]:
         pending = self._pending
         if pending.should_spill(self._incoming, self._database.placement):
+            yield from self._target.add_dots()
             yield from pending.spill(self._incoming, self._database.disk)
             if isinstance(present := self._present, dict):
                 self._present = pending.new_map()
@@ -294,7 +296,7 @@ class RowMerge:
             keys = self._merge_counters(self._counting, changes, ours)
         elif is_new_run and not self._returns((origin, counters[0]), ours) and self._replaces(keys):
             _check_dots(origin)
-            incoming.add(Piece(keys, rows, changes.dots()))
+            self._target.add_run(changes)
             self._count += len(keys)
         else:
             _check_dots(min(*origins, *counters))
