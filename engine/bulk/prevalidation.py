@@ -17,7 +17,7 @@ from exdbsql.engine.bulk.validation import KEYS_PER_STEP, Batches, Validation, a
 from exdbsql.engine.disk.spilled_map import SpilledMap
 from exdbsql.engine.mvcc.base.batches import batches_of
 from exdbsql.engine.mvcc.base.reservations import Reservations, SpilledReservations
-from exdbsql.engine.mvcc.dots.pn_counters import Counters
+from exdbsql.engine.mvcc.dots.row_states import RowStates
 from exdbsql.engine.mvcc.spill.spilled_writes import Follower, SpilledWrites
 from exdbsql.engine.mvcc.staged_batch import batch_in_memory
 from exdbsql.engine.mvcc.tables.commit_dots import edits_of
@@ -179,7 +179,7 @@ class CommitValidation(Validation):
             if known.snapshot is not None and store.definition.id in known.tables:
                 committed, _ = known.tables[store.definition.id]  # A copy has no row versions.
                 yield from self._run(store, writes, _conflict_check(committed, writes, known.snapshot))
-            if store.definition.counters:
+            if store.definition.has_row_states:
                 yield from self._run(store, writes, _edits_check(store, writes))
         yield from super().steps()
         for removal in self._removals:
@@ -330,7 +330,7 @@ def _conflict_check(store: StoredTable, own: SpilledWrites, snapshot: int) -> Ch
 
 
 def _edits_check(store: StoredTable, writes: SpilledWrites) -> Check:
-    """`writes.edits` tells which writes change more than the counters of their rows.
+    """`writes.edits` tells which columns each write changes.
 
     The prevalidation needs no journal, because a concurrent change of a written row fails the commit.
     """
@@ -343,7 +343,7 @@ def _edits_check(store: StoredTable, writes: SpilledWrites) -> Check:
         writes.edits += edits_of(store, batch)
         return True
 
-    return Check(Counters, (), batches(), accepts, lambda *_: True)
+    return Check(RowStates, (), batches(), accepts, lambda *_: True)
 
 
 def _index_check(store: StoredTable, index: Index, writes: SpilledWrites, passed_at: int) -> Check:

@@ -77,17 +77,17 @@ def large_commit(database: EngineState, transaction: Transaction) -> Iterator[Ex
 
 
 def late_run_to_await(database: EngineState, transaction: Transaction) -> DotRun | None:
-    """Return the last run of `LateDots` if an unspilled write needs totals that are not recorded yet.
+    """Return the last run of `LateDots` if an unspilled write needs row states that are not recorded yet.
 
     On finding such a write it calls `spill_for_commit`, because spilled writes queue behind the runs without a wait.
     """
     job = database.jobs.job(BULK_CHANGE)
     for overlay in transaction.overlays:
-        keys = iter(overlay.writes if overlay.store.definition.counters and not overlay.is_spilled else ())
+        keys = iter(overlay.writes if overlay.store.definition.has_row_states and not overlay.is_spilled else ())
         while not overlay.is_spilled and (some := dict.fromkeys(islice(keys, STEP_DOTS))):
             with database.commit_lock:
                 late = database.late_dots
-                run = late.runs[-1][1] if late.has_totals_for(overlay.store.distributed, some) else None
+                run = late.runs[-1][1] if late.has_states_for(overlay.store.distributed, some) else None
             if run is not None:
                 costs.spill_for_commit(transaction)
                 if not overlay.is_spilled:

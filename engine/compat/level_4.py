@@ -5,6 +5,7 @@ from typing import Final
 
 from exdbsql.engine.txn.altering.catalogs import PrivateCatalog
 from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entries.parts import changed_entries, parts_of
 from exdbsql.schema.model.entries.stored_texts import texts_of
@@ -18,6 +19,8 @@ _VIEWS: Final = frozenset({"exdb_jobs"})
 
 def level_5_forms(catalog: PrivateCatalog) -> Iterator[str]:
     """Describe each form that needs level 5 in the objects that DDL has created or changed."""
+    if any(new and new.merges_columns for _, new in changed_tables(catalog.base, catalog.dictionary)):
+        yield "the conflict policy newest_column"
     for part, _, _, new in changed_entries(parts_of(catalog.base), parts_of(catalog.dictionary)):
         for one in texts_of(part, new) if new else ():
             yield from _text_forms(one.text, catalog.dictionary)

@@ -133,7 +133,7 @@ def commit_with_ddl(database: EngineState, transaction: Transaction, catalog: Pr
         _check_rows(database, schema_change, placed, transaction, transaction)
         database.memory.check_rewrite(schema_change.dropped, schema_change.added, placed)
         predecessors = {new: old for old, (new, _) in schema_change.rebuilt_tables.items()}
-        dots = database.new_dots(placed, database.clock_us(), predecessors)
+        dots = database.new_dots(placed, database.clock_us(), schema_change.made, predecessors)
         redo, version = database.redo, -1
         is_written, builds = redo is None, transaction.builds
         role = transaction.given_values.session_user

@@ -133,12 +133,12 @@ def altered_store(
 def _takes_batch(store: StoredTable, old: StoredTable, mapping: RowMapping, inherited: Inherited, count: int) -> bool:
     """Whether a replacement should inherit all rows, and let `count` spilled writes overwrite some of them.
 
-    A copy is faster if few rows remain. The dots of counters depend on the overwritten rows, which a commit would not
+    A copy is faster if few rows remain. Row states depend on the overwritten rows, which a commit would not
     see here but its replay would.
     """
     is_instant = mapping.projection(old.definition) is not None and all(inherited.values())
     is_faster = old.is_on_disk and 2 * count < old.count()
-    return is_instant and is_faster and not store.definition.counters and _fits_old_rows(store, old, mapping)
+    return is_instant and is_faster and not store.definition.has_row_states and _fits_old_rows(store, old, mapping)
 
 
 def _fits_old_rows(store: StoredTable, old: StoredTable, mapping: RowMapping) -> bool:

@@ -9,6 +9,8 @@ These rules replace rules 2 to 4 of row_merge.py:
 5. A result that equals one version keeps that dot, unless a node that lacks the result could skip it.
 6. Voters keep different foreign totals of a confined site's change (`with_own_totals`), so the result needs a new dot.
 7. A confined site does not make a change of its own by combining what voters have delivered.
+
+Under "newest_column", column_merge.py takes the place of rules 2 to 4.
 """
 
 from collections.abc import Callable
@@ -16,9 +18,11 @@ from contextlib import suppress
 from typing import Final, NamedTuple
 
 from exdbsql.engine.distributed.causality import Causality
+from exdbsql.engine.distributed.column_merge import Joined
 from exdbsql.engine.distributed.prepared_exchange import SETTLED_HERE
 from exdbsql.engine.distributed.resolution import Resolver, Version
 from exdbsql.engine.mvcc.base.versions import Row
+from exdbsql.engine.mvcc.dots.column_times import ColumnTimes
 from exdbsql.engine.mvcc.dots.conflict_log import DELETE
 from exdbsql.engine.mvcc.dots.pn_counters import NO_RUN, Counters, PnCounter, Run, Total
 from exdbsql.engine.mvcc.dots.version_vectors import node_of
@@ -54,21 +58,32 @@ class CounterMerge:
         self.counters = Counters(table)
         self._resolver, self._log = resolver, log
 
-    def taken(self, source: Version) -> Merged:
-        """Return an incoming version that meets no other."""
-        return Merged(source.row, source.dot[:2], self.counters.received(source.dot))
+    def taken(self, source: Version, columns: Joined | None) -> Merged:
+        """Return an incoming version that meets no other. `columns` is the result of column_merge.py, if that applies."""
+        pn_counter = self.counters.received(source.dot)
+        if columns is None or columns.times == ColumnTimes.of(source.dot):
+            return Merged(source.row, source.dot[:2], pn_counter)
+        return Merged(source.row, SETTLED_HERE, pn_counter._replace(times=columns.times.to_bytes()))
 
     def are_unrelated(self, mine: Dot, dot: Dot) -> bool:
         """Whether a stored and an incoming version descend from different inserts."""
         return PnCounter.of(mine).totals.keys().isdisjoint(self.counters.received(dot).totals)
 
-    def merged(self, target: Version, source: Version, here: Causality, there: Causality) -> Merged | None:
-        """Return None if the user has to choose a side."""
+    def merged(
+        self, target: Version, source: Version, here: Causality, there: Causality, columns: Joined | None = None
+    ) -> Merged | None:
+        """Return None if the user has to choose a side. `columns` is as for `taken`."""
         ours, theirs = _Side(target, PnCounter.of(target.dot)), _Side(source, self.counters.received(source.dot))
         pn_counter = _joined(ours.pn_counter, theirs.pn_counter)
-        if (winner := self._successor(ours, theirs)) is None:
-            if (winner := self._resolve(ours, theirs)) is None:
-                return None
+        if columns is not None:
+            winner, is_ruling = _by_columns(ours, theirs, columns), bool(columns.losses)
+        elif successor := self._successor(ours, theirs):
+            winner, is_ruling = successor, False
+        elif chosen := self._resolve(ours, theirs):
+            winner, is_ruling = chosen, True
+        else:
+            return None
+        if is_ruling:
             pn_counter = pn_counter._replace(rulings=pn_counter.rulings + 1)
             if winner.version.row and not (target.row and source.row):
                 pn_counter = _counting_as(pn_counter, winner.pn_counter)
@@ -76,10 +91,14 @@ class CounterMerge:
             loser = ours if winner is theirs else theirs
             if loser.version.row and pn_counter.deleted() != pn_counter:
                 self._log(loser.version, winner.version, DELETE)
-        row = winner.version.row
-        pn_counter = (pn_counter if row else pn_counter.deleted())._replace(edit=winner.pn_counter.edit)
+        row, times = winner.version.row, winner.pn_counter.times
+        if columns is not None:
+            row, times = columns.row, columns.times.to_bytes()
+        pn_counter = (pn_counter if row else pn_counter.deleted())._replace(edit=winner.pn_counter.edit, times=times)
         is_ours, is_theirs = (
-            one.pn_counter[:3] == pn_counter[:3] and not self.counters.is_edit(one.version.row, row)
+            one.pn_counter[:3] == pn_counter[:3]
+            and not self.counters.is_edit(one.version.row, row)
+            and (columns is None or columns.times == ColumnTimes.of(one.version.dot))
             for one in (ours, theirs)
         )
         mine, dot = target.dot[:2], source.dot[:2]
@@ -88,11 +107,12 @@ class CounterMerge:
             return Merged(source.row, dot, pn_counter)  # Its numerics have the scale that the sender shows.
         return Merged(row, mine if is_ours and (is_theirs or not is_known_there) else SETTLED_HERE, pn_counter)
 
-    def overruling(self, mine: Dot | None, discarded: Dot) -> Dot:
+    def overruling(self, mine: Dot | None, discarded: Dot, times: ColumnTimes | None) -> Dot:
         """Return the pending dot with which this node's row, or its absence, undoes a change."""
         ours = PnCounter.of(mine)
         pn_counter = _counting_as(_joined(ours, self.counters.received(discarded)), ours)
-        return *SETTLED_HERE[:2], pn_counter._replace(rulings=pn_counter.rulings + 1).to_bytes()
+        packed = times.to_bytes() if times else b""
+        return *SETTLED_HERE[:2], pn_counter._replace(rulings=pn_counter.rulings + 1, times=packed).to_bytes()
 
     def _successor(self, ours: _Side, theirs: _Side) -> _Side | None:
         """Apply rules 2 and 3."""
@@ -121,6 +141,12 @@ class CounterMerge:
         winner, loser = (ours, theirs) if resolution.winner is target else (theirs, ours)
         self._log(loser.version, winner.version, None)
         return winner
+
+
+def _by_columns(ours: _Side, theirs: _Side, columns: Joined) -> _Side:
+    """Return the side that names the edit of a result: the later one of those that are a row or a delete as it is."""
+    sides = (one for one in (ours, theirs) if (one.version.row is None) == (columns.row is None))
+    return max(sides, key=lambda one: one.pn_counter.edit)
 
 
 def submitted(made: Merged, mine: Dot | None, site: int) -> Merged:
@@ -196,12 +222,14 @@ def with_own_totals(
     if len(PnCounter(kept).to_bytes()) > MAX_OWN_BYTES:
         message = f"the counter totals of one node exceed {MAX_OWN_BYTES >> 10} kB in a row of table {store.name}"
         raise OperationalError(message, sqlstate=PROGRAM_LIMIT_EXCEEDED)
-    pn_counter = PnCounter(totals, sent.edit, min(sent.rulings, stored.rulings + 1))
+    times = ColumnTimes.of(change[2:]).to_bytes() if store.definition.merges_columns else b""
+    pn_counter = PnCounter(totals, sent.edit, min(sent.rulings, stored.rulings + 1), times=times)
     if not pn_counter.has_seen_edit(pn_counter):  # The edit is another node's too.
         present = store.newest(key) if stored.totals else row
         if row and not present:  # It does not continue this node's tombstone.
-            return key, row, origin, counter, PnCounter(totals).to_bytes()
-        row, pn_counter = present, PnCounter(totals, stored.edit if pn_counter.has_seen_edit(stored) else (0, NO_RUN))
+            return key, row, origin, counter, PnCounter(totals, times=times).to_bytes()
+        edit = stored.edit if pn_counter.has_seen_edit(stored) else (0, NO_RUN)
+        row, pn_counter = row if times else present, PnCounter(totals, edit, times=times)
     if row and len(row) == len(store.definition.columns):  # Row policies must see the values that count.
         with suppress(DataError):  # The merge reports it.
             row = counters.with_values(row, _joined(stored, pn_counter))

@@ -6,6 +6,7 @@ from dataclasses import field, replace
 from typing import Final
 
 from exdbsql.engine.mvcc.base.versions import Key
+from exdbsql.engine.mvcc.dots.column_times import ColumnTimes
 from exdbsql.engine.mvcc.dots.pn_counters import PnCounter
 from exdbsql.engine.mvcc.dots.version_vectors import node_of
 from exdbsql.engine.mvcc.tables.table import StoredTable
@@ -58,6 +59,8 @@ class Rejections:
 
     def is_by_site(self, store: StoredTable, *dots: Dot | None) -> bool:
         """Whether one of `sites` has written one of these versions, apart from its counters."""
+        if store.definition.merges_columns:
+            return self.has_site(origin for dot in dots if dot for _, origin in ColumnTimes.of(dot).stamps)
         return self.has_site(
             PnCounter.of(dot).edit[1][0] if store.definition.counters else dot[0] for dot in dots if dot
         )

@@ -29,6 +29,7 @@ from exdbsql.schema.types.key_encoding import encode_key
 from exdbsql.schema.types.sql_types import JSON
 
 KEEP_SOURCE: Final = "source"
+KEEP_TARGET: Final = "target"
 
 
 class Version(NamedTuple):
@@ -82,11 +83,20 @@ class Resolver:
         value = None if self._position is None else version.row[self._position]
         return b"" if value is None else encode_key(value), pack(version.row)
 
-    def describe(self, loser: Version, winner: Version, time_us: int, rule: str | None = None) -> ResolvedConflict:
-        """Return the entry for the conflict log, by default with the rule of `resolve`."""
+    def describe(
+        self, loser: Version, winner: Version, time_us: int, rule: str | None = None, columns: Sequence[int] = ()
+    ) -> ResolvedConflict:
+        """Return the entry for the conflict log, by default with the rule of `resolve`.
+
+        With the positions of some `columns`, its rows have only those and the primary key, if the table has one.
+        """
+        (names, *other_names), losing, winning = self._columns, loser.row, winner.row
+        if columns and losing and winning and (keys := self._table.key_positions):
+            shown = sorted({*keys, *columns})
+            names, losing, winning = (tuple(one[at] for at in shown) for one in (names, losing, winning))
         losing_node, winning_node = node_of(loser.dot[0]), node_of(winner.dot[0])
         return ResolvedConflict(
-            time_us, rule or self._rule_text, *self._columns, loser.row, losing_node, winner.row, winning_node
+            time_us, rule or self._rule_text, names, *other_names, losing, losing_node, winning, winning_node
         )
 
     @cached_property

@@ -17,7 +17,7 @@ Rows from a source S are merged at a target T by these rules (R10, version-vecto
 8. A version that T has written and lost in a restore would supersede all that T has evicted since. It returns as a
    branch (mvcc/dots/version_vectors.py), so rule 7 applies to it.
 9. To discard a quarantined change, T's version wins against it with a new dot, as under ON CONFLICT KEEP TARGET.
-10. Versions of a row with counter columns are combined (counter_merge.py).
+10. Versions of a row are combined under "newest_column" (column_merge.py), and if it has counters (counter_merge.py).
 11. A confined site's changes pass sites/submissions.py first, and lose against a row that its role may not change.
     The site itself leaves conflicts between other nodes to the hub, and gives the hub's winner no new dot.
 12. Each voter judges a site's change alone, so it can clash with another voter's rows. Between trusted nodes, a
@@ -33,6 +33,7 @@ from typing import TYPE_CHECKING, Final, Protocol
 
 from exdbsql.engine.distributed import due_changes, shipments
 from exdbsql.engine.distributed.causality import Causality, without_displaced
+from exdbsql.engine.distributed.column_merge import ColumnMerge, Joined, by_insert, has_news, new_dot
 from exdbsql.engine.distributed.counter_merge import CounterMerge, by_author, delivered, submitted
 from exdbsql.engine.distributed.merge_target import Conflicts, MergeTarget
 from exdbsql.engine.distributed.missed_changes import doubtful_dots, evicted_unheard
@@ -41,9 +42,10 @@ from exdbsql.engine.distributed.prepared_exchange import SETTLED_HERE, Incoming,
 from exdbsql.engine.distributed.quarantine import Withholding
 from exdbsql.engine.distributed.resolution import KEEP_SOURCE, Resolution, Resolver, Version, are_separate_writes
 from exdbsql.engine.distributed.sites.rights import SiteRights, row_of_key
-from exdbsql.engine.distributed.sites.submissions import Submission
+from exdbsql.engine.distributed.sites.submissions import Preview, Submission
 from exdbsql.engine.distributed.spilled_changes import Piece
 from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.dots.column_times import check_times
 from exdbsql.engine.mvcc.dots.conflict_log import AMOUNT, DISCARD, EVICTED, MERGE, POLICY, REINSERT
 from exdbsql.engine.mvcc.dots.pn_counters import PnCounter
 from exdbsql.engine.mvcc.dots.version_vectors import (
@@ -55,6 +57,7 @@ from exdbsql.engine.mvcc.dots.version_vectors import (
     is_written_on,
     node_of,
 )
+from exdbsql.engine.mvcc.tables.commit_dots import row_states_of
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.integrity import constraints
 from exdbsql.schema.distribution.dot_set import Dot, DotSet
@@ -119,6 +122,11 @@ class RowMerge:
         self._resolver = Resolver(incoming.store.definition, keep)
         table = incoming.store.definition
         self._counting = CounterMerge(table, self._resolver, self._log_conflict) if table.counters else None
+        self._columns: ColumnMerge | None = None
+        if table.merges_columns and (states := row_states_of(self._store, database.dictionary)):
+            site = exchanges.site_rights.admission(source)
+            self._columns = ColumnMerge(database, states, keep, source if site and not site.relays else None)
+        self._joined: dict[Key, Joined] = {}  # what a submission has judged of the present piece
         self._newest_wins = table.on_conflict == NEWEST_WINS and not table.counters
         self._is_strict = incoming.store.definition.strict_conflicts
         self._has_level_3 = database.features.sends_keys or not database.in_cluster
@@ -149,8 +157,8 @@ class RowMerge:
                     theirs = self._theirs.knowledge  # Without these dots, each shipment would be complete again.
                     self._gain(theirs.passed_on(None, theirs.held & DotSet.up_to(floor)))
                 changes, self._present = changes[1:], self._pending.new_map()
-            if self._counting is None and bytes in map(type, columns_of(changes).provenances):
-                raise ProtocolError(f"received counter totals for table {self._store.name}, which has no counters")
+            if submission is None:
+                check_times(self._store.definition, columns_of(changes).provenances)
             if self._present is not None:
                 self._present.update((change[0], None) for change in changes)
             count = self._pending.advance(len(changes))
@@ -163,7 +171,7 @@ class RowMerge:
                     continue
                 if submission and some:
                     yield from submission.look_ahead(some, self._target)
-                    some, losers = submission.permitted(some, self._target)
+                    some, losers = submission.permitted(some, self._target, self._previews())
                     if losers:
                         self._overrule(losers, POLICY)
                 if self._filter is not None:
@@ -249,7 +257,7 @@ class RowMerge:
             elif mine[:2] == dot and is_site_filter(text):  # The hub withdraws this version.
                 left[key] = mine
                 withdrawn.append(dot)
-            elif self._counting is not None:  # The row stays while the source may lack one of its totals.
+            elif self._store.definition.has_row_states:  # The row stays while the source may lack a part of it.
                 if self._theirs.holds(mine, row):
                     left[key] = mine
             elif self._theirs.supersedes(dot, None, mine, row):
@@ -294,13 +302,13 @@ class RowMerge:
         if self._counting is not None:
             _check_dots(min(*origins, *counters))
             keys = self._merge_counters(self._counting, changes, ours)
-        elif is_new_run and not self._returns((origin, counters[0]), ours) and self._replaces(keys):
+        elif is_new_run and not self._returns((origin, counters[0]), ours) and self._replaces(changes):
             _check_dots(origin)
             self._target.add_run(changes)
             self._count += len(keys)
         else:
             _check_dots(min(*origins, *counters))
-            keys = self._merge_each(changes, ours)
+            keys = self._merge_each(changes, ours) if self._columns is None else self._merge_columns(changes, ours)
         self._target.reserve(keys)
         if keys and self._newest_wins:
             others = [other for other in self._exchanges.incoming_to(store) if other is not incoming]
@@ -319,14 +327,23 @@ class RowMerge:
             self._log_conflict(Version(change[1] or None, change[2:]), Version(row, (self._database.origin, 0)), rule)
             incoming.settled += not mine or mine[:2] != SETTLED_HERE
         dots = [SETTLED_HERE] * len(keys)
-        if self._counting is not None:
+        if self._store.definition.has_row_states:
             for at, (change, mine) in enumerate(zip(changes, self._target.dots_of(keys), strict=True)):
-                dots[at] = self._counting.overruling(mine, change[2:])
-                self._log_amounts(change[0], mine, change[2:], PnCounter.of(dots[at]))
+                dots[at] = self._overruling(mine and Version(rows[at], mine), Version(change[1] or None, change[2:]))
+                if self._counting is not None:
+                    self._log_amounts(change[0], mine, change[2:], PnCounter.of(dots[at]))
         incoming.add(Piece(keys, rows, dots))
         self._target.reserve(keys)
         self._pending.note_size(incoming, len(rows), cost := cost_of(rows))
         return cost
+
+    def _overruling(self, kept: Version | None, other: Version) -> Dot:
+        """Return the pending dot of a version with a row state, or of a missing row, that beats another version."""
+        times = self._columns.overruling(kept, other) if self._columns else None
+        if self._counting is not None:
+            return self._counting.overruling(kept.dot if kept else None, other.dot, times)
+        assert times is not None
+        return times.in_dot(SETTLED_HERE)
 
     def _returns(self, dot: Dot, ours: Causality) -> bool:
         """Whether rule 8 applies to an incoming version."""
@@ -334,12 +351,17 @@ class RowMerge:
             bool(ours.knowledge.evicted) and is_written_on(ours.node_id, dot) and self._database.features.has_level_4()
         )
 
-    def _replaces(self, keys: Sequence[Key]) -> bool:
+    def _replaces(self, changes: ChangeColumns) -> bool:
         """Whether the source has seen every version that this node has of these rows."""
-        if self._target.earlier and any(self._incoming.dots_of(keys)):
+        if self._target.earlier and any(self._incoming.dots_of(changes.keys)):
             return False
-        stored = list(filter(None, self._dots.get_many(keys)))
-        needs_times = stored and self._newest_wins and self._submission  # `_is_later` refutes a false vector.
+        stored = list(filter(None, self._dots.get_many(changes.keys)))
+        if self._columns is None:
+            needs_times = stored and self._newest_wins and self._submission  # `_is_later` refutes a false vector.
+        elif self._submission:  # Its stamps are not verified yet.
+            needs_times = stored or changes.provenances
+        else:  # A site's row may have more than its dot tells (rule 6 of column_merge.py).
+            needs_times = stored and is_site_filter(self._filter)
         return not needs_times and self._theirs.knowledge.holds_all(stored)
 
     def _merge_each(self, changes: ChangeColumns, ours: Causality) -> Sequence[Key]:
@@ -379,6 +401,79 @@ class RowMerge:
         incoming.add(piece)
         return piece.keys
 
+    def _previews(self) -> Preview | None:
+        """Return the function with which a submission gets the merged rows. The merge then takes the same results."""
+        if (columns := self._columns) is None:
+            return None
+        joined, ours = self._joined, self._ours()
+        joined.clear()
+
+        def preview(key: Key, own: Version, sent: Version) -> Joined:
+            return joined.setdefault(key, columns.joined(own, sent, ours, self._theirs))
+
+        return preview
+
+    def _join(self, key: Key, own: Version | None, theirs: Version, ours: Causality) -> Joined:
+        """Merge the columns of one key, and log the values that lose."""
+        assert self._columns is not None
+        made = self._joined.pop(key, None) or self._columns.joined(own, theirs, ours, self._theirs)
+        for loss in made.losses:
+            self._incoming.replaced += loss.is_blind
+            self._log_conflict(loss.loser, loss.winner, REINSERT if loss.is_blind else None, loss.columns)
+        if made.error is not None:
+            rejections = self._pending.rejections
+            is_of_site = rejections.has_site(origin for _, origin in made.times.stamps)
+            rejections.add(self._store, key, made.error, depends=is_of_site)  # The next attempt omits it.
+        return made
+
+    def _merge_columns(self, changes: ChangeColumns, ours: Causality) -> Sequence[Key]:
+        """Apply rule 10 to a table without counters. Return the keys that get a new row or dot."""
+        incoming, taken, absent = self._incoming, [], []
+        is_delivered = is_site_filter(self._filter)
+        has_unjudged = self._database.dictionary.access.admissions and not self._submission
+        own_dots = self._target.dots_of(changes.keys)
+        for key, row, dot, mine in zip(changes.keys, changes.rows, changes.dots(), own_dots, strict=True):
+            if mine is None and self._has_dropped(ours, dot, row):
+                absent.append(dot)
+                continue
+            own, theirs = mine and Version(self._target.row_of(key), mine), Version(row, dot)
+            was_settled = mine is not None and mine[:2] == SETTLED_HERE
+            if own and has_unjudged and (winner := self._protected_insert(own, theirs, ours)):
+                row, new = winner.row, self._overruling(winner, theirs if winner is own else own)
+            else:
+                made = self._join(key, own, theirs, ours)
+                new = SETTLED_HERE if was_settled else new_dot(made, own, theirs, ours, self._theirs)
+                if (
+                    new == SETTLED_HERE
+                    and is_delivered
+                    and not (was_settled or has_news(made.times, dot, ours.node_id))
+                ):
+                    new = dot
+                row, new = made.row, made.times.in_dot(new)
+            if not own or new != mine or row != own.row:
+                incoming.settled += new[:2] == SETTLED_HERE and not was_settled
+                taken.append((key, row, new))
+        return self._take(taken, absent, ours)
+
+    def _protected_insert(self, own: Version, theirs: Version, ours: Causality) -> Version | None:
+        """Apply rule 11 to concurrent versions from different inserts or deletes. A voter has judged all others."""
+        first, second = by_insert(own), by_insert(theirs)
+        if first.dot == second.dot or self._theirs.has_seen(own.dot, own.row) or ours.has_seen(theirs.dot, theirs.row):
+            return None
+        winner = self._protected(first, second)
+        return winner and (own if winner is first else theirs)
+
+    def _take(
+        self, taken: Sequence[tuple[Key, Row | None, Dot]], absent: Sequence[Dot], ours: Causality
+    ) -> Sequence[Key]:
+        """Add the results of a piece, and return their keys. `absent` are the dots that this node has dropped."""
+        if self._filter is None:
+            self._note_evicted(DotSet.of(absent) - ours.knowledge.received)
+        if taken:
+            self._incoming.add(Piece(*zip(*taken, strict=True)))
+        self._count += len(taken)
+        return [key for key, _, _ in taken]
+
     def _merge_counters(self, counting: CounterMerge, changes: ChangeColumns, ours: Causality) -> Sequence[Key]:
         """Apply rule 10. Return the keys that get a new row or dot."""
         incoming, taken, absent = self._incoming, [], []
@@ -387,19 +482,21 @@ class RowMerge:
             if mine is None and self._has_dropped(ours, dot, row):
                 absent.append(dot)
                 continue
-            theirs = Version(row, dot)
-            if mine and counting.are_unrelated(mine, dot):
-                own = by_author(Version(self._target.row_of(key), mine))
-                if (winner := self._protected(own, by_author(theirs))) is not None:
-                    incoming.settled += mine[:2] != SETTLED_HERE
-                    taken.append((key, winner.row, counting.overruling(winner.dot, dot if winner is own else mine)))
+            own, theirs = mine and Version(self._target.row_of(key), mine), Version(row, dot)
+            if own and counting.are_unrelated(own.dot, dot):
+                authored = by_author(own)
+                if (winner := self._protected(authored, by_author(theirs))) is not None:
+                    incoming.settled += own.dot[:2] != SETTLED_HERE
+                    taken.append((key, winner.row, self._overruling(winner, theirs if winner is authored else own)))
                     continue
-            if mine is None or (self._may_miss_delete(mine) and counting.are_unrelated(mine, dot)):
-                made = counting.taken(theirs)
-            elif joined := counting.merged(Version(self._target.row_of(key), mine), theirs, ours, self._theirs):
+                own = None if self._may_miss_delete(own.dot) else own
+            columns = self._join(key, own, theirs, ours) if self._columns else None
+            if own is None:
+                made = counting.taken(theirs, columns)
+            elif joined := counting.merged(own, theirs, ours, self._theirs, columns):
                 made = joined
             else:
-                self._report(key, mine, dot, is_blind_write=False)
+                self._report(key, own.dot, dot, is_blind_write=False)
                 continue
             if self._submission:
                 made = submitted(made, mine, self._source)
@@ -417,12 +514,7 @@ class RowMerge:
                     is_of_site = self._pending.rejections.has_site(origin for origin, _ in made.pn_counter.totals)
                     self._pending.rejections.add(self._store, key, error, depends=is_of_site)
                     taken.append((key, made.row, new))  # The next attempt omits it.
-        if self._filter is None:
-            self._note_evicted(DotSet.of(absent) - ours.knowledge.received)
-        if taken:
-            incoming.add(Piece(*zip(*taken, strict=True)))
-        self._count += len(taken)
-        return [key for key, _, _ in taken]
+        return self._take(taken, absent, ours)
 
     def _may_miss_delete(self, mine: Dot) -> bool:
         """Whether the source may have deleted this version, and has removed the tombstone."""
@@ -501,7 +593,7 @@ class RowMerge:
         """Return the one of two concurrent versions that wins by rule 11, and log the other."""
         forbids = partial(self._exchanges.site_rights.forbids, self._store, self._keep)
         if (is_ours := forbids(theirs, ours)) == forbids(ours, theirs):
-            if not (is_ours and self._newest_wins) or node_of(ours.dot[0]) == node_of(theirs.dot[0]):
+            if not (is_ours and (self._newest_wins or self._columns)) or node_of(ours.dot[0]) == node_of(theirs.dot[0]):
                 return None
             is_ours = (ours.dot[1], ours.dot[0]) < (theirs.dot[1], theirs.dot[0])  # as if both had reached one voter
         winner, loser = (ours, theirs) if is_ours else (theirs, ours)
@@ -512,9 +604,13 @@ class RowMerge:
         """Whether time proves that `other` does not supersede `dot`, whatever a partial replica has heard of."""
         return self._newest_wins and SETTLED_HERE not in (dot, other) and is_timestamp(dot[1]) and dot[1] >= other[1]
 
-    def _log_conflict(self, loser: Version, winner: Version, rule: str | None = None) -> None:
+    def _log_conflict(
+        self, loser: Version, winner: Version, rule: str | None = None, columns: Sequence[int] = ()
+    ) -> None:
         if self._has_level_3:
-            self._incoming.conflicts.add(self._resolver.describe(loser, winner, self._database.clock_us(), rule))
+            self._incoming.conflicts.add(
+                self._resolver.describe(loser, winner, self._database.clock_us(), rule, columns)
+            )
 
     def _log_amounts(self, key: Key, mine: Dot | None, theirs: Dot, result: PnCounter) -> None:
         """The deleting node thus lists each dropped amount once, whichever node has dropped it."""

@@ -78,7 +78,7 @@ class Selection:
             return [change for change in changes if matches_key(change[0])]
         rows = [row if row is None or matches(row) else EXCLUDED for row in changes.rows]
         changes = replace(changes, rows=rows)
-        if self.store.definition.counters:  # The totals would reveal the values of an excluded row.
+        if self.store.definition.has_row_states:  # The totals would reveal the values of an excluded row.
             changes = columns_of([change[:4] if change[1] is EXCLUDED else change for change in changes])
         return [change for change in changes if change[1] is not EXCLUDED] if self.omits_excluded else changes
 

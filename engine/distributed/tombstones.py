@@ -38,7 +38,6 @@ from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.distribution.dot_set import DotSet
 from exdbsql.schema.distribution.knowledge import Knowledge, merged
 from exdbsql.schema.distribution.shipment import Inventory
-from exdbsql.schema.model.objects.conflict_policy import NEWEST_WINS
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.threads.steps import Steps
 
@@ -233,7 +232,7 @@ def sweep(
         answers,
         asked_at,
         dots.knowledge,
-        defers_all=store.definition.on_conflict == NEWEST_WINS or bool(store.definition.counters),
+        defers_all=store.definition.on_conflict.uses_clock or store.definition.has_row_states,
         confined=database.dictionary.access.admissions,
     )
     cleared = DotSet.up_to(dots.vector)

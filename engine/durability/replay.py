@@ -220,7 +220,9 @@ class Replay:
             if len(parts) == 1:
                 made.append((store, [(key_from_wire(key), tuple(dot)) for key, *dot in parts[0]]))
             else:
-                made.append((store, dot_run(store, parts[0], parts[1], dict(changes)[store], *parts[2:])))
+                origin, first, *provenance = parts
+                run = dot_run(store, self._database.dictionary, origin, first, dict(changes)[store], *provenance)
+                made.append((store, run))
         return made
 
     def _publish(self, changes: Changes, dots: Sequence[Any], merges: Sequence[Merge] = ()) -> None:

@@ -9,7 +9,7 @@ from typing import Final, TypeAlias
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 Provenance: TypeAlias = int | bytes
-"""See R10 in docs/internals/consensus.md. The provenance of a row with counter columns is its packed PN-counter."""
+"""See R10 in docs/internals/consensus.md. Bytes are a row state: counter totals or column times."""
 
 Dot: TypeAlias = tuple[int, int] | tuple[int, int, Provenance]
 """Origin and counter. The dot of a row may add its provenance, which a set ignores."""

@@ -32,12 +32,15 @@ def may_see_reported_rows(dictionary: Dictionary, table: str, role: str) -> bool
     return not is_hidden and may_read_all_rows(dictionary, table, role)
 
 
-def has_row_privilege(dictionary: Dictionary, table: Table, role: str, privilege: str) -> bool:
-    """Whether a role exists, and may use a table's rows by naming it or one of its partitioned ancestors."""
+def has_row_privilege(dictionary: Dictionary, table: Table, role: str, privilege: str, *columns: str) -> bool:
+    """Whether a role exists, and may use a table's rows by naming it or one of its partitioned ancestors.
+
+    With `columns`, a privilege on each of those is enough.
+    """
     access = dictionary.access
     return role in access.roles and any(
         access.allows(role, schema_key(one.name), "USAGE")
-        and access.allows(role, ObjectKey("table", one.name), privilege)
+        and access.allows(role, ObjectKey("table", one.name), privilege, columns=columns or None)
         for one in (table, *ancestors_of(dictionary, table))
     )
 

@@ -137,7 +137,7 @@ def test_a_tombstone_that_fills_a_gap_during_a_sweep_survives_the_replay(tmp_pat
         (late_dots, "covers", True, ""),
         (late_dots.LateDots, "_used_counters", 1, ""),
         (Exchange, "_cost_of_waiting", 0, ""),
-        (late_dots.LateDots, "has_totals_for", False, COUNTERS),
+        (late_dots.LateDots, "has_states_for", False, COUNTERS),
     ],
 )
 def test_a_bug_is_found(tmp_path, monkeypatch, owner, name, result, options):

@@ -40,6 +40,7 @@ class Right:
     """The grant and the policies for one role, table and command.
 
     Attributes:
+        columns: the positions of the columns that the role may update, if the policy "newest_column" limits it to some.
         inputs: the tables that the policies read.
         is_by_key: whether a key decides for all versions of its row.
     """
@@ -49,6 +50,11 @@ class Right:
         self._name, self._is_new, self._id = bare_name(table.name), is_new, os.urandom(8)
         self._role, self._command, self._has_failed = role, command, False
         self.is_granted = has_row_privilege(catalog.dictionary, table, role, command)
+        self.columns = frozenset[int]()
+        if command == "UPDATE" and table.merges_columns and not self.is_granted:
+            may_update = partial(has_row_privilege, catalog.dictionary, table, role, command)
+            self.columns = frozenset(at for at, name in enumerate(table.column_names) if may_update(name))
+            self.is_granted = bool(self.columns)
         self._filter = RoleFilter(lambda _, rows: ())
         if self.is_granted:
             path = SearchPath(split_name(table.name)[0], user=role)
@@ -87,14 +93,15 @@ class Right:
             return self.allows(view, rows[:half]) + self.allows(view, rows[half:]) if half else [None]
         return [True] * len(rows) if len(passing) == len(rows) else list(map(passing.__contains__, range(len(rows))))
 
-    def refusal(self) -> Error:
-        """The error for a row that is not allowed."""
-        if not self.is_granted:
+    def refusal(self, column: str | None = None) -> Error:
+        """The error for a row that is not allowed, or for one of its columns."""
+        if column or not self.is_granted:
             error = denied(f"permission denied for table {self._name}")
         else:
             row = "new" if self._is_new else "target"
             error = denied(f'{row} row violates row-level security policy for table "{self._name}"')
-        error.detail = f'The site\'s role "{self._role}" may not {self._command} this row.'
+        what = f'the column "{column}"' if column else "this row"
+        error.detail = f'The site\'s role "{self._role}" may not {self._command} {what}.'
         return error
 
 
@@ -147,7 +154,7 @@ class SiteRights:
         except (NotSupportedError, ProgrammingError):  # An unusable policy must not stop the voters' exchanges.
             return True
         with self.view(site) as view:
-            return not right.allows(view, [other.row])[0]
+            return bool(right.columns) or not right.allows(view, [other.row])[0]
 
 
 def row_of_key(table: Table, key: Key) -> Row:

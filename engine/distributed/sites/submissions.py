@@ -7,6 +7,8 @@
    judged before the merge, so a refused change can neither win nor lose a conflict.
 4. WITH CHECK sees the incoming rows of other tables, such as a new parent. It then runs after the merge.
 5. A subquery may scan a table, so it runs without the commit lock, unless the hub's row has changed meanwhile.
+6. Under "newest_column", USING tests the hub's row, and WITH CHECK and the constraints the merged one. A role with
+   UPDATE on some columns may change only their values and times, and the times of their groups.
 
 The hub also tests what a trusted sender has already tested: the types of values, the keys, and the constraints on
 single rows.
@@ -18,22 +20,27 @@ from dataclasses import replace
 from functools import cache, partial
 from itertools import compress, groupby, takewhile
 from operator import is_, itemgetter, lt, not_
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
+from exdbsql.engine.distributed.column_merge import Joined
 from exdbsql.engine.distributed.counter_merge import with_own_totals
 from exdbsql.engine.distributed.merge_target import MergeTarget
 from exdbsql.engine.distributed.pieces import piece_rows
 from exdbsql.engine.distributed.prepared_exchange import Incoming, PreparedExchange
+from exdbsql.engine.distributed.resolution import Version
 from exdbsql.engine.distributed.sites.rights import Right, SiteRights, is_row_error, row_of_key
 from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.dots.column_times import ColumnTimes, check_times
 from exdbsql.engine.mvcc.dots.pn_counters import PnCounter
+from exdbsql.engine.mvcc.dots.row_states import differ
 from exdbsql.engine.mvcc.dots.version_vectors import Dots, covers_all, node_of
+from exdbsql.engine.mvcc.tables.commit_dots import row_states_of
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.partitions.bounds import admits
 from exdbsql.engine.txn.integrity.constraints import key_text, partition_violation, pending_conflict
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.distribution.dot_set import NO_DOTS, Dot, DotSet
-from exdbsql.schema.distribution.hybrid_clock import latest_plausible
+from exdbsql.schema.distribution.hybrid_clock import FIRST_TIMESTAMP, latest_plausible
 from exdbsql.schema.distribution.knowledge import Knowledge, is_site_filter, site_filter
 from exdbsql.schema.distribution.shipment import (
     EXCLUDED,
@@ -60,6 +67,9 @@ MAX_ORIGINS: Final = 10_000
 """The origins of one site in one table. Each start of the site adds up to two, and every vector keeps them."""
 
 _ROW_IDS: Final = range(1 << 102)
+
+Preview: TypeAlias = Callable[[Key, Version, Version], Joined]
+"""Merges the columns of the hub's version and the site's."""
 
 
 class Submission:
@@ -111,6 +121,7 @@ class Submission:
         if changes:
             changes = replace(changes, keys=_checked_keys(self._store, changes.keys, changes.rows))
             self._check_dots(changes, self._claimed, pending)
+            self._check_times(changes)
             if self._store.definition.counters:
                 changes = columns_of(self._with_own_totals(changes))
         return replace(piece, vector=self._claimed, changes=changes)
@@ -144,6 +155,17 @@ class Submission:
                 for one in pending
             ):
                 raise pending_conflict(self._store, "a row")
+
+    def _check_times(self, changes: ChangeColumns) -> None:
+        """No stamp may be later than its dot, or the hub's next change of that column would lose against it."""
+        check_times(self._store.definition, changes.provenances)
+        for dot in changes.dots() if changes.provenances else ():
+            if len(dot) == 3 and isinstance(dot[2], bytes):
+                times = ColumnTimes.of(dot)
+                latest = max(dot[1], self._latest if self._site.relays else FIRST_TIMESTAMP)
+                is_timed = not self._store.definition.counters or PnCounter.of(dot).times
+                if is_timed and (max(times.stamps)[0] > latest or times.reinserted > times.base[0]):
+                    raise ProtocolError(f"received a column time that is later than its change in {self._store.name}")
 
     def _names_other_rows(self, origin: int, counters: Sequence[int], keys: Sequence[Key]) -> bool:
         block: Mapping[int, Key] = {}
@@ -181,7 +203,9 @@ class Submission:
         new = {key: row for key, row in rows.items() if not is_identical(row, tested.get(key))} if tested else rows
         return {key: one for key, one in errors.items() if key in rows and key not in new} | _refused(right, view, new)
 
-    def permitted(self, some: Sequence[Change], target: MergeTarget) -> tuple[Sequence[Change], Sequence[Change]]:
+    def permitted(
+        self, some: Sequence[Change], target: MergeTarget, preview: Preview | None
+    ) -> tuple[Sequence[Change], Sequence[Change]]:
         """Apply rule 3. Return the changes that pass and those that lose against a delete, and refuse the others."""
         changes = columns_of(some)
         if EXCLUDED in changes.rows:
@@ -199,7 +223,10 @@ class Submission:
         )
         errors = {key: _from_the_future() for key in compress(changes.keys, map(self._latest.__lt__, changes.counters))}
         late, winning = set[Key](), cache(self._winning_deletes)
-        for key, row, dot in zip(changes.keys, changes.rows, target.dots_of(changes.keys), strict=True):
+        update = cache(partial(self._rights.of, self._site, self._store, "UPDATE"))
+        for key, row, sent, dot in zip(
+            changes.keys, changes.rows, changes.dots(), target.dots_of(changes.keys), strict=True
+        ):
             old = dot and target.row_of(key)
             if old is None and row is not None:
                 if dot and key not in errors and winning()(dot):
@@ -209,6 +236,11 @@ class Submission:
                 if dot and key in without_edit:  # This voter has yet to get the new row of a deleted key.
                     errors[key] = pending_conflict(self._store, key_text(self._store, key))
             elif old is not None and row is not None:
+                if preview is not None and dot:
+                    made = preview(key, Version(old, dot), Version(row, sent))
+                    row = made.row or row
+                    if (granted := update().columns) and (name := self._ungranted(granted, Version(old, dot), made)):
+                        errors.setdefault(key, update().refusal(name))
                 replaced[key], updated[key] = old, row
             elif old is not None or judges_tombstones:
                 deleted[key] = old or row_of_key(self._store.definition, key)
@@ -221,9 +253,24 @@ class Submission:
                     self._postpone(right, rows)
                 else:
                     errors = self._refused_now(right, view, rows) | errors
-            errors = _violations(self._store, view, changes.keys, changes.rows) | errors
+            stored = list(map(updated.get, changes.keys, changes.rows)) if preview else changes.rows
+            errors = _violations(self._store, view, changes.keys, stored) | errors
         self._pending.rejections.refuse(self._site.node_id, self._store, errors)
         return changes.only([key not in errors for key in changes.keys]) if errors else changes, losers
+
+    def _ungranted(self, granted: frozenset[int], old: Version, made: Joined) -> str | None:
+        """Return the name of a column that a merge changes although rule 6 forbids it."""
+        states, former = row_states_of(self._store, self._dictionary), ColumnTimes.of(old.dot)
+        assert states and states.groups and old.row and made.row
+        in_groups = granted.union(*(states.groups[at] for at in granted))
+        for at, (column, column_id) in enumerate(zip(states.table.columns, states.column_ids, strict=True)):
+            if at not in granted and not column.generated:
+                is_stamped = made.times.changed.get(column_id, made.times.base) != former.changed.get(
+                    column_id, former.base
+                )
+                if differ(old.row[at], made.row[at]) or (is_stamped and at not in in_groups):
+                    return column.name
+        return None
 
     def _with_own_totals(self, changes: Sequence[Change]) -> list[Change]:
         """A change from the future is refused, and keeps its own totals for a retry."""

@@ -71,12 +71,14 @@ class PnCounter(NamedTuple):
         edit: the version and the run of the edit.
         rulings: the number of resolved conflicts. It orders two PN-counters that have seen each other's edit.
         open_run: the run that this node may continue. A receiver ignores it.
+        times: under the policy "newest_column", the packed times of the other columns (:mod:`.column_times`).
     """
 
     totals: Mapping[Run, Total]
     edit: tuple[int, Run] = 0, NO_RUN
     rulings: int = 0
     open_run: Run = NO_RUN
+    times: bytes = b""
 
     @staticmethod
     def of(dot: Dot | None) -> "PnCounter":
@@ -88,7 +90,7 @@ class PnCounter(NamedTuple):
 
     def to_bytes(self) -> bytes:
         """Return the third field of a dot. It is longer than a provenance, and its first byte is below 255."""
-        return bytes(msgpack.packb([list(self.totals.items()), *self[1:]]))
+        return bytes(msgpack.packb([list(self.totals.items()), *self[1 : None if self.times else -1]]))
 
     def has_seen_edit(self, other: "PnCounter") -> bool:
         """Whether this PN-counter includes the edit of another."""
@@ -117,6 +119,14 @@ class Counters:
         """Return the part of a row that only edits change."""
         return row and tuple(None if at in self._positions and _is_finite(one) else one for at, one in enumerate(row))
 
+    def like(self, row: Row, other: Row) -> Row:
+        """Return a row with the counters of another, where both are finite."""
+        values = list(row)
+        for at in self._positions:
+            if _is_finite(row[at]) and _is_finite(other[at]):
+                values[at] = other[at]
+        return tuple(values)
+
     def is_edit(self, former: Row | None, row: Row | None) -> bool:
         """Whether a change affects more than the counters."""
         return not is_identical(self.without_values(former), self.without_values(row))
@@ -135,7 +145,8 @@ class Counters:
             for number, at in enumerate(self._positions)
         )
         totals = {**pn_counter.totals, run: Total(counter, _minus(total.amounts, decreases), *total[2:])}
-        made = PnCounter(totals, (counter, run) if is_edit else pn_counter.edit, pn_counter.rulings, run)
+        edit, times = ((counter, run), b"") if is_edit else (pn_counter.edit, pn_counter.times)
+        made = PnCounter(totals, edit, pn_counter.rulings, run, times)
         return origin, counter, (made if row else made.deleted()).to_bytes()
 
     def with_values(self, row: Row, pn_counter: PnCounter) -> Row:
@@ -176,6 +187,7 @@ class Counters:
                 )
                 and all(len(one) == len(self.zeros) and all(map(_AMOUNT.fullmatch, one)) for one in amounts)
                 and pn_counter.has_seen_edit(pn_counter)
+                and type(pn_counter.times) is bytes
             ):
                 return pn_counter._replace(open_run=NO_RUN)
         except (TypeError, ValueError):

@@ -9,7 +9,7 @@ A node that has evicted rows cannot tell whether an inserted key is new. The dot
 new *provenance*, which later changes of the row inherit. A receiver thus tells them from changes of the evicted row.
 Nor can that node tell whether a received version descends from an evicted one. A change of it begins a *branch*: a
 provenance that encodes the received dot. Branches are even numbers, and the provenances of inserts are odd.
-In a table with counter columns, the third field has the totals instead (:mod:`.pn_counters`).
+In a table that merges parts of rows, the third field has the row's state instead (:mod:`.row_states`).
 
 A store in memory or on disk (:mod:`.dot_storage`) finds the dot of a key, and the keys that a vector does not cover.
 
@@ -35,7 +35,7 @@ from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
 from exdbsql.engine.mvcc.dots.dot_blocks import Block, dots_in
 from exdbsql.engine.mvcc.dots.dot_storage import DotStorage
 from exdbsql.engine.mvcc.dots.memory_dots import MemoryDots
-from exdbsql.engine.mvcc.dots.pn_counters import Counters
+from exdbsql.engine.mvcc.dots.row_states import RowStates, mask_bytes
 from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.distribution.knowledge import Knowledge, merged
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
@@ -89,7 +89,12 @@ def is_branch(dot: Dot) -> bool:
 
 def branch_from(base: Dot) -> int:
     """The branch of a received version. It grows with the counter, so it also identifies the origin's earlier ones."""
-    return 2 + 2 * ((_hash(base[0], int(base[2]) if len(base) == 3 else 0) + base[1]) % (1 << 61))
+    return 2 + 2 * ((_hash(base[0], _provenance(base)) + base[1]) % (1 << 61))
+
+
+def _provenance(dot: Dot) -> int:
+    """The provenance of a dot, or 0. The column times from an earlier policy are none."""
+    return dot[2] if len(dot) == 3 and isinstance(dot[2], int) else 0
 
 
 def _hash(origin: int, number: int) -> int:
@@ -112,7 +117,7 @@ def next_dot(origin: int, counter: int, former: Dot | None, new_provenance: int)
         return (origin, counter, new_provenance) if new_provenance % 2 else (origin, counter)
     if new_provenance and not is_written_on(node_of(origin), former):
         return origin, counter, branch_from(former)
-    return (origin, counter, former[2]) if len(former) == 3 else (origin, counter)
+    return (origin, counter, inherited) if (inherited := _provenance(former)) else (origin, counter)
 
 
 def node_of(origin: int) -> int:
@@ -138,14 +143,14 @@ class DotRun:
 
     The deletion of a key without a dot leaves its number unused, because that row came and went within the transaction.
     The insert of such a key gets `provenance`, if that is odd. With 0, no change begins a branch either.
-    In a table with `counters`, `edits` has a byte for each write, which tells whether it is an edit.
+    In a table with row `states`, `edits` has the packed edit mask of each write.
     """
 
     origin: int
     first: int
     writes: Mapping[Key, Row | None]
     provenance: int = 0
-    counters: Counters | None = None
+    states: RowStates | None = None
     edits: bytes = b""
 
 
@@ -166,6 +171,7 @@ class Dots:
         floor: tombstones that this vector covers may be gone.
         swept: no tombstone that this vector covers is left, so a sweep begins after it.
         epoch: a random value that changes when a dot under `vector` arrives, and at a restart.
+        row_states: caches `commit_dots.row_states_of`, with the dictionary that it was made for.
     """
 
     def __init__(self) -> None:
@@ -176,6 +182,7 @@ class Dots:
         self.floor: dict[int, int] = {}
         self.swept: dict[int, int] = {}
         self.epoch = os.urandom(8)
+        self.row_states: tuple[object, RowStates] | None = None
         self.use(MemoryDots())
 
     def use(self, storage: DotStorage) -> None:
@@ -240,16 +247,17 @@ class Dots:
         if not isinstance(made, DotRun):
             yield from made
             return
-        numbered = enumerate(made.writes.items(), made.first)
-        if made.counters is not None:
-            for (counter, (key, row)), is_edit in zip(numbered, made.edits, strict=True):
-                if (former := self.get(key)) or row:
-                    yield key, made.counters.next_dot(made.origin, counter, former, row, bool(is_edit))
-            return
-        while batch := [(counter, key, row is not None) for counter, (key, row) in islice(numbered, _STEP_KEYS)]:
-            for (counter, key, has_row), former in zip(batch, self.get_many([one[1] for one in batch]), strict=True):
-                if has_row or former:
-                    yield key, next_dot(made.origin, counter, former, made.provenance)
+        numbered, states = enumerate(made.writes.items()), made.states
+        width = mask_bytes(states.table) if states else 0
+        while batch := list(islice(numbered, _STEP_KEYS)):
+            for (at, (key, row)), former in zip(batch, self.get_many([one[1][0] for one in batch]), strict=True):
+                if row is None and not former:
+                    continue
+                if states is None:
+                    yield key, next_dot(made.origin, made.first + at, former, made.provenance)
+                else:
+                    mask = int.from_bytes(made.edits[at * width : (at + 1) * width])
+                    yield key, states.next_dot(made.origin, made.first + at, former, row, mask, made.provenance)
 
     def rebuild(self, made: KeyDots | DotRun) -> None:
         """As `record`, where an earlier `record` of the same dots was interrupted."""

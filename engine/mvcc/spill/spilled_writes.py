@@ -27,7 +27,7 @@ from exdbsql.engine.mvcc.base.reservations import Reservations, SpilledReservati
 from exdbsql.engine.mvcc.base.row_sizes import ROW_BYTES
 from exdbsql.engine.mvcc.base.sorted_set import Bound
 from exdbsql.engine.mvcc.base.versions import Key, Row
-from exdbsql.engine.mvcc.dots.pn_counters import Counters
+from exdbsql.engine.mvcc.dots.row_states import RowStates
 from exdbsql.engine.mvcc.encoding import conflicts
 from exdbsql.engine.mvcc.encoding.entry_keys import END, encode_bounds, encode_parts, encode_value, find_values
 from exdbsql.engine.mvcc.encoding.key_sample import KeySample
@@ -82,7 +82,7 @@ class SpilledWrites(LargeWrites):
         origins: see :mod:`exdbsql.engine.txn.certifying.moved_rows`.
         staged: the `StagedBatch` that a preparation has made for the commit, or None.
         prevalidations: the checks of the commit that it has made, by subject, and the batch for a table in memory.
-        edits: `DotRun.edits`, valid while ``is_prevalidated(Counters)``.
+        edits: `DotRun.edits`, valid while ``is_prevalidated(RowStates)``.
         reserved: the commit's reservations by `StoredTable.reserved`, valid while ``is_prevalidated(store.reserved)``.
         claim_hashes: by the name of an index; see :mod:`exdbsql.engine.txn.certifying.claims`.
         rejected: for each check that has failed on the origin, the rows that the origin examines first.
@@ -399,7 +399,7 @@ class SpilledWrites(LargeWrites):
         return prevalidation is not None and prevalidation.holds(self)
 
     def prevalidated_edits(self) -> bytes | None:
-        return bytes(self.edits) if self.is_prevalidated(Counters) else None
+        return bytes(self.edits) if self.is_prevalidated(RowStates) else None
 
     def forget_prevalidations(self) -> None:
         """Stop following other commits, and free the prevalidations. Their subjects tell which checks were made."""

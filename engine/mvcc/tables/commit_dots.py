@@ -6,12 +6,14 @@ from typing import TypeAlias
 
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots import version_vectors
-from exdbsql.engine.mvcc.dots.pn_counters import Counters
+from exdbsql.engine.mvcc.dots.row_states import RowStates, edit_masks, mask_bytes
 from exdbsql.engine.mvcc.dots.version_vectors import DotRun, KeyDots, commit_provenance
+from exdbsql.engine.mvcc.tables.column_groups import column_groups
 from exdbsql.engine.mvcc.tables.overlay import LargeWrites
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.changes.relabelling import former_keys
 from exdbsql.schema.distribution.hybrid_clock import next_counter
+from exdbsql.schema.model.dictionary import Dictionary
 
 TableDots: TypeAlias = tuple[StoredTable, KeyDots | DotRun]
 LoggedRuns: TypeAlias = Mapping[int, tuple[int, int, int]]
@@ -21,6 +23,7 @@ LoggedRuns: TypeAlias = Mapping[int, tuple[int, int, int]]
 def new_dots(
     origin: int,
     changes: Iterable[tuple[StoredTable, Mapping[Key, Row | None]]],
+    dictionary: Dictionary,
     time_us: int,
     has_provenances: Callable[[], bool],
     predecessors: Mapping[StoredTable, StoredTable] | None = None,
@@ -34,24 +37,26 @@ def new_dots(
         dots = store.distributed
         if dots is None:
             continue
-        uses_clock = store.definition.on_conflict.rule == "newest"
+        uses_clock = store.definition.on_conflict.uses_clock
         counter = next_counter(dots.vector.get(origin, 0), dots.highest, time_us if uses_clock else None) - 1
         provenance = 0
         if dots._knowledge.evicted and has_provenances():
             provenance = commit_provenance(origin, counter, store.key_of is not None)
         if not isinstance(writes, dict):  # they have spilled
-            made.append((store, dot_run(store, origin, counter + 1, writes, provenance)))
+            made.append((store, dot_run(store, dictionary, origin, counter + 1, writes, provenance)))
             continue
         keyed: KeyDots = []
-        counters = Counters(store.definition) if store.definition.counters else None
+        states = row_states_of(store, dictionary)
         for (key, row), former in zip(writes.items(), dots.get_many(list(writes)), strict=True):
             if row is None and store.newest(key) is None and not (former and _had_row(store, predecessors or {}, key)):
                 continue  # came and went within the transaction
             counter += 1
-            if counters is None:
+            if states is None:
                 dot = version_vectors.next_dot(origin, counter, former, provenance)
             else:
-                dot = counters.next_dot(origin, counter, former, row, counters.is_edit(store.newest(key), row))
+                dot = states.next_dot(
+                    origin, counter, former, row, states.edit_mask(store.newest(key), row), provenance
+                )
             keyed.append((key, dot))
         made.append((store, keyed))
     return made
@@ -79,16 +84,33 @@ def _had_row(store: StoredTable, predecessors: Mapping[StoredTable, StoredTable]
 
 
 def dot_run(
-    store: StoredTable, origin: int, first: int, writes: Mapping[Key, Row | None], provenance: int = 0
+    store: StoredTable,
+    dictionary: Dictionary,
+    origin: int,
+    first: int,
+    writes: Mapping[Key, Row | None],
+    provenance: int = 0,
 ) -> DotRun:
     """Return the dots of a large commit. Ask before its writes are applied."""
-    if not store.definition.counters:
+    if (states := row_states_of(store, dictionary)) is None:
         return DotRun(origin, first, writes, provenance)
     edits = writes.prevalidated_edits() if isinstance(writes, LargeWrites) else None
-    return DotRun(origin, first, writes, counters=Counters(store.definition), edits=edits or edits_of(store, writes))
+    return DotRun(origin, first, writes, provenance, states, edits or edits_of(store, writes))
 
 
 def edits_of(store: StoredTable, writes: Mapping[Key, Row | None]) -> bytes:
     """Return `DotRun.edits` for writes that are not applied yet."""
-    is_edit = Counters(store.definition).is_edit
-    return bytes(is_edit(store.newest(key), row) for key, row in writes.items())
+    mask, width = edit_masks(store.definition), mask_bytes(store.definition)
+    return b"".join([mask(store.newest(key), row).to_bytes(width) for key, row in writes.items()])
+
+
+def row_states_of(store: StoredTable, dictionary: Dictionary) -> RowStates | None:
+    """Return the rules for the dots of a table in `dictionary`, or None if they carry no row states."""
+    table, dots = store.definition, store.distributed
+    if dots is None or not table.has_row_states:
+        return None
+    if dots.row_states is None or dots.row_states[0] is not dictionary or dots.row_states[1].table is not table:
+        ids = (column.id for column in dictionary.layouts.of(table).columns)
+        groups = column_groups(table, dictionary) if table.merges_columns else None
+        dots.row_states = dictionary, RowStates(table, ids, groups)
+    return dots.row_states[1]

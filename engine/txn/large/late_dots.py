@@ -1,7 +1,7 @@
 """Records the dots of large commits after their rows have become visible, with other commits between the steps.
 
 The commit only advances the vector. A later local commit may give a row a dot first, which then stays. That does not
-apply to a row with counters, whose new totals build on the former ones. Any other use of the dots must wait for the
+apply to a row with a state, which builds on the former one. Any other use of the dots must wait for the
 steps or take them, as during the installation of an exchange.
 """
 
@@ -55,11 +55,10 @@ class LateDots:
                 return len(run.writes) - unused
         return run.writes.row_count
 
-    def has_totals_for(self, dots: Dots | None, writes: Writes) -> bool:
-        """Whether new dots for these writes need totals that are not recorded yet. Large writes queue behind them."""
+    def has_states_for(self, dots: Dots | None, writes: Writes) -> bool:
+        """Whether new dots for these writes need row states that are not recorded yet. Large writes queue behind them."""
         return isinstance(writes, dict) and any(
-            table is dots and run.counters and cast(SpilledWrites, run.writes).held(writes)
-            for table, run, _ in self.runs
+            table is dots and run.states and cast(SpilledWrites, run.writes).held(writes) for table, run, _ in self.runs
         )
 
     def count(self, dots: Dots) -> int:

@@ -355,15 +355,23 @@ class EngineState:
         self.head = (version, position)
 
     def new_dots(
-        self, changes: Changes, time_us: int, predecessors: Mapping[StoredTable, StoredTable] | None = None
+        self,
+        changes: Changes,
+        time_us: int,
+        made: Dictionary | None = None,
+        predecessors: Mapping[StoredTable, StoredTable] | None = None,
     ) -> list[TableDots]:
-        """Call `commit_dots.new_dots` for this node, after recording the late dots that the changes build on."""
+        """Call `commit_dots.new_dots` for this node, after recording the late dots that the changes build on.
+
+        `made` is the dictionary of a commit with DDL that is not installed yet.
+        """
         late = self.late_dots
-        while late.runs and any(late.has_totals_for(store.distributed, writes) for store, writes in changes):
+        while late.runs and any(late.has_states_for(store.distributed, writes) for store, writes in changes):
             first = late.runs[0]
             while late.runs and late.runs[0] is first:
                 self.record_late_dots()
-        return new_dots(self.origin, changes, time_us, self.features.has_level_4, predecessors)
+        dictionary = self.dictionary if made is None else made
+        return new_dots(self.origin, changes, dictionary, time_us, self.features.has_level_4, predecessors)
 
     def await_saved_drops(self, names: set[str], between: Callable[[], object] = lambda: None) -> None:
         """Wait until these `unsaved_drops` are saved. Raises DiskError if the node has stopped instead."""

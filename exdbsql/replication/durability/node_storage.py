@@ -56,7 +56,6 @@ from exdbsql.schema.dictionary_wire import dictionary_to_wire
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.files.shortages import SHORTAGES
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.objects.conflict_policy import NEWEST_WINS
 from exdbsql.schema.sqlstate import IO_ERROR, OBJECT_NOT_IN_PREREQUISITE_STATE
 from exdbsql.schema.types.codec import pack
 
@@ -375,7 +374,7 @@ class NodeStorage:
             OperationalError: 53100, 58030; nothing has been proposed.
         """
         engine, is_written = self.engine, False
-        if any(store.definition.on_conflict == NEWEST_WINS for store, _ in prepared.kept_changes):
+        if any(store.definition.on_conflict.uses_clock for store, _ in prepared.kept_changes):
             prepared.time_us = engine.clock_us()
         while not is_written:
             if self._is_replaced and engine.redo is None:

@@ -13,8 +13,13 @@ from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 class ConflictPolicy:
     """How an exchange resolves concurrent changes of a row. Only the rule "greatest" has a column."""
 
-    rule: Literal["error", "newest", "greatest"]
+    rule: Literal["error", "newest", "newest_column", "greatest"]
     column: str | None = None
+
+    @property
+    def uses_clock(self) -> bool:
+        """Whether the counter of a change's dot is its time."""
+        return self.rule in ("newest", "newest_column")
 
     def __str__(self) -> str:
         return self.rule if self.column is None else f"{self.rule}({quote_name(self.column)})"
@@ -31,6 +36,8 @@ def parse_policy(text: str) -> ConflictPolicy:
             return NO_POLICY
         case [(TokenKind.WORD, "newest")]:
             return NEWEST_WINS
+        case [(TokenKind.WORD, "newest_column")]:
+            return ConflictPolicy("newest_column")
         case [
             (TokenKind.WORD, "greatest"),
             (TokenKind.SYMBOL, "("),
@@ -40,7 +47,7 @@ def parse_policy(text: str) -> ConflictPolicy:
             return ConflictPolicy("greatest", column)
     raise invalid_option(
         f'invalid value for option "on_conflict": {text}',
-        detail="Valid values are 'error', 'newest', and 'greatest(column)'.",
+        detail="Valid values are 'error', 'newest', 'newest_column', and 'greatest(column)'.",
     )
 
 

@@ -339,6 +339,16 @@ class Table:
         )
 
     @property
+    def merges_columns(self) -> bool:
+        """Whether an exchange takes the newest value of each column."""
+        return self.on_conflict.rule == "newest_column"
+
+    @property
+    def has_row_states(self) -> bool:
+        """Whether its dots carry counter totals or column times, which an exchange merges."""
+        return bool(self.counters) or self.merges_columns
+
+    @property
     def is_temporary(self) -> bool:
         """Whether it belongs to one session."""
         return self.on_commit is not None

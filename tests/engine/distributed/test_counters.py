@@ -297,9 +297,9 @@ def test_a_node_finds_the_same_edits_ahead_as_in_its_commit(tmp_path, monkeypatc
     stage_above(monkeypatch, 20)
     matches, dot_run = [], commit_dots.dot_run
 
-    def compared(store, origin, first, writes, provenance):
+    def compared(store, dictionary, origin, first, writes, provenance):
         matches.append(writes.prevalidated_edits() == edits_of(store, writes))
-        return dot_run(store, origin, first, writes, provenance)
+        return dot_run(store, dictionary, origin, first, writes, provenance)
 
     with nodes(tmp_path, (1, 0), TABLE.format("int", ""), is_disk=True) as made:
         run(made.connect(0), "ALTER CLUSTER UPGRADE")

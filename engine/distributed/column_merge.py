@@ -1,0 +1,247 @@
+"""Merges two versions of a row under ``on_conflict = 'newest_column'`` (mvcc/dots/column_times.py).
+
+These rules replace rules 2 to 4 of row_merge.py. They compare stamps, so they also hold after an eviction.
+
+1. A version that is older than the other's reinsert loses as a whole.
+2. Otherwise a delete competes with the newest stamp of the other version.
+3. Two rows give each column the value with the later stamp. Generated columns are computed again.
+4. A value is *overruled* if the winner's node has not received its change. ON CONFLICT KEEP chooses among such values.
+   The kept one gets a stamp just after that of its rival, so it beats no later change.
+5. The result keeps the dot of a version only if it equals that version, and that version has succeeded or equals the
+   other. A node that has evicted the winner and then gets the loser must hear of the row again.
+6. Only a confined site's own stamps count on the hub. Its other columns lose, or count as the oldest where the hub lacks
+   the row. The site makes no change of its own by combining what voters have delivered.
+
+Two stamps from before the policy may be no timestamps. The one that has succeeded the other wins then.
+"""
+
+from collections.abc import Callable, Mapping, Sequence
+from functools import cached_property
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from exdbsql.engine.distributed.causality import Causality
+from exdbsql.engine.distributed.prepared_exchange import SETTLED_HERE
+from exdbsql.engine.distributed.resolution import KEEP_SOURCE, KEEP_TARGET, Version
+from exdbsql.engine.mvcc.base.versions import Row
+from exdbsql.engine.mvcc.dots.column_times import KEPT, ColumnTimes, Stamp
+from exdbsql.engine.mvcc.dots.row_states import RowStates, differ
+from exdbsql.engine.mvcc.dots.version_vectors import node_of, resolution_origin
+from exdbsql.engine.mvcc.tables.catalog import definitions_in_force
+from exdbsql.engine.mvcc.tables.definition_compiler import compiler
+from exdbsql.schema.distribution.dot_set import Dot
+from exdbsql.schema.distribution.hybrid_clock import FIRST_TIMESTAMP
+from exdbsql.schema.errors import DataError, Error, IntegrityError
+from exdbsql.schema.types.codec import pack
+
+if TYPE_CHECKING:
+    from exdbsql.engine.txn.shared.state import EngineState
+
+_UNVERIFIED: Final = 0, 0
+"""Replaces a foreign stamp in a confined site's change. It loses against any other."""
+
+
+class Loss(NamedTuple):
+    """An entry for the conflict log. The dots name the nodes that wrote the values.
+
+    Attributes:
+        columns: the positions of the overruled values, or nothing if the whole version has lost.
+        is_blind: the winner was inserted after an eviction.
+    """
+
+    loser: Version
+    winner: Version
+    columns: Sequence[int] = ()
+    is_blind: bool = False
+
+
+class Joined(NamedTuple):
+    """The result for one key. It has an `error` if its generated columns cannot be computed."""
+
+    row: Row | None
+    times: ColumnTimes
+    losses: Sequence[Loss] = ()
+    error: Error | None = None
+
+
+class _Side(NamedTuple):
+    """A version, with the knowledge of the node that holds it."""
+
+    row: Row | None
+    dot: Dot
+    times: ColumnTimes
+    holder: Causality
+
+    def is_known_to(self, other: "_Side", stamp: Stamp) -> bool:
+        """Whether the other node has received one of the changes of this version. An unverified one is no change."""
+        seen = other.holder.has_seen
+        is_unverified = stamp[0] <= self.times.reinserted
+        return is_unverified or seen(self.dot, self.row) or seen((stamp[1], stamp[0]), self.row)
+
+    def by(self, stamp: Stamp) -> Version:
+        return Version(self.row, (stamp[1], stamp[0]))
+
+
+class ColumnMerge:
+    """Merges the rows of one source and table. `site` is that source if it is confined and no relay."""
+
+    def __init__(self, database: "EngineState", states: RowStates, keep: str | None, site: int | None) -> None:
+        self._database, self._table, self._counters = database, states.table, states.counters
+        self._keep, self._site, self._origin = keep, site, resolution_origin(database.origin)
+        columns = zip(self._table.columns, states.column_ids, strict=True)
+        self.stamped = [(at, column_id) for at, (one, column_id) in enumerate(columns) if not one.generated]
+        self._ids = {KEPT, *states.column_ids}
+
+    def joined(self, target: Version | None, source: Version, here: Causality, there: Causality) -> Joined:
+        """Apply rules 1 to 4, and the hub's part of rule 6."""
+        if target is None:
+            return Joined(source.row, _normal(*self._verified(ColumnTimes.of(source.dot), None)))
+        ours = _Side(target.row, target.dot, ColumnTimes.of(target.dot), here)
+        sent = self._verified(ColumnTimes.of(source.dot), ours.times if target.row else None)
+        theirs = _Side(source.row, source.dot, sent, there)
+        if ours.times.base[0] < sent.reinserted:
+            return self._whole(theirs, ours, KEEP_TARGET)
+        if sent.base[0] < ours.times.reinserted:
+            return self._whole(ours, theirs, KEEP_SOURCE)
+        if ours.row and theirs.row:
+            return self._by_column(ours, theirs)
+        if _is_later(theirs, sent.newest, ours, ours.times.newest):
+            return self._whole(theirs, ours, KEEP_TARGET)
+        return self._whole(ours, theirs, KEEP_SOURCE)
+
+    def _verified(self, sent: ColumnTimes, stored: ColumnTimes | None) -> ColumnTimes:
+        """Demote the foreign stamps of a confined site's version, except those that the hub's row has too."""
+        if (site := self._site) is None:
+            return sent
+        known = stored.changed if stored else {}
+        changed = {
+            one: stamp if node_of(stamp[1]) == site or stamp == known.get(one) else _UNVERIFIED
+            for one, stamp in sent.changed.items()
+            if one in self._ids or one in known
+        }
+        if stored and sent.base == stored.base:
+            return ColumnTimes(sent.base, stored.reinserted, changed)
+        base = sent.base if node_of(sent.base[1]) == site else (sent.reinserted, site)
+        return ColumnTimes(base, sent.reinserted, changed)
+
+    def _whole(self, winner: _Side, loser: _Side, keeps_loser: str) -> Joined:
+        """Apply rule 1 or 2. ON CONFLICT KEEP reverses the result if it is `keeps_loser`."""
+        unknown = [one for one in loser.times.stamps if not loser.is_known_to(winner, one)]
+        is_blind = bool(loser.row and not unknown and loser.times.base[0] < winner.times.reinserted)
+        is_blind = is_blind and not winner.holder.holds(loser.dot, loser.row) and loser.dot[:2] != SETTLED_HERE
+        is_conflict = is_blind or bool(unknown and (winner.row or loser.row))
+        times = _normal(winner.times.base, max(winner.times.reinserted, loser.times.reinserted), winner.times.changed)
+        if is_conflict and self._keep == keeps_loser:
+            winner, loser, is_blind = loser, winner, False
+            times = self._beating(winner.row, winner.times, loser.row, loser.times)
+        if not is_conflict:
+            return Joined(winner.row, times)
+        loss = Loss(loser.by(loser.times.newest), winner.by(winner.times.newest), (), is_blind)
+        return Joined(winner.row, times, [loss])
+
+    def _by_column(self, ours: _Side, theirs: _Side) -> Joined:
+        """Apply rules 3 and 4."""
+        (own_base, own_reinserted, own), (sent_base, sent_reinserted, sent) = ours.times, theirs.times
+        assert ours.row and theirs.row
+        mine, new = ours.row if self._counters is None else self._counters.like(ours.row, theirs.row), theirs.row
+        changed = {**own, **{one: stamp for one, stamp in sent.items() if stamp > own.get(one, _UNVERIFIED)}}
+        values, lost = list(mine), dict[tuple[bool, int, int], tuple[Version, Version, list[int]]]()
+        for at, column_id in self.stamped:
+            own_stamp, sent_stamp = own.get(column_id, own_base), sent.get(column_id, sent_base)
+            if own_stamp == sent_stamp:  # The values differ only if a confined site has given them to a voter.
+                if mine[at] != new[at] and self._site is None:
+                    values[at] = max(mine[at], new[at], key=pack)
+                continue
+            winner, won, loser, lost_at = ours, own_stamp, theirs, sent_stamp
+            if _is_later(theirs, sent_stamp, ours, own_stamp):
+                winner, won, loser, lost_at = theirs, sent_stamp, ours, own_stamp
+            if (self._table.strict_conflicts or differ(mine[at], new[at])) and not loser.is_known_to(winner, lost_at):
+                if self._keep == (KEEP_SOURCE if loser is theirs else KEEP_TARGET):
+                    changed[column_id] = self._after(won)
+                    winner, won, loser, lost_at = loser, lost_at, winner, won
+                entry = loser is ours, node_of(lost_at[1]), node_of(won[1])
+                lost.setdefault(entry, (loser.by(lost_at), winner.by(won), []))[2].append(at)
+            if winner is theirs:
+                values[at] = new[at]
+        base = sent_base if _is_later(theirs, sent_base, ours, own_base) else own_base
+        times = _normal(base, max(own_reinserted, sent_reinserted), changed)
+        row, error = self._completed(tuple(values), mine, new)
+        return Joined(row, times, [Loss(*one) for one in lost.values()], error)
+
+    def _completed(self, row: Row, *sides: Row) -> tuple[Row, Error | None]:
+        """Compute the generated columns of a row that mixes two others."""
+        if len(self.stamped) == len(row):
+            return row, None
+        for side in sides:
+            if not any(differ(row[at], side[at]) for at, _ in self.stamped):
+                return side, None
+        try:
+            return self._accepted(row), None
+        except (DataError, IntegrityError) as error:
+            return row, error.with_traceback(None)
+
+    @cached_property
+    def _accepted(self) -> Callable[..., Row]:
+        return compiler().row_functions(self._table, definitions_in_force(self._database)).accepted
+
+    def overruling(self, kept: Version | None, other: Version) -> ColumnTimes:
+        """Return the times with which a version, or the absence of a row, beats another version."""
+        times = ColumnTimes.of(kept.dot) if kept else ColumnTimes(_UNVERIFIED)
+        row = kept.row if kept else None
+        return self._beating(row, times, other.row, self._verified(ColumnTimes.of(other.dot), times if row else None))
+
+    def _beating(self, row: Row | None, times: ColumnTimes, rival_row: Row | None, rival: ColumnTimes) -> ColumnTimes:
+        """Raise only the stamps that would lose, so that changes of third nodes still merge."""
+        reinserted = max(times.reinserted, rival.reinserted)
+        if row is None:
+            return ColumnTimes(max(times.base, self._after(rival.newest)), reinserted)
+        least = rival.base if rival_row else (reinserted, 0)
+        base, changed = self._after(least) if least > times.base else times.base, dict(times.changed)
+        changed |= {one: self._after(at) for one, at in rival.changed.items() if at > changed.get(one, base)}
+        if rival_row is None and rival.base > times.newest:
+            changed[KEPT] = self._after(rival.base)
+        return _normal(base, reinserted, changed)
+
+    def _after(self, stamp: Stamp) -> Stamp:
+        return max(stamp[0] + 1, FIRST_TIMESTAMP), self._origin
+
+
+def new_dot(made: Joined, target: Version | None, source: Version, here: Causality, there: Causality) -> Dot:
+    """Apply rule 5. Return the dot of a result without its times."""
+    dot = source.dot[:2]
+    is_theirs = made.row == source.row and made.times == ColumnTimes.of(source.dot)
+    if target is None:
+        return dot if is_theirs else SETTLED_HERE
+    mine, is_seen = target.dot[:2], here.has_seen(dot, source.row)
+    if made.row == target.row and made.times == ColumnTimes.of(target.dot):
+        is_known_there = mine in there.knowledge.received or there.may_skip(mine)
+        if is_theirs:
+            return dot if not is_seen and (is_known_there or dot > mine) else mine
+        return mine if is_seen and not is_known_there else SETTLED_HERE
+    return dot if is_theirs and not is_seen and there.has_seen(mine, target.row) else SETTLED_HERE
+
+
+def has_news(times: ColumnTimes, delivered: Dot, site: int) -> bool:
+    """Whether a confined site's result has a change of its own that the voter's version lacks (rule 6)."""
+    sent = ColumnTimes.of(delivered)
+    own = {None: times.base, **times.changed}.items()
+    return any(
+        node_of(at[1]) == site and at != (sent.base if one is None else sent.changed.get(one)) for one, at in own
+    )
+
+
+def by_insert(version: Version) -> Version:
+    """Return a version under the dot of its insert or delete."""
+    time, origin = ColumnTimes.of(version.dot).base
+    return Version(version.row, (origin, time))
+
+
+def _is_later(side: _Side, stamp: Stamp, other: _Side, other_stamp: Stamp) -> bool:
+    if stamp[0] < FIRST_TIMESTAMP > other_stamp[0]:
+        has_seen = other.is_known_to(side, other_stamp)
+        if has_seen != side.is_known_to(other, stamp):
+            return has_seen
+    return stamp > other_stamp
+
+
+def _normal(base: Stamp, reinserted: int, changed: Mapping[int, Stamp]) -> ColumnTimes:
+    return ColumnTimes(base, reinserted, {one: stamp for one, stamp in changed.items() if stamp > base})

@@ -1,0 +1,84 @@
+"""The time of each column of a row, under ``on_conflict = 'newest_column'`` (R10 l in docs/internals/consensus.md).
+
+A *stamp* is the counter and the origin of a change. The counter is a hybrid logical clock, so stamps extend causality.
+The times are the third field of the row's dot, or a field of its PN-counter. A dot without them is the stamp of all
+columns. That holds for a new row, and for a version from before the table had the policy.
+"""
+
+from collections.abc import Iterable, Mapping
+from struct import Struct
+from typing import Final, NamedTuple, TypeAlias
+
+from exdbsql.engine.mvcc.dots.pn_counters import Counters, PnCounter
+from exdbsql.schema.distribution.dot_set import Dot
+from exdbsql.schema.errors import ProtocolError
+from exdbsql.schema.model.objects.table import Table
+
+Stamp: TypeAlias = tuple[int, int]
+
+KEPT: Final = (1 << 32) - 1
+"""Takes the place of a column ID for the stamp with which a row has overruled a delete."""
+
+_TAG: Final = 1
+"""The first byte. That of a packed PN-counter is above 127."""
+_HEAD: Final = Struct(">BQQQ")
+_COLUMN: Final = Struct(">IQQ")
+
+
+class ColumnTimes(NamedTuple):
+    """The times of one row or tombstone.
+
+    Attributes:
+        base: the stamp of the insert, or of the delete.
+        reinserted: the time just before the last insert that has followed a delete or an eviction, or 0. A version
+            with an earlier base is dead. A base of this very time is unverified (distributed/column_merge.py).
+        changed: by column ID, the stamps that are later than `base`.
+    """
+
+    base: Stamp
+    reinserted: int = 0
+    changed: Mapping[int, Stamp] = {}
+
+    @staticmethod
+    def of(dot: Dot) -> "ColumnTimes":
+        """Return the times of a stored dot, or of a received one that has been checked."""
+        if len(dot) == 2 or not isinstance(packed := dot[2], bytes):
+            return ColumnTimes((dot[1], dot[0]))
+        if packed[0] != _TAG:
+            pn_counter = PnCounter.of(dot)
+            if not (packed := pn_counter.times):
+                return ColumnTimes((pn_counter.edit[0], pn_counter.edit[1][0]))
+        _, time, origin, reinserted = _HEAD.unpack_from(packed)
+        changed = {one: (at, by) for one, at, by in _COLUMN.iter_unpack(packed[_HEAD.size :])}
+        return ColumnTimes((time, origin), reinserted, changed)
+
+    def to_bytes(self) -> bytes:
+        """Encode the times. The result is longer than a provenance."""
+        columns = [_COLUMN.pack(one, *stamp) for one, stamp in sorted(self.changed.items())]
+        return _HEAD.pack(_TAG, *self.base, self.reinserted) + b"".join(columns)
+
+    def in_dot(self, dot: Dot) -> Dot:
+        """Return a dot of a table without counters with these times."""
+        is_implied = not (self.changed or self.reinserted) and self.base == (dot[1], dot[0])
+        return dot[:2] if is_implied else (dot[0], dot[1], self.to_bytes())
+
+    @property
+    def newest(self) -> Stamp:
+        """The stamp of the last change."""
+        return max(self.changed.values(), default=self.base)
+
+    @property
+    def stamps(self) -> list[Stamp]:
+        """All stamps."""
+        return [self.base, *self.changed.values()]
+
+
+def check_times(table: Table, third_fields: Iterable[object]) -> None:
+    """Raise ProtocolError unless the column times of received dots can be read. They may stem from an earlier policy."""
+    for packed in third_fields:
+        if type(packed) is not bytes:
+            continue
+        if table.counters and not (packed := Counters(table).received((0, 0, packed)).times):
+            continue
+        if len(packed) < _HEAD.size or packed[0] != _TAG or (len(packed) - _HEAD.size) % _COLUMN.size:
+            raise ProtocolError(f"received counter totals or malformed column times for table {table.name}")
