@@ -10,7 +10,9 @@ These rules replace rules 2 to 4 of row_merge.py. They compare stamps, so they a
 5. The result keeps the dot of a version only if it equals that version, and that version has succeeded or equals the
    other. A node that has evicted the winner and then gets the loser must hear of the row again.
 6. Only a confined site's own stamps count on the hub. Its other columns lose, or count as the oldest where the hub lacks
-   the row. The site makes no change of its own by combining what voters have delivered.
+   the row. Voters may thus keep different parts of its version, which therefore needs a new dot.
+7. A confined site makes no change of its own by combining what voters have delivered. It gives up the foreign stamps
+   that a voter has received and no longer has, as after a delete that another copy of the row has overruled.
 
 Two stamps from before the policy may be no timestamps. The one that has succeeded the other wins then.
 """
@@ -28,7 +30,7 @@ from exdbsql.engine.mvcc.dots.row_states import RowStates, differ
 from exdbsql.engine.mvcc.dots.version_vectors import node_of, resolution_origin
 from exdbsql.engine.mvcc.tables.catalog import definitions_in_force
 from exdbsql.engine.mvcc.tables.definition_compiler import compiler
-from exdbsql.schema.distribution.dot_set import Dot
+from exdbsql.schema.distribution.dot_set import Dot, DotSet
 from exdbsql.schema.distribution.hybrid_clock import FIRST_TIMESTAMP
 from exdbsql.schema.errors import DataError, Error, IntegrityError
 from exdbsql.schema.types.codec import pack
@@ -37,7 +39,7 @@ if TYPE_CHECKING:
     from exdbsql.engine.txn.shared.state import EngineState
 
 _UNVERIFIED: Final = 0, 0
-"""Replaces a foreign stamp in a confined site's change. It loses against any other."""
+"""Replaces a stamp that does not count (rules 6 and 7). It loses against any other."""
 
 
 class Loss(NamedTuple):
@@ -71,11 +73,14 @@ class _Side(NamedTuple):
     times: ColumnTimes
     holder: Causality
 
-    def is_known_to(self, other: "_Side", stamp: Stamp) -> bool:
-        """Whether the other node has received one of the changes of this version. An unverified one is no change."""
-        seen = other.holder.has_seen
-        is_unverified = stamp[0] <= self.times.reinserted
-        return is_unverified or seen(self.dot, self.row) or seen((stamp[1], stamp[0]), self.row)
+    def is_known_to(self, other: "_Side", stamp: Stamp, *, only_whole: bool = False) -> bool:
+        """Whether the other node has received one of the changes of this version. An unverified one is no change.
+
+        A node can have heard of an earlier change without getting its row. With `only_whole`, that does not count.
+        """
+        if stamp[0] <= self.times.reinserted or other.holder.has_seen(self.dot, self.row):
+            return True
+        return not only_whole and other.holder.has_seen((stamp[1], stamp[0]), self.row)
 
     def by(self, stamp: Stamp) -> Version:
         return Version(self.row, (stamp[1], stamp[0]))
@@ -89,15 +94,18 @@ class ColumnMerge:
         self._keep, self._site, self._origin = keep, site, resolution_origin(database.origin)
         columns = zip(self._table.columns, states.column_ids, strict=True)
         self.stamped = [(at, column_id) for at, (one, column_id) in enumerate(columns) if not one.generated]
+        self._is_on_site = node_of(database.origin) in database.dictionary.access.admissions
         self._ids = {KEPT, *states.column_ids}
 
     def joined(self, target: Version | None, source: Version, here: Causality, there: Causality) -> Joined:
-        """Apply rules 1 to 4, and the hub's part of rule 6."""
+        """Apply rules 1 to 4, and the stamps' parts of rules 6 and 7."""
         if target is None:
             return Joined(source.row, _normal(*self._verified(ColumnTimes.of(source.dot), None)))
         ours = _Side(target.row, target.dot, ColumnTimes.of(target.dot), here)
         sent = self._verified(ColumnTimes.of(source.dot), ours.times if target.row else None)
         theirs = _Side(source.row, source.dot, sent, there)
+        if self._is_on_site and not here.has_seen(source.dot, source.row):
+            ours = ours._replace(times=_without_dropped(ours.times, sent, here.node_id, there.knowledge.received))
         if ours.times.base[0] < sent.reinserted:
             return self._whole(theirs, ours, KEEP_TARGET)
         if sent.base[0] < ours.times.reinserted:
@@ -154,7 +162,8 @@ class ColumnMerge:
             winner, won, loser, lost_at = ours, own_stamp, theirs, sent_stamp
             if _is_later(theirs, sent_stamp, ours, own_stamp):
                 winner, won, loser, lost_at = theirs, sent_stamp, ours, own_stamp
-            if (self._table.strict_conflicts or differ(mine[at], new[at])) and not loser.is_known_to(winner, lost_at):
+            is_loss = self._table.strict_conflicts or differ(mine[at], new[at])
+            if is_loss and not loser.is_known_to(winner, lost_at, only_whole=own_base != sent_base):
                 if self._keep == (KEEP_SOURCE if loser is theirs else KEEP_TARGET):
                     changed[column_id] = self._after(won)
                     winner, won, loser, lost_at = loser, lost_at, winner, won
@@ -183,6 +192,21 @@ class ColumnMerge:
     def _accepted(self) -> Callable[..., Row]:
         return compiler().row_functions(self._table, definitions_in_force(self._database)).accepted
 
+    def new_dot(self, made: Joined, target: Version | None, source: Version, here: Causality, there: Causality) -> Dot:
+        """Apply rule 5. Return the dot of a result without its times."""
+        dot, sent = source.dot[:2], ColumnTimes.of(source.dot)
+        is_theirs = made.times == sent and made.row == source.row
+        may_take = is_theirs and (self._site is None or all(node_of(by) == self._site for _, by in sent.stamps))
+        if target is None:
+            return dot if may_take else SETTLED_HERE
+        mine, is_seen = target.dot[:2], here.has_seen(dot, source.row)
+        if made.row == target.row and made.times == ColumnTimes.of(target.dot):
+            is_known_there = mine in there.knowledge.received or there.may_skip(mine)
+            if is_theirs:
+                return dot if may_take and not is_seen and (is_known_there or dot > mine) else mine
+            return mine if is_seen and not is_known_there else SETTLED_HERE
+        return dot if may_take and not is_seen and there.has_seen(mine, target.row) else SETTLED_HERE
+
     def overruling(self, kept: Version | None, other: Version) -> ColumnTimes:
         """Return the times with which a version, or the absence of a row, beats another version."""
         times = ColumnTimes.of(kept.dot) if kept else ColumnTimes(_UNVERIFIED)
@@ -205,23 +229,23 @@ class ColumnMerge:
         return max(stamp[0] + 1, FIRST_TIMESTAMP), self._origin
 
 
-def new_dot(made: Joined, target: Version | None, source: Version, here: Causality, there: Causality) -> Dot:
-    """Apply rule 5. Return the dot of a result without its times."""
-    dot = source.dot[:2]
-    is_theirs = made.row == source.row and made.times == ColumnTimes.of(source.dot)
-    if target is None:
-        return dot if is_theirs else SETTLED_HERE
-    mine, is_seen = target.dot[:2], here.has_seen(dot, source.row)
-    if made.row == target.row and made.times == ColumnTimes.of(target.dot):
-        is_known_there = mine in there.knowledge.received or there.may_skip(mine)
-        if is_theirs:
-            return dot if not is_seen and (is_known_there or dot > mine) else mine
-        return mine if is_seen and not is_known_there else SETTLED_HERE
-    return dot if is_theirs and not is_seen and there.has_seen(mine, target.row) else SETTLED_HERE
+def _without_dropped(times: ColumnTimes, delivered: ColumnTimes, site: int, received: DotSet) -> ColumnTimes:
+    """Demote the stamps of a confined site's row that rule 7 gives up."""
+
+    def is_dropped(stamp: Stamp, sent: Stamp) -> bool:
+        return stamp > sent and node_of(stamp[1]) != site and (stamp[1], stamp[0]) in received
+
+    changed = {
+        one: _UNVERIFIED if is_dropped(stamp, delivered.changed.get(one, delivered.base)) else stamp
+        for one, stamp in times.changed.items()
+    }
+    if is_dropped(times.base, delivered.base):
+        return ColumnTimes((delivered.reinserted, 0), delivered.reinserted, changed)
+    return times._replace(changed=changed)
 
 
 def has_news(times: ColumnTimes, delivered: Dot, site: int) -> bool:
-    """Whether a confined site's result has a change of its own that the voter's version lacks (rule 6)."""
+    """Whether a confined site's result has a change of its own that the voter's version lacks (rule 7)."""
     sent = ColumnTimes.of(delivered)
     own = {None: times.base, **times.changed}.items()
     return any(

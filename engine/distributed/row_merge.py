@@ -33,7 +33,7 @@ from typing import TYPE_CHECKING, Final, Protocol
 
 from exdbsql.engine.distributed import due_changes, shipments
 from exdbsql.engine.distributed.causality import Causality, without_displaced
-from exdbsql.engine.distributed.column_merge import ColumnMerge, Joined, by_insert, has_news, new_dot
+from exdbsql.engine.distributed.column_merge import ColumnMerge, Joined, by_insert, has_news
 from exdbsql.engine.distributed.counter_merge import CounterMerge, by_author, delivered, submitted
 from exdbsql.engine.distributed.merge_target import Conflicts, MergeTarget
 from exdbsql.engine.distributed.missed_changes import doubtful_dots, evicted_unheard
@@ -308,7 +308,7 @@ class RowMerge:
             self._count += len(keys)
         else:
             _check_dots(min(*origins, *counters))
-            keys = self._merge_each(changes, ours) if self._columns is None else self._merge_columns(changes, ours)
+            keys = self._merge_columns(self._columns, changes, ours) if self._columns else self._merge_each(changes, ours)
         self._target.reserve(keys)
         if keys and self._newest_wins:
             others = [other for other in self._exchanges.incoming_to(store) if other is not incoming]
@@ -360,7 +360,7 @@ class RowMerge:
             needs_times = stored and self._newest_wins and self._submission  # `_is_later` refutes a false vector.
         elif self._submission:  # Its stamps are not verified yet.
             needs_times = stored or changes.provenances
-        else:  # A site's row may have more than its dot tells (rule 6 of column_merge.py).
+        else:  # A site's row may have more than its dot tells (rule 7 of column_merge.py).
             needs_times = stored and is_site_filter(self._filter)
         return not needs_times and self._theirs.knowledge.holds_all(stored)
 
@@ -426,7 +426,7 @@ class RowMerge:
             rejections.add(self._store, key, made.error, depends=is_of_site)  # The next attempt omits it.
         return made
 
-    def _merge_columns(self, changes: ChangeColumns, ours: Causality) -> Sequence[Key]:
+    def _merge_columns(self, columns: ColumnMerge, changes: ChangeColumns, ours: Causality) -> Sequence[Key]:
         """Apply rule 10 to a table without counters. Return the keys that get a new row or dot."""
         incoming, taken, absent = self._incoming, [], []
         is_delivered = is_site_filter(self._filter)
@@ -442,7 +442,7 @@ class RowMerge:
                 row, new = winner.row, self._overruling(winner, theirs if winner is own else own)
             else:
                 made = self._join(key, own, theirs, ours)
-                new = SETTLED_HERE if was_settled else new_dot(made, own, theirs, ours, self._theirs)
+                new = SETTLED_HERE if was_settled else columns.new_dot(made, own, theirs, ours, self._theirs)
                 if (
                     new == SETTLED_HERE
                     and is_delivered

@@ -65,7 +65,7 @@ class ColumnTimes(NamedTuple):
     @property
     def newest(self) -> Stamp:
         """The stamp of the last change."""
-        return max(self.changed.values(), default=self.base)
+        return max(self.stamps)
 
     @property
     def stamps(self) -> list[Stamp]:

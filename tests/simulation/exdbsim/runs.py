@@ -18,6 +18,7 @@ from exdbsim.chain_deletes import ChainDeletes
 from exdbsim.checks import Excused
 from exdbsim.column_world import ColumnWorld
 from exdbsim.confined_star import ConfinedStar
+from exdbsim.column_merging import ColumnChain, ColumnMerging
 from exdbsim.counting import Counting
 from exdbsim.definition_machine import DefinitionMachine, RoleMachine
 from exdbsim.distances import FarLeases
@@ -116,6 +117,8 @@ KINDS: dict[str, Callable[[int, bool], Life]] = {
     "newest": lambda seed, trace: NewestUnderFilters(seed),
     "quarantine": lambda seed, trace: Quarantining(seed),
     "counters": lambda seed, trace: Counting(seed),
+    "column-merges": lambda seed, trace: ColumnMerging(seed),
+    "column-chain": lambda seed, trace: ColumnChain(seed),
     "evictions": lambda seed, trace: EvictionWorld(seed),
     "cascades": lambda seed, trace: CascadeWorld(seed),
     "chain": lambda seed, trace: Chain(seed),
