@@ -117,6 +117,7 @@ class ExchangeReport:
         evicted: table -> rows that an eviction removed.
         kept: table -> rows that match the condition of an eviction, but are not received yet or are in use.
         replaced: (table, node) -> rows that writes to evicted keys replaced. A client gets warnings instead.
+        overruled: (table, node) -> other rows that lost values in a conflict. A client gets warnings instead.
         quarantined: (table, node) -> changes that the node set aside. A client gets warnings instead.
         resolved: table -> changes that QUARANTINE took out of the quarantine. `kept` counts the others.
         unconfirmed: the targets that may not have applied a committed scatter yet. A client gets warnings instead.
@@ -130,6 +131,7 @@ class ExchangeReport:
     quarantined: dict[tuple[str, int], int] = field(default_factory=dict, repr=False)
     resolved: dict[str, int] = field(default_factory=dict, repr=False)
     unconfirmed: set[int] = field(default_factory=set, repr=False)
+    overruled: dict[tuple[str, int], int] = field(default_factory=dict, repr=False)
 
     @property
     def total(self) -> int:

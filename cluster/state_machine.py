@@ -167,6 +167,9 @@ class DistributedTables(Protocol):
     def replaced(self, operation: str) -> dict[str, int]:
         """By table, the rows that a prepared operation replaces with writes to evicted keys, without the zeros."""
 
+    def overruled(self, operation: str) -> dict[str, int]:
+        """By table, the other rows that lose values in a prepared operation, without the zeros."""
+
     def progress(self, operation: str) -> Progress | None:
         """The progress of an operation between `prepare` and the end of `finish`. Any thread may call."""
 

@@ -33,6 +33,7 @@ from exdbsql.engine.durability.storage import Storage
 from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.replication.cluster_seed import ClusterSeed
+from exdbsql.replication.conflict_file import ConflictFile
 from exdbsql.replication.distributed_tables import EngineTables
 from exdbsql.replication.durability.damaged_start import has_other_voters
 from exdbsql.replication.durability.node_storage import NodeStorage
@@ -400,6 +401,7 @@ def join_cluster(
     )
     engine.health.may_repair, engine.keyring = True, _keyring(params)
     replication.save_rows_in(folder, {at for at, one in enumerate(params.nodes) if one.qrank})
+    engine.exchange.save_losers = None if folder is None else ConflictFile(folder).append
 
     def synchronised() -> None:
         if staged is not None:

@@ -12,6 +12,7 @@ from exdbsql.schema.model.entries.lookups import Term
 from exdbsql.schema.model.entries.optional_parts import OPTIONAL_PARTS
 from exdbsql.schema.model.entries.parts import Entry
 from exdbsql.schema.model.objects.access import INITIAL_ACCESS, access_from_wire, access_to_wire
+from exdbsql.schema.model.objects.conflict_policy import NEWEST_COLUMN_WINS, NEWEST_WINS
 from exdbsql.schema.model.objects.table import (
     CommentKey,
 )
@@ -47,9 +48,13 @@ def visible_parts_to_wire(dictionary: Dictionary) -> dict[str, Any]:
         name: replace(t, enforces_references=True) for name, t in dictionary.tables.items() if not t.enforces_references
     }
     named = {part: getattr(dictionary, part) for part in ("types", "tables", "indexes", "sequences", "views")}
-    named["tables"] = dictionary.tables.updated(unenforced)
+    tables = dictionary.tables.updated(unenforced)
+    # Nor can they read this policy.
+    merging = {name: replace(t, on_conflict=NEWEST_WINS) for name, t in tables.items() if t.merges_columns}
+    named["tables"] = tables.updated(merging)
     return {
         **({"unenforced": sorted(unenforced)} if unenforced else {}),
+        **({"merging_columns": sorted(merging)} if merging else {}),
         **{part: [value_to_wire(part, group) for _, group in groups] for part, groups in code.items() if groups},
         **({"extensions": extensions} if extensions else {}),
         **{part: part_to_wire(part, entries) for part in OPTIONAL_PARTS if (entries := getattr(dictionary, part))},
@@ -68,6 +73,8 @@ def dictionary_from_wire(new: type[Dictionary], packed: Any) -> Dictionary:
         packed = {**packed, **packed.get("newer", {}), **packed.get("newest", {})}
         types = _by_name("types", packed.get("declared_types", packed["types"]))
         tables = _by_name("tables", packed.get("declared_tables", packed["tables"]), types)
+        merging = tables.keys() & set(packed.get("merging_columns", ()))
+        tables = tables.updated({name: replace(tables[name], on_conflict=NEWEST_COLUMN_WINS) for name in merging})
         unenforced = tables.keys() & set(packed.get("unenforced", ()))
         routines, triggers = (
             [value_from_wire(part, one, types) for one in packed.get(part, ())] for part in CODE_PARTS

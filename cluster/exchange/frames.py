@@ -13,8 +13,8 @@ VECTORS      target  {table: vector}; for inventories also {table: [form, vector
 WANT         origin  {table: vector}: ship me what these do not cover (gather); {table: row filter}, if any
 SHIPMENT     source  table, the source's vector, packed changes, whether more of this table follows, the table's form there
 SHIPPED      source  everything was sent; to the target of a scatter it says "prepare", and which side to keep (or nil)
-PREPARED     target  {table: rows that it will take}; if any, {table: rows that reinserts will replace} and
-                     {table: rows that it will quarantine}
+PREPARED     target  {table: rows that it will take}; if any, {table: rows that reinserts will replace},
+                     {table: rows that it will quarantine} and {table: rows that will lose values}
 FAILED       anyone  an error: the operation cannot be done here
 CANCEL       origin  nothing: the origin will never ask for a commit of this operation
 FINISHED     target  whether the rows were taken

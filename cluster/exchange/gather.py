@@ -87,9 +87,13 @@ class Gather(Operation):
                 )
                 reader.clear()
             self._report.taken.update({(table, source, self.node_id): n for table, n in counts.items() if n})
-        self._report.replaced.update({(table, self.node_id): n for table, n in self._store.replaced(self.name).items()})
-        for table, count in self._store.quarantined(self.name).items():
-            self._report.quarantined[table, self.node_id] = count
+        report, store = self._report, self._store
+        for counts, count in (
+            (report.replaced, store.replaced),
+            (report.quarantined, store.quarantined),
+            (report.overruled, store.overruled),
+        ):
+            counts.update({(table, self.node_id): rows for table, rows in count(self.name).items()})
         self._committed = True
         self._run(self._commit(), is_cancellable=False)
 

@@ -361,7 +361,7 @@ class Participant:
     def _keep(self, name: str, prepared: Prepared, taken: Mapping[str, int]) -> Steps[None]:
         if (yield from self._store.keep(name)):
             prepared.unsaid = None
-            warnings = self._store.replaced(name), self._store.quarantined(name)
+            warnings = self._store.replaced(name), self._store.quarantined(name), self._store.overruled(name)
             counts = [taken, *warnings] if any(warnings) else [taken]
             frame = frames.frame(frames.PREPARED, name, *map(frames.counts_to_wire, counts))
             self._answers.send(prepared.origin, name, frame)

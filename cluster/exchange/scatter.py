@@ -42,10 +42,9 @@ class Scatter(Operation):
             for table, count in frames.counts_from_wire(fields[0]).items():
                 if count:
                     self._report.taken[table, self.node_id, sender] = count
-            for table, count in frames.counts_from_wire(fields[1] if fields[1:] else []).items():
-                self._report.replaced[table, sender] = count
-            for table, count in frames.counts_from_wire(fields[2] if fields[2:] else []).items():
-                self._report.quarantined[table, sender] = count
+            warnings = self._report.replaced, self._report.quarantined, self._report.overruled
+            for counts, sent in zip(warnings, fields[1:], strict=False):
+                counts.update({(table, sender): count for table, count in frames.counts_from_wire(sent).items()})
         elif step == frames.PROGRESS and sender in self._progress:
             reported = frames.progress_from_wire(fields)
             self._progress[sender] = reported._replace(total=reported.total or self._progress[sender].total)

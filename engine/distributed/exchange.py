@@ -25,7 +25,7 @@ from exdbsql.engine.distributed.exchange_log import ExchangeLog
 from exdbsql.engine.distributed.filter_cache import FilterCache
 from exdbsql.engine.distributed.installation import Installation, overflowing_tables
 from exdbsql.engine.distributed.merge_target import Conflicts
-from exdbsql.engine.distributed.missed_changes import report_missed, report_replaced
+from exdbsql.engine.distributed.missed_changes import report_missed, report_overruled, report_replaced
 from exdbsql.engine.distributed.pieces import piece_rows
 from exdbsql.engine.distributed.prepared_exchange import Incoming, PreparedExchange
 from exdbsql.engine.distributed.rejections import Rejections, report_quarantined
@@ -35,7 +35,7 @@ from exdbsql.engine.distributed.sites.rights import SiteRights
 from exdbsql.engine.distributed.sites.submissions import Submission
 from exdbsql.engine.distributed.tombstones import Clearances
 from exdbsql.engine.log.redo import take_in
-from exdbsql.engine.mvcc.dots.conflict_log import DISCARD
+from exdbsql.engine.mvcc.dots.conflict_log import DISCARD, ResolvedConflict
 from exdbsql.engine.mvcc.dots.version_vectors import Dots, node_of, resolution_origin
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.commits import release
@@ -70,11 +70,13 @@ class Exchange:
         log: writes and replays the records of prepared exchanges.
         compile_filter: compiles the text of a row filter for a table, under the commit lock.
         lock_free_rows: locks those of some rows that no session has locked. The session layer sets it.
+        save_losers: gets the name of a table and some of its losing rows, before their exchange commits.
     """
 
     def __init__(self, database: "EngineState") -> None:
         self.compile_filter: Callable[[StoredTable, str], RowFilter] = FilterCache(database).compile
         self.lock_free_rows: LockFreeRows = lambda space, keys: nullcontext(keys)
+        self.save_losers: Callable[[str, Sequence[ResolvedConflict]], None] | None = None
         self.site_rights = SiteRights(database)
         self._database = database
         self._pending: dict[str, PreparedExchange] = {}
@@ -376,6 +378,11 @@ class Exchange:
         pending = self._pending.get(operation)
         return {one.store.name: one.replaced for one in pending.live() if one.replaced} if pending else {}
 
+    def overruled(self, operation: str) -> dict[str, int]:
+        """By table, the other rows that lose values in a prepared operation, without the zeros."""
+        pending = self._pending.get(operation)
+        return {one.store.name: one.overruled for one in pending.live() if one.overruled} if pending else {}
+
     def quarantined(self, operation: str) -> dict[str, int]:
         """By table, the changes that a prepared operation sets aside, without the zeros."""
         pending = self._pending.get(operation)
@@ -399,6 +406,12 @@ class Exchange:
         for one in pending.live():
             if one.replaced:
                 report_replaced(one.store.name, node_of(self._database.origin), one.replaced)
+            if one.overruled:
+                report_overruled(one.store.name, node_of(self._database.origin), one.overruled)
+            if self.save_losers is not None:
+                for losers in one.conflicts.losers():
+                    self.save_losers(one.store.name, losers)
+                    yield len(losers)
             if any(one.conflicts.quarantine):  # new or changed entries
                 report_quarantined(one.store.name, node_of(self._database.origin), one.quarantined)
             if one.evicted_unheard:

@@ -55,6 +55,19 @@ def report_replaced(table: str, node: int, count: int) -> None:
     log.warning("%s", replaced_warning(table, node, count))
 
 
+def overruled_warning(table: str, node: int, count: int) -> str:
+    """Return the warning that concurrent changes have lost on a node."""
+    return (
+        f"node {node} has overruled {count} concurrent {'change' if count == 1 else 'changes'} of table "
+        f"{without_prefixes(table)}; exdb_conflicts there has the losing values"
+    )
+
+
+def report_overruled(table: str, node: int, count: int) -> None:
+    """Log `overruled_warning`."""
+    log.warning("%s", overruled_warning(table, node, count))
+
+
 def report_missed(table: str, missed: DotSet) -> None:
     """Log a warning for each author of these dots."""
     for node in sorted(set(map(node_of, missed.edges))):

@@ -81,6 +81,11 @@ class Incoming:
     senders: set[int] = field(default_factory=set)
 
     @property
+    def overruled(self) -> int:
+        """The number of losing rows, apart from the `replaced` ones."""
+        return self.conflicts.total - self.replaced
+
+    @property
     def writes(self) -> Mapping[Key, Row | None]:
         """The rows by key, wherever they are."""
         return self.rows if self.spilled is None else self.spilled.writes

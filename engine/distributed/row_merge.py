@@ -130,6 +130,7 @@ class RowMerge:
         self._newest_wins = table.on_conflict == NEWEST_WINS and not table.counters
         self._is_strict = incoming.store.definition.strict_conflicts
         self._has_level_3 = database.features.sends_keys or not database.in_cluster
+        self._has_level_5 = database.features.has_level_5()
         self._conflicts = conflicts
         self._compile = partial(exchanges.compile_filter, incoming.store)
         self._theirs = Causality(source, NO_KNOWLEDGE, self._compile)
@@ -308,7 +309,9 @@ class RowMerge:
             self._count += len(keys)
         else:
             _check_dots(min(*origins, *counters))
-            keys = self._merge_columns(self._columns, changes, ours) if self._columns else self._merge_each(changes, ours)
+            keys = (
+                self._merge_columns(self._columns, changes, ours) if self._columns else self._merge_each(changes, ours)
+            )
         self._target.reserve(keys)
         if keys and self._newest_wins:
             others = [other for other in self._exchanges.incoming_to(store) if other is not incoming]
@@ -608,9 +611,8 @@ class RowMerge:
         self, loser: Version, winner: Version, rule: str | None = None, columns: Sequence[int] = ()
     ) -> None:
         if self._has_level_3:
-            self._incoming.conflicts.add(
-                self._resolver.describe(loser, winner, self._database.clock_us(), rule, columns)
-            )
+            entry = self._resolver.describe(loser, winner, self._database.clock_us(), rule, columns)
+            self._incoming.conflicts.add(entry, keeps_displaced=self._has_level_5)
 
     def _log_amounts(self, key: Key, mine: Dot | None, theirs: Dot, result: PnCounter) -> None:
         """The deleting node thus lists each dropped amount once, whichever node has dropped it."""

@@ -19,7 +19,7 @@ from exdbsql.cluster.threads.waits import Wait
 from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.commands.exchange_tables import ExchangeTables
 from exdbsql.common.interface import Where
-from exdbsql.engine.distributed.missed_changes import replaced_warning, report_replaced
+from exdbsql.engine.distributed.missed_changes import overruled_warning, replaced_warning, report_replaced
 from exdbsql.engine.distributed.rejections import quarantine_warning
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import BusyError, ClusterError, NotClusterError, OperationalError
@@ -284,6 +284,8 @@ class NodeCalls:
             self._session.notice(f"WARNING: {replaced_warning(table, node, count)}")
             if node != self.node.node_id:  # the receiver has logged it
                 report_replaced(table, node, count)
+        for (table, node), count in report.overruled.items():
+            self._session.notice(f"WARNING: {overruled_warning(table, node, count)}")
         for (table, node), count in report.quarantined.items():
             self._session.notice(f"WARNING: {quarantine_warning(table, node, count)}")
         for node in sorted(report.unconfirmed):

@@ -40,6 +40,7 @@ class EngineTables:
         self.free_disk_bytes = exchange.free_disk_bytes
         self.progress = exchange.progress
         self.replaced = exchange.replaced
+        self.overruled = exchange.overruled
         self.quarantined = exchange.quarantined
         self.prepare_quarantined = exchange.prepare_quarantined
         self.record_abandoned_dots = exchange.record_abandoned_dots

@@ -127,6 +127,9 @@ class ModelStore:
     def quarantined(self, operation):
         return {}
 
+    def overruled(self, operation):
+        return {}
+
     def replaced(self, operation):
         return {}
 

@@ -32,6 +32,7 @@ A mode can follow the seeds. Without one, soak runs every mode for each hundredt
     consumer moves between the nodes.
   partial, newest, quarantine, counters: Row filters, eviction, crashes, restores and DDL on real storage, with each
     of these features
+  column-merges, column-chain: The policy newest_column under those faults, and on a hub with confined sites
   evictions, cascades: No eviction loses the last copy or the parent of a row, through cuts and power failures.
   chain: Two voters exchange rows with confined sites, one of which forges its shipments.
   chain-deletes: The same hub meets refused cascades, old tombstones and counter rows that a site inserts again.

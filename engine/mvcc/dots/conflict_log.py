@@ -1,5 +1,6 @@
 """The latest rows of one DISTRIBUTED table that have lost a conflict on this node. ``exdb_conflicts`` shows them."""
 
+import zlib
 from collections import deque
 from collections.abc import Iterator, Sequence
 from typing import Any, Final, NamedTuple
@@ -13,6 +14,8 @@ from exdbsql.schema.types.codec import pack, unpack
 MAX_ENTRIES: Final = 1000
 MAX_BYTES: Final = 1 << 20
 MAX_ENTRY_BYTES: Final = 1 << 18
+MAX_DISPLACED_BYTES: Final = 16 << 20
+"""The limit for the compressed losers of one table in one exchange, beyond those of its queue."""
 
 REINSERT: Final = "reinsert"
 """The rule of a row that was replaced by an insert on a node that had evicted it."""
@@ -58,11 +61,13 @@ class _Queue:
         self.entries: deque[bytes] = deque()
         self._bytes = 0
 
-    def append(self, entry: bytes) -> None:
+    def append(self, entry: bytes, displaced: "_Displaced | None" = None) -> None:
         self.entries.append(entry)
         self._bytes += len(entry)
         while len(self.entries) > MAX_ENTRIES or self._bytes > MAX_BYTES:
-            self._bytes -= len(self.entries.popleft())
+            self._bytes -= len(oldest := self.entries.popleft())
+            if displaced is not None:
+                displaced.append(oldest)
 
     def extend(self, other: "_Queue") -> bool:
         is_new = bool(other.entries) and other.entries[-1] not in self.entries
@@ -71,19 +76,48 @@ class _Queue:
         return is_new
 
 
+class _Displaced:
+    """The losers that have left the queue of a pending exchange, in compressed blocks. The node's file gets them."""
+
+    __slots__ = ("_blocks", "_bytes", "_open", "_open_bytes")
+
+    def __init__(self, blocks: Sequence[bytes]) -> None:
+        self._blocks, self._bytes = list(blocks), sum(map(len, blocks))
+        self._open, self._open_bytes = list[bytes](), 0
+
+    def append(self, entry: bytes) -> None:
+        if self._bytes < MAX_DISPLACED_BYTES:
+            self._open.append(entry)
+            self._open_bytes += len(entry)
+            if len(self._open) >= MAX_ENTRIES or self._open_bytes >= MAX_BYTES:
+                self.blocks()
+
+    def blocks(self) -> Sequence[bytes]:
+        """Close the open block, and return all."""
+        if self._open:
+            self._blocks.append(block := zlib.compress(pack(self._open), 1))
+            self._bytes, self._open, self._open_bytes = self._bytes + len(block), [], 0
+        return self._blocks
+
+
 class ConflictLog:
     """Losing rows and merges, each in a queue of their own. `total` counts the losing rows, also the dropped ones.
 
     The `aliases` of the winning rows and the `quarantine` are stored with it.
     """
 
-    __slots__ = ("_losers", "_merges", "aliases", "quarantine", "total")
+    __slots__ = ("_displaced", "_losers", "_merges", "aliases", "quarantine", "total")
 
     def __init__(
-        self, total: int = 0, entries: Sequence[bytes] = (), aliases: bytes = b"", quarantine: bytes = b""
+        self,
+        total: int = 0,
+        entries: Sequence[bytes] = (),
+        aliases: bytes = b"",
+        quarantine: bytes = b"",
+        displaced: Sequence[bytes] = (),
     ) -> None:
         self.aliases, self.quarantine = DotAliases(aliases), Quarantine(quarantine)
-        self.total = total
+        self.total, self._displaced = total, _Displaced(displaced)
         self._losers, self._merges = _Queue(), _Queue()
         for entry in entries:
             (self._merges if _unpacked(entry).rule in _WITHOUT_LOSER else self._losers).append(entry)
@@ -96,14 +130,24 @@ class ConflictLog:
         """Capture the entries. They may be read after the commit lock is released."""
         return map(_unpacked, self._entries())
 
-    def add(self, conflict: ResolvedConflict) -> None:
-        """Add an entry. One that is too large loses its long values."""
+    def add(self, conflict: ResolvedConflict, *, keeps_displaced: bool = False) -> None:
+        """Add an entry. One that is too large loses its long values. Displaced losers need feature level 5."""
         entry = pack(tuple(conflict))
         if len(entry) > MAX_ENTRY_BYTES:
             losing, winning = _shortened(conflict.losing_row), _shortened(conflict.winning_row)
             entry = pack(tuple(conflict._replace(losing_row=losing, winning_row=winning, json_columns=())))
-        (self._merges if conflict.rule in _WITHOUT_LOSER else self._losers).append(entry)
-        self.total += conflict.rule not in _WITHOUT_LOSER
+        if conflict.rule in _WITHOUT_LOSER:
+            self._merges.append(entry)
+        else:
+            self._losers.append(entry, self._displaced if keeps_displaced else None)
+            self.total += 1
+
+    def losers(self) -> Iterator[list[ResolvedConflict]]:
+        """Yield the losers of a pending exchange in batches, with the displaced ones."""
+        for block in self._displaced.blocks():
+            yield list(map(_unpacked, unpack(zlib.decompress(block))))
+        if self._losers.entries:
+            yield list(map(_unpacked, self._losers.entries))
 
     def extend(self, other: "ConflictLog", knowledge: Knowledge) -> None:
         """Add the entries of another log, unless they are here already. Recovery can repeat the commit of an exchange."""
@@ -115,8 +159,8 @@ class ConflictLog:
     def to_wire(self) -> list[Any]:
         """Return the constructor's arguments, as the last fields of a record. An empty log has none."""
         entries, aliases = self._entries(), self.aliases.to_wire()
-        if self.quarantine.by_dot:
-            return [self.total, entries, *(aliases or [b""]), self.quarantine.to_bytes()]
+        if (displaced := self._displaced.blocks()) or self.quarantine.by_dot:
+            return [self.total, entries, *(aliases or [b""]), self.quarantine.to_bytes(), *filter(None, [displaced])]
         return [self.total, entries, *aliases] if self.total or entries or aliases else []
 
 

@@ -1,7 +1,7 @@
 """The rows of the statistics views, by column name, as one session may see them."""
 
 import json
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import asdict
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
@@ -10,21 +10,17 @@ from typing import Final
 
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.log.counters import LogCounters
-from exdbsql.engine.mvcc.base.versions import Row
-from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog, ResolvedConflict
-from exdbsql.engine.mvcc.dots.quarantine import QuarantinedChange
+from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
 from exdbsql.engine.mvcc.tables.row_counts import RowCounts
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.query.library.json_values import embedded, node_of
 from exdbsql.monitoring.query_text import HIDDEN
 from exdbsql.monitoring.status import database_status, may_read_statements
-from exdbsql.schema.errors import DataError, invalid_argument
+from exdbsql.replication.conflict_file import conflict_row, document_of
+from exdbsql.schema.errors import invalid_argument
 from exdbsql.schema.lexer.stored_names import schema_of, split_name
 from exdbsql.schema.model.objects.access import ObjectKey
 from exdbsql.schema.model.row_security import may_see_reported_rows
 from exdbsql.schema.types.column_decoding import EPOCH_UTC
-from exdbsql.schema.values.json_text import ordered
-from exdbsql.schema.values.jsonb import Jsonb
 from exdbsql.session.session import Session, SessionRegistry
 
 Rows = Iterator[dict[str, object]]
@@ -240,18 +236,7 @@ def _conflict_rows(engine: Engine, database: str, user: str) -> Iterator[dict[st
     for schema, name, log in _readable_logs(engine, database, user):
         with engine.commit_lock:
             conflicts = iter(log)
-        for one in conflicts:
-            yield {
-                "resolved_at": EPOCH_UTC + timedelta(microseconds=one.time_us),
-                "schemaname": schema,
-                "relname": name,
-                "key": _document(one, one.losing_row or one.winning_row, one.key_columns),
-                "losing_row": _document(one, one.losing_row, one.columns),
-                "winning_row": _document(one, one.winning_row, one.columns),
-                "losing_node": one.losing_node,
-                "winning_node": one.winning_node,
-                "rule": one.rule,
-            }
+        yield from (conflict_row(schema, name, one) for one in conflicts)
 
 
 def _quarantine_rows(engine: Engine, database: str, user: str) -> Iterator[dict[str, object]]:
@@ -264,8 +249,8 @@ def _quarantine_rows(engine: Engine, database: str, user: str) -> Iterator[dict[
                 "relname": name,
                 "node": one.sender,
                 "action": one.action,
-                "key": _document(one, one.row, one.key_columns),
-                "row_data": _document(one, one.row, one.columns),
+                "key": document_of(one, one.row, one.key_columns),
+                "row_data": document_of(one, one.row, one.columns),
                 "sqlstate": one.sqlstate,
                 "reason": one.reason,
             }
@@ -283,17 +268,3 @@ def _may_read(engine: Engine, user: str, table: str) -> bool:
     return may_see_reported_rows(engine.dictionary, table, user) and allows(
         user, ObjectKey("schema", schema_of(table)), "USAGE"
     )
-
-
-def _document(conflict: ResolvedConflict | QuarantinedChange, row: Row | None, names: Sequence[str]) -> Jsonb | None:
-    if row is None:
-        return None
-    values = dict(zip(conflict.columns, row, strict=True))
-    return Jsonb.of_root(ordered((name, _member(values[name], name in conflict.json_columns)) for name in names))
-
-
-def _member(value: object, is_json: bool) -> object:
-    try:
-        return node_of(embedded(value) if is_json else value)
-    except DataError:  # json accepts documents that jsonb refuses, and one of them must not hide the other entries
-        return str(value)

@@ -27,6 +27,7 @@ class ConflictPolicy:
 
 NO_POLICY: Final = ConflictPolicy("error")
 NEWEST_WINS: Final = ConflictPolicy("newest")
+NEWEST_COLUMN_WINS: Final = ConflictPolicy("newest_column")
 
 
 def parse_policy(text: str) -> ConflictPolicy:
@@ -37,7 +38,7 @@ def parse_policy(text: str) -> ConflictPolicy:
         case [(TokenKind.WORD, "newest")]:
             return NEWEST_WINS
         case [(TokenKind.WORD, "newest_column")]:
-            return ConflictPolicy("newest_column")
+            return NEWEST_COLUMN_WINS
         case [
             (TokenKind.WORD, "greatest"),
             (TokenKind.SYMBOL, "("),

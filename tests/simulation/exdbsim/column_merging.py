@@ -57,6 +57,7 @@ class ColumnMerging(PartialReplicas):
     def write(self, node):
         rng, key = self.rng, self.rng.randrange(KEYS)
         node.engine.exchange.complete_installation()
+        self.lost()
         former = self.rows(node).get(key)
         deletes = former and key in DELETED_KEYS and rng.random() < 0.4
         names = rng.sample(COLUMNS, rng.choice((0, 1, 1, 2))) if former and not deletes else COLUMNS
@@ -189,7 +190,7 @@ class ColumnChain(Chain):
         """The stamps of its own changes go to other columns, or get the origin of a voter."""
         changes, voter = [], self.net.hosts[self.rng.choice(VOTERS)].engine.origin
         for key, row, *dot in piece.changes:
-            if row and not self.seed % 3 == 0:
+            if row and self.seed % 3 != 0:
                 times, stamp = ColumnTimes.of(tuple(dot)), (dot[1], self.rng.choice((dot[0], voter)))
                 forgeries = (
                     times._replace(changed={**times.changed, 2: stamp}),
@@ -203,6 +204,7 @@ class ColumnChain(Chain):
     def write(self, node):
         rng, key = self.rng, self.rng.randrange(4)
         self.net.hosts[node].engine.exchange.complete_installation()
+        self.check()
         exists, may_insert = any(row[0] == key for row in self.rows(node)), node in VOTERS or self.inserts
         shop = f"'site{node if node in HONEST else rng.choice(HONEST)}'"
         values = {name: next(self.versions) for name in ("secret", "note", "seen")}

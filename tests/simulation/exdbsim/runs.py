@@ -16,9 +16,9 @@ from exdbsim.cancelled_exchanges import CancelledDurableExchanges, CancelledExch
 from exdbsim.chain import Chain
 from exdbsim.chain_deletes import ChainDeletes
 from exdbsim.checks import Excused
+from exdbsim.column_merging import ColumnChain, ColumnMerging
 from exdbsim.column_world import ColumnWorld
 from exdbsim.confined_star import ConfinedStar
-from exdbsim.column_merging import ColumnChain, ColumnMerging
 from exdbsim.counting import Counting
 from exdbsim.definition_machine import DefinitionMachine, RoleMachine
 from exdbsim.distances import FarLeases
