@@ -4,7 +4,7 @@ The table kind precedes TABLE and is omitted for replicated tables. Each column 
 the columns. A constraint's name is printed only if it differs from the default name.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator
 from dataclasses import replace
 
 from exdbsql.schema.lexer.identifiers import combined_name, quote_name, quote_names, quote_text
@@ -42,12 +42,15 @@ from exdbsql.schema.types.sql_types import BIGINT, SqlType
 from exdbsql.schema.types.type_names import stored_type_sql
 
 
-def create_table_sql(table: Table, indexes: Iterable[IndexDef] = (), sequences: Iterable[Sequence] = ()) -> str:
+def create_table_sql(
+    table: Table, indexes: Iterable[IndexDef] = (), sequences: Iterable[Sequence] = (), explicit: Container[str] = ()
+) -> str:
     """``CREATE TABLE ...;`` and a ``CREATE INDEX ...;`` for each of `indexes`, each with its semicolon on its own lines.
 
     `sequences`: those of identity columns, whose options are printed where they are not the usual ones.
+    `explicit`: the kind and the parameters that are printed even with their usual values.
     """
-    kind = "" if table.kind is TableKind.REPLICATED else f"{table.kind.value} "
+    kind = "" if table.kind is TableKind.REPLICATED and "kind" not in explicit else f"{table.kind.value} "
     ending = ""
     if table.on_commit is not None:
         kind = "TEMPORARY "
@@ -59,7 +62,7 @@ def create_table_sql(table: Table, indexes: Iterable[IndexDef] = (), sequences: 
     lines += [_named_exclusion(index) for index in indexes if index.exclusion]
     body = ",\n    ".join(lines)
     parameters = storage_clause(
-        table.storage, table.on_conflict, table.strict_conflicts, table.on_error, table.counters
+        table.storage, table.on_conflict, table.strict_conflicts, table.on_error, table.counters, explicit
     )
     if table.partition_key is not None:
         parameters = f" PARTITION BY {key_sql(table.partition_key)}{parameters}"
@@ -85,14 +88,15 @@ def storage_clause(
     strict_conflicts: bool = False,
     on_error: ErrorAction = "abort",
     counters: tuple[str, ...] = (),
+    explicit: Container[str] = (),
 ) -> str:
-    """The WITH clause of a table's parameters, after a space. The defaults have none."""
+    """The WITH clause of a table's parameters, after a space. It omits the defaults that are not `explicit`."""
     parameters = [] if storage == "auto" else [f"storage = {storage}"]
-    if on_conflict != NO_POLICY:
+    if on_conflict != NO_POLICY or "on_conflict" in explicit:
         parameters.append(f"on_conflict = {quote_text(str(on_conflict))}")
-    if strict_conflicts:
-        parameters.append("strict_conflicts = true")
-    if on_error != "abort":
+    if strict_conflicts or "strict_conflicts" in explicit:
+        parameters.append(f"strict_conflicts = {str(strict_conflicts).lower()}")
+    if on_error != "abort" or "on_error" in explicit:
         parameters.append(f"on_error = {quote_text(on_error)}")
     if counters:
         parameters.append(f"counters = {quote_text(', '.join(map(quote_name, counters)))}")

@@ -55,12 +55,14 @@ class CreateTable(DdlStatement):
 
     `sequences`: the options of the sequences of serial and identity columns, by column.
     `exclusions`: the EXCLUDE constraints.
+    `omitted`: the fields of `table` that a session takes from its settings.
     """
 
     table: Table
     if_not_exists: bool = False
     sequences: tuple[tuple[str, SequenceOptions], ...] = ()
     exclusions: tuple[IndexDef, ...] = field(default=(), kw_only=True)
+    omitted: frozenset[str] = field(default=frozenset(), kw_only=True, compare=False, repr=False)
 
 
 @lazy_dataclass(frozen=True, kw_only=True)
