@@ -24,7 +24,9 @@ from exdbsql.cluster.core.health_states import STALLED
 from exdbsql.cluster.information import ExchangeReport, MemberInfo, QuorumReport
 from exdbsql.commands.cluster_calls import ClusterSession, NodeCalls, SessionWait
 from exdbsql.commands.configuration.setting_definitions import OF_TRANSACTION, shown_name
+from exdbsql.commands.configuration.settings import Settings
 from exdbsql.commands.context import CommandSession
+from exdbsql.commands.definitions.table_defaults import changed_defaults
 from exdbsql.commands.syntax.control import Show
 from exdbsql.common.result import Answer, ColumnInfo, Row, Shape
 from exdbsql.monitoring.status import cluster_status
@@ -89,7 +91,7 @@ def _show(session: ClusterSession, statement: Show) -> Answer:
         case ("indexes" | "index", "from" | "in" | "on", name):
             return _with_shown_names(session, _indexes(session.names, [_table(session, name)]))
         case ("create", "table", name):
-            text = _create_table(session.names, _table(session, name).name)
+            text = _create_table(session.names, session.settings, _table(session, name).name)
             return _answer(_CREATE_TABLE, [(name, session.names.shown_sql(text))])
         case ("cluster",):
             return _cluster(session)
@@ -201,7 +203,7 @@ def _tables(session: CommandSession) -> Answer:
     )
 
 
-def _create_table(names: Names, name: str) -> str:
+def _create_table(names: Names, settings: Settings, name: str) -> str:
     """All that makes the table: with its indexes, the sequences that its columns own, and its comments."""
     dictionary = names.dictionary
     table = _with_prefixes(shown_entry("tables", dictionary.table(name), names), names)
@@ -217,7 +219,7 @@ def _create_table(names: Names, name: str) -> str:
     return "\n".join(
         [
             *[f"{create_sequence_sql(s)};" for s in apart],
-            create_table_sql(table, indexes, owned),
+            create_table_sql(table, indexes, owned, changed_defaults(table, settings)),
             *attachment_sql(table),
             *identity_sql(dictionary, name),
             *[f"{sequence_owner_sql(s)};" for s in apart],

@@ -28,6 +28,15 @@ _DEFAULTS: Final[TableParameters] = {
     "on_error": "abort",
     "counters": (),
 }
+DEFAULT_SETTINGS: Final = {
+    "kind": "exdbsql.default_table_kind",
+    **{name: f"exdbsql.default_{name}" for name in ("on_conflict", "on_error", "strict_conflicts")},
+}
+"""For a field of `Table`, the setting that applies if CREATE TABLE omits it.
+
+With a dot in their names, PostgreSQL and earlier releases accept the settings in a dump.
+"""
+
 _PARAMETERS: Final = (
     "fillfactor", "toast_tuple_target", "parallel_workers", "user_catalog_table", "log_autovacuum_min_duration", "oids",
     "deduplicate_items", "buffering", "fastupdate", "gin_pending_list_limit", "pages_per_range", "autosummarize",
@@ -64,6 +73,13 @@ def read_parameter(reader: UtilityReader, any_name: bool, further: Iterable[str]
 
 def _read_table_parameters(reader: UtilityReader) -> TableParameters:
     """Consume the parameters of a table, and return those that have an effect."""
+    token, found = reader.token(), read_parameters(reader, further=_DEFAULTS)
+    with reader.locating(token):
+        return {name: parse_table_parameter(name, found[name]) for name in _DEFAULTS if name in found}
+
+
+def parse_table_parameter(name: str, value: str) -> Any:
+    """Return the value for the field of `Table`. Raises ProgrammingError 22023."""
     parsers: dict[str, Callable[[str], Any]] = {
         "storage": partial(_choice, "storage", StorageOption, '"auto", "memory", and "disk"'),
         "on_error": partial(_choice, "on_error", ErrorAction, '"abort" and "quarantine"'),
@@ -71,9 +87,7 @@ def _read_table_parameters(reader: UtilityReader) -> TableParameters:
         "strict_conflicts": partial(_boolean, "strict_conflicts"),
         "counters": parse_counters,
     }
-    token, found = reader.token(), read_parameters(reader, further=parsers)
-    with reader.locating(token):
-        return {name: parse(found[name]) for name, parse in parsers.items() if name in found}
+    return parsers[name](value)
 
 
 def _choice(name: str, choices: object, listed: str, value: str) -> str:

@@ -16,7 +16,7 @@ from exdbsql.schema.ddl.constraints import (
 from exdbsql.schema.ddl.exclusions import next_is_exclusion, read_exclusion
 from exdbsql.schema.ddl.names import read_if_not_exists, read_relation_name
 from exdbsql.schema.ddl.partitions import read_bound, read_partition_key, require_same_persistence
-from exdbsql.schema.ddl.storage import TableParameters, accept_table_parameters, accept_tablespace
+from exdbsql.schema.ddl.storage import DEFAULT_SETTINGS, TableParameters, accept_table_parameters, accept_tablespace
 from exdbsql.schema.errors import invalid_table
 from exdbsql.schema.lexer.stored_names import is_temporary_name, temporary_name
 from exdbsql.schema.lexer.tokens import Token
@@ -113,7 +113,11 @@ def read_create_table(reader: UtilityReader, create: Token) -> CreateTable | Non
             reader.slice(*span)  # Their names are resolved now, although their columns are not known yet.
         tail = reader.text[tail_start : reader.end]
         return CreateTableLike(table, if_not_exists, (), tuple(clauses), tuple(elements), head, tail)
-    return CreateTable(table, if_not_exists, tuple(draft.sequences), exclusions=tuple(draft.exclusions))
+    declared = {*parameters, "kind"} if kind or is_temporary else parameters
+    omitted = frozenset(DEFAULT_SETTINGS).difference(declared)
+    return CreateTable(
+        table, if_not_exists, tuple(draft.sequences), exclusions=tuple(draft.exclusions), omitted=omitted
+    )
 
 
 def accept_temporary(reader: UtilityReader, kind: Token | None) -> bool:

@@ -7,7 +7,7 @@ accepted if it is honoured or cannot change a result. Any other value is refused
 import difflib
 import re
 from functools import cache, lru_cache
-from typing import Final
+from typing import Final, get_args
 
 from exdbsql.commands.configuration.server_settings import server_settings
 from exdbsql.commands.configuration.setting_types import (
@@ -31,6 +31,8 @@ from exdbsql.schema.extensions.manifests import manifests
 from exdbsql.schema.files.encodings import python_encoding
 from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED, REPEATABLE_READ, SERIALIZABLE
 from exdbsql.schema.lexer.identifiers import quote_names, split_identifiers
+from exdbsql.schema.model.objects.conflict_policy import parse_policy
+from exdbsql.schema.model.objects.table import ErrorAction, TableKind
 from exdbsql.schema.values.session_zone import parse_zone
 from exdbsql.schema.versioning.version import PACKAGE_VERSION
 
@@ -123,6 +125,10 @@ _HONOURED: Final = {
     ),
     "default_transaction_read_only": boolean("off"),
     "exdbsql.check_implied_operators": boolean("on"),  # With a dot, earlier releases accept it in a dump.
+    "exdbsql.default_on_conflict": text("error", lambda _, value: str(parse_policy(value))),
+    "exdbsql.default_on_error": enum("abort", *get_args(ErrorAction)),
+    "exdbsql.default_strict_conflicts": boolean("off"),
+    "exdbsql.default_table_kind": enum("replicated", *(kind.value.lower() for kind in TableKind)),
     "idle_in_transaction_session_timeout": _DURATION,
     "lock_timeout": _DURATION,
     LOG_DURATION: privileged(integer("-1", -1, unit="ms")),
@@ -228,7 +234,7 @@ def find_setting(name: str) -> Setting:
     """The definition for a name in lower case; ProgrammingError 42704 if there is none."""
     if name in SETTINGS:
         return SETTINGS[name]
-    if re.fullmatch(r"[^\W\d][\w$]*(\.[^\W\d][\w$]*)+", name):
+    if re.fullmatch(r"[^\W\d][\w$]*(\.[^\W\d][\w$]*)+", name) and not name.startswith("exdbsql.default_"):
         return CUSTOM
     if name in server_settings():
         return server_settings()[name]

@@ -11,6 +11,7 @@ from itertools import islice
 from typing import Any
 
 from exdbsql.commands.context import CommandSession
+from exdbsql.commands.definitions.table_defaults import with_table_defaults
 from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.commands.syntax.control import CreateTableAs
 from exdbsql.engine.ddl.padded_columns import stores_padding
@@ -74,9 +75,10 @@ def create_table_as(session: CommandSession, transaction: Transaction, statement
     kind, ending = f"{statement.kind} " if statement.kind else "", ""
     if statement.on_commit is not None:
         kind, ending = "TEMPORARY ", f" ON COMMIT {statement.on_commit.value}"
-    text = f"CREATE {kind}TABLE {quote_name(statement.name)} ({', '.join(parts)}){statement.with_clause}{ending}"
+    text = f"CREATE {kind}TABLE {quote_name(statement.name)} ({', '.join(parts)}) {statement.with_clause}{ending}"
     (made,) = parse_ddl(text, transaction.dictionary.all_types)
     assert isinstance(made, CreateTable)
+    made = with_table_defaults(made, session.settings)
     pending = PendingRows(session.engine, made.table)
     if statement.with_data:
         convert = None if kept == found else partial(_with_names, found, kept)

@@ -5,6 +5,7 @@ from functools import partial
 
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.definitions.create_table_as import column_for
+from exdbsql.commands.definitions.table_defaults import with_table_defaults
 from exdbsql.engine.query.bound.creation import with_bound_definitions
 from exdbsql.engine.query.bound.literals import with_iso_dates
 from exdbsql.engine.query.semantics.name_log import Author
@@ -83,6 +84,7 @@ def _create(
         for text in plain_statements(statement, sources, transaction.dictionary, lambda: transaction.dictionary):
             (made,) = parse_ddl(text, transaction.dictionary.all_types)
             if isinstance(made, CreateTable):
+                made = with_table_defaults(made, session.settings)
                 made = with_bound_definitions(made, Author(session.names), copied, keeps_strings=in_startup_schema())
             if in_startup_schema():  # Release 0.3.0 also read the copied dates under the session's settings.
                 made = with_new_texts(made, transaction.dictionary, with_iso_dates)

@@ -10,6 +10,7 @@ from exdbsql.commands.definitions.create_table_like import create_table_like
 from exdbsql.commands.definitions.large_objects import follow_ddl
 from exdbsql.commands.definitions.partition_bounds import with_constant_bound
 from exdbsql.commands.definitions.routine_ddl import check_code, with_session_settings
+from exdbsql.commands.definitions.table_defaults import with_table_defaults
 from exdbsql.commands.planning.statement_cache import DdlText
 from exdbsql.engine.ddl.definition_changes import only_renames
 from exdbsql.engine.ddl.padded_columns import trimming_steps
@@ -87,7 +88,9 @@ def _execute_any(session: CommandSession, ddl: DdlText) -> None:
         return
     ddl = with_session_settings(session, ddl)
     statement = replace(ddl.statement, role=session.settings.current_user)
-    if isinstance(statement, CreatePolicy | AlterPolicy):
+    if isinstance(statement, CreateTable):
+        statement = with_table_defaults(statement, session.settings)
+    elif isinstance(statement, CreatePolicy | AlterPolicy):
         statement = replace(statement, session_user=session.settings.session_user)
     session.check_roles()
     trimming = trimming_steps(session.dictionary, statement)

@@ -54,7 +54,6 @@ from exdbsql.schema.lexer.identifiers import quote_names
 from exdbsql.schema.lexer.stored_names import TEMPORARY_SCHEMA
 from exdbsql.schema.lexer.tokens import Token, TokenKind, scan, tokenize
 from exdbsql.schema.model.objects.table import OnCommit
-from exdbsql.schema.model.printing.printer import storage_clause
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax.reader import END, STRING
 from exdbsql.schema.types.sql_types import INTERVAL
@@ -194,7 +193,7 @@ class CreateTableAs(Control):
         query: text of the query.
         with_data: whether its rows are stored.
         parts: the name as it was written.
-        with_clause: the text of the table parameters.
+        with_clause: the text of the storage clauses.
         parameters: the values of the query's placeholders in one execution.
         planned: in a routine, the plan of the query. `parameters` are then the values of its variables.
     """
@@ -488,7 +487,8 @@ def _create_table_as(reader: UtilityReader) -> Control | None:
         if not reader.accept(")"):
             return None
     is_temporary |= name.startswith(f"{TEMPORARY_SCHEMA}.")
-    parameters = accept_storage(reader)
+    name_end, parameters = reader.end, accept_storage(reader)
+    clause = reader.text[name_end : reader.end]
     on_commit = (read_on_commit(reader) or OnCommit.PRESERVE_ROWS) if is_temporary else None
     accept_tablespace(reader)
     if not reader.accept("as"):
@@ -508,7 +508,6 @@ def _create_table_as(reader: UtilityReader) -> Control | None:
     kind_word = "" if kind is None or is_temporary else kind.value.upper()
     name = name.removeprefix(f"{TEMPORARY_SCHEMA}.")
     query = reader.slice(start, end)
-    clause = storage_clause(**parameters)
     return CreateTableAs(kind_word, name, tuple(columns), if_not_exists, query, with_data, on_commit, parts, clause)
 
 

@@ -22,12 +22,13 @@ class DdlCompiler(PGDDLCompiler):
     def visit_create_table(self, create: Any, **options: Any) -> str:
         text: str = super().visit_create_table(create, **options)
         kind = create.element.dialect_options["exdbsql"]["kind"]
-        word = "replicated" if kind is None else str(kind).lower()
-        if word in _NODE_LOCAL:
-            return text.replace("TABLE", f"{word.upper()} TABLE", 1)
-        if word != "replicated":
+        if kind is None:
+            return text
+        if (word := str(kind).lower()) not in ("replicated", *_NODE_LOCAL):
             raise exc.CompileError(f"{OPTION} must be 'replicated', 'local' or 'distributed', not {kind!r}")
-        return text
+        if word == "replicated" and not text.lstrip().startswith("CREATE TABLE"):  # A prefix such as TEMPORARY decides.
+            return text
+        return text.replace("TABLE", f"{word.upper()} TABLE", 1)
 
 
 def reflect_kinds(connection: Connection, schema: str | None) -> dict[str, dict[str, str]]:
