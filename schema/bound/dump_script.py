@@ -9,6 +9,7 @@ from functools import partial
 from typing import Any, Final
 
 from exdbsql.schema.bound.binder import shown_entry
+from exdbsql.schema.bound.dump_settings import DUMP_HEADER, TABLE_SETTINGS
 from exdbsql.schema.bound.edges import NORMAL, edges_of
 from exdbsql.schema.bound.refs import whole_of
 from exdbsql.schema.lexer.identifiers import quote_name, quote_text
@@ -37,7 +38,6 @@ from exdbsql.schema.structures.persistent_map import PersistentMap
 from exdbsql.schema.types.domain_types import Domain, DomainCheck
 from exdbsql.schema.types.nested_types import user_types
 
-_SETTINGS: Final = ("SET client_encoding = 'UTF8';", "SET search_path = public;", "SET TIME ZONE 'UTC';")
 _PUT_BYTES: Final = 256 * 1024
 _KINDS_IN_GRANT: Final = {"VIEW": "TABLE", "AGGREGATE": "FUNCTION"}
 
@@ -68,11 +68,12 @@ class DumpScript:
 
     def before_rows(self) -> Iterator[str]:
         """Schemas, extensions, types, routines, sequences, tables, indexes and views."""
-        yield from _SETTINGS
+        yield from DUMP_HEADER
         yield from ["SET check_function_bodies = off;"] * bool(self._dictionary.routines)
         # Syntax such as NULLIF cannot qualify its operator, which is always a built-in one in a stored text.
         yield from ["SET exdbsql.check_implied_operators = off;"] * self.names.has_operators
         yield "BEGIN;"  # a cluster accepts a unique index on a LOCAL or DISTRIBUTED table only with its table
+        yield from TABLE_SETTINGS
         schemas = self.names.schemas
         if PUBLIC_SCHEMA not in schemas:
             yield "DROP SCHEMA public;"

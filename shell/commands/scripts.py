@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from itertools import pairwise
 
 from exdbsql.commands.copy.records import END_OF_DATA
+from exdbsql.schema.bound.dump_settings import DUMP_HEADER, TABLE_SETTINGS
 from exdbsql.schema.files.encodings import BYTE_ORDER_MARK
 from exdbsql.schema.lexer.statements import Splitter
 from exdbsql.schema.lexer.tokens import scan
@@ -76,6 +77,18 @@ def inputs(lines: Iterable[str], unfinished: Callable[[], str] = str) -> Iterato
         yield _input(rest, started)
 
 
+def with_dump_settings(items: Iterable[ScriptInput]) -> Iterator[ScriptInput]:
+    """Add the settings that keep the kinds of a dump's tables. The dumps of release 0.4.0 and earlier lack them."""
+    header = ""
+    for at, item in enumerate(items):
+        yield item
+        if at < len(DUMP_HEADER):
+            header += item.text.strip()
+        elif header == "".join(DUMP_HEADER) and item.text.strip() == "BEGIN;":
+            header = ""
+            yield from (ScriptInput(sql, item.line) for sql in TABLE_SETTINGS)
+
+
 def _input(text: str, line: int) -> ScriptInput:
     """The input for a text that begins at `line`. Comments before its first token do not count."""
     first = next(scan(text), None)
@@ -113,7 +126,7 @@ def run_lines(
 
 def _run_inputs(context: Context, lines: Lines, name: str, run: Run) -> Outcome:
     result = Outcome.DONE
-    for item in inputs(lines, context.take_unfinished):
+    for item in with_dump_settings(inputs(lines, context.take_unfinished)):
         last_line, is_skipped = lines.number, context.is_skipping
         outcome = run(context, item.text, f"{name}:{item.line}: " if name else "")
         goes_on = is_skipped or (outcome is Outcome.FAILED and not context.stop_on_error)

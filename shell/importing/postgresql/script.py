@@ -17,7 +17,7 @@ from exdbsql.schema.errors import DataError, ProgrammingError
 from exdbsql.schema.files.encodings import python_encoding
 from exdbsql.schema.lexer.statements import first_keywords, split_statements
 from exdbsql.schema.lexer.tokens import Token, TokenKind, scan
-from exdbsql.shell.commands.scripts import inputs
+from exdbsql.shell.commands.scripts import inputs, with_dump_settings
 from exdbsql.shell.execution.script_lines import Lines, ScriptEncodingError
 from exdbsql.shell.importing.copy_text import encode_lines
 from exdbsql.shell.importing.objects import RELATIONS, created_object, read_name
@@ -110,7 +110,7 @@ class _Reader:
         self._writes = Records(spool)
 
     def read(self) -> Plan:
-        for item in inputs(self._lines):
+        for item in with_dump_settings(inputs(self._lines)):
             self._place = f"{self._lines.name}, line {item.line}"
             if item.text.lstrip().startswith("\\"):
                 self._command(item.text)
