@@ -16,6 +16,7 @@ class SiteReport(NamedTuple):
         quarantined: the changes that the site has set aside.
         error: that of a failing schedule, or "".
         certificate_expires_at: the earliest end among its certificates as a Unix time, or None.
+        schema_version: the version of its dictionary, or None.
     """
 
     last_success: float | None
@@ -23,11 +24,13 @@ class SiteReport(NamedTuple):
     quarantined: int
     error: str
     certificate_expires_at: int | None = None
+    schema_version: int | None = None
 
     def to_wire(self, now: float) -> list[Any]:
         """Encode the report at a Unix time."""
         age_s = -1 if self.last_success is None else max(0, round(now - self.last_success))
-        return [age_s, self.backlog, self.quarantined, _one_line(self.error), self.certificate_expires_at]
+        later = self.certificate_expires_at, self.schema_version
+        return [age_s, self.backlog, self.quarantined, _one_line(self.error), *later]
 
     @staticmethod
     def from_wire(wire: object, now: float) -> "SiteReport | None":
@@ -35,8 +38,8 @@ class SiteReport(NamedTuple):
         match wire:
             case [int(age_s), int(backlog), int(held), str(error), *more] if 0 <= backlog | held < _MAX_NUMBER:
                 last_success = now - age_s if 0 <= age_s < now else None
-                end = more[0] if more and type(more[0]) is int and 0 <= more[0] < _MAX_TIME else None
-                return SiteReport(last_success, int(backlog), int(held), _one_line(error), end)
+                later = (one if type(one) is int and 0 <= one < _MAX_TIME else None for one in more[:2])
+                return SiteReport(last_success, int(backlog), int(held), _one_line(error), *later)
         return None
 
 

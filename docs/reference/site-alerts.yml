@@ -18,6 +18,11 @@ groups:
         for: 10m
         annotations:
           summary: "Site {{ $labels.member }} has {{ $value }} unshipped rows"
+      - alert: SiteLacksMigration
+        expr: min by (job, member) (exdbsql_site_schema_lag_statements) > 0
+        for: 1h
+        annotations:
+          summary: "Site {{ $labels.member }} lacks {{ $value }} DDL statements"
       - alert: SiteRowsAreQuarantined
         expr: max by (job, member, place) (exdbsql_site_quarantined_rows) > 0
         for: 10m

@@ -250,6 +250,16 @@ class ExchangeSection(_TablesSection):
     """One ``[[scatter]]`` or ``[[gather]]``. Without `tables` or `nodes`, it covers all of them."""
 
     on_conflict: Literal["error", "source", "target"] = "error"
+    role: str | None = Field(default=None, min_length=1)
+    all_databases: bool = False
+
+    @model_validator(mode="after")
+    def _chooses_tables_once(self) -> "ExchangeSection":
+        if self.tables and self.role:
+            raise ValueError("role chooses the tables; omit either role or tables")
+        if self.all_databases and (self.database or self.tables or isinstance(self.where, dict)):
+            raise ValueError("all_databases cannot be combined with database, tables or filters by table")
+        return self
 
 
 class EvictSection(_TablesSection):

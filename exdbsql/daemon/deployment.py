@@ -320,9 +320,7 @@ def _host_files(
     if model is not None:
         config = with_settings_of(model, config, is_local=manifest.is_local)
     if manifest.sites:
-        schedules = shared.get(_SCHEDULES, "")
-        if host not in manifest.sites:
-            schedules = hub_schedules(manifest.voters, manifest.name, schedules)
+        schedules = shared.get(_SCHEDULES, "") if host in manifest.sites else hub_schedules(manifest.voters)
         config += schedules and f"\n{schedules}"
     files = {"node.toml": config}
     if manifest.confines(host):

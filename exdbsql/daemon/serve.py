@@ -32,11 +32,12 @@ from exdbsql.common.machine_memory import budget_bytes, size_bytes
 from exdbsql.common.platforms import require_unix
 from exdbsql.common.schedule import Schedule, running
 from exdbsql.daemon.authentication import auth_policy
-from exdbsql.daemon.config import ExchangeSection, NodeConfig
+from exdbsql.daemon.config import NodeConfig
 from exdbsql.daemon.drain import drain
 from exdbsql.daemon.ignored_data import refuse_ignored_data
 from exdbsql.daemon.log_writer import Output
 from exdbsql.daemon.signals import handling_stop_signals
+from exdbsql.daemon.site_schemas import SiteSchemas
 from exdbsql.database.database import Database
 from exdbsql.database.exchange_schedule import ExchangeSchedule
 from exdbsql.database.startup_schema import load_startup_schema
@@ -299,6 +300,8 @@ class NodeProcess:
 
 
 def _schedules(config: NodeConfig, database: Database) -> Iterator[Schedule]:
+    if config.cluster is not None and not config.cluster.hub_only:
+        yield SiteSchemas(database, _state_folder(config))
     for name, command, exchange in config.exchanges():
         yield ExchangeSchedule(
             database,
@@ -308,9 +311,8 @@ def _schedules(config: NodeConfig, database: Database) -> Iterator[Schedule]:
             tables=exchange.tables,
             nodes=exchange.nodes,
             where=exchange.where,
-            on_conflict=exchange.on_conflict if isinstance(exchange, ExchangeSection) else "error",
             database_name=exchange.database,
-            cascade=not isinstance(exchange, ExchangeSection) and exchange.cascade,
+            **exchange.model_dump(include={"on_conflict", "role", "all_databases", "cascade"}),
         )
     section = config.backup
     if section is None:

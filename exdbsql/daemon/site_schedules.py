@@ -1,8 +1,6 @@
 """The schedules that ``exdbsql init --sites`` appends to the configurations of a hub and its sites."""
 
-import json
 import re
-import tomllib
 from pathlib import Path
 from typing import Final
 
@@ -53,7 +51,8 @@ interval = "1min"
 
 _HUB: Final = """\
 [[gather]]  # each node of the hub gets the DISTRIBUTED rows of the others
-name = "{name}"
+name = "hub"
+all_databases = true
 nodes = {hub}
 interval = "10s"
 """
@@ -66,16 +65,9 @@ def sample_schedules(hub: list[int]) -> str:
     return _SAMPLE.format(hub=hub)
 
 
-def hub_schedules(hub: list[int], default_database: str, site_schedules: str) -> str:
-    """A voter's schedules: one for the default database, and one for each other that the sites' schedules name."""
-    if len(hub) == 1:
-        return ""
-    named = {one.get("database") for sections in tomllib.loads(site_schedules).values() for one in sections}
-    texts = [_HUB.format(hub=hub, name="hub")]
-    for number, database in enumerate(sorted(named - {None, default_database}), 2):
-        quoted = json.dumps(database, ensure_ascii=False)
-        texts.append(_HUB.format(hub=hub, name=f"hub-{number}") + f"database = {quoted}\n")
-    return "\n".join(texts)
+def hub_schedules(hub: list[int]) -> str:
+    """A voter's schedules."""
+    return _HUB.format(hub=hub) if len(hub) > 1 else ""
 
 
 def read_schedules(path: Path, hub: list[int]) -> str:

@@ -1,8 +1,8 @@
 """Runs SCATTER, GATHER or EVICT at a fixed interval.
 
 Each other node gets an exchange of its own. One exchange for all would be atomic, so a single offline node or conflict
-would stop every delivery. The usable tables stay together, which keeps their foreign keys intact. An eviction names
-all its nodes at once, because a row must have reached each of them.
+would stop every delivery. The usable tables of a database stay together, which keeps their foreign keys intact. An
+eviction names all its nodes at once, because a row must have reached each of them.
 """
 
 import logging
@@ -10,8 +10,8 @@ import random
 import textwrap
 import threading
 from abc import abstractmethod
-from collections.abc import Sequence
-from contextlib import closing
+from collections.abc import Iterator, Sequence
+from contextlib import closing, contextmanager
 from dataclasses import dataclass, replace
 from itertools import chain
 from time import monotonic, time
@@ -20,13 +20,16 @@ from typing import Final, Literal
 from exdbsql.common.interface import Where
 from exdbsql.common.schedule import RETRY_S, START_S, Schedule
 from exdbsql.database.database import Database
+from exdbsql.database.scheduled_tables import distributed_tables, permitted
 from exdbsql.engine.query.filters.constants import with_parameters
 from exdbsql.monitoring.sites import report_to_hub
 from exdbsql.monitoring.status_types import ExchangeStatus
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ClusterError, ConflictError, Error, InternalError, ProgrammingError
+from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, bare_name
 from exdbsql.schema.model.names.search_path import Names
 from exdbsql.schema.model.objects.table import TableKind
+from exdbsql.schema.model.partitioning.partition_tree import subtree_of
 from exdbsql.schema.syntax.parse import parse_expression
 from exdbsql.schema.threads.locks import new_lock
 from exdbsql.session.session import Session
@@ -136,6 +139,9 @@ class ExchangeSchedule(NodeSchedule):
         tables, nodes, on_conflict: as for `Connection.scatter`, but ``nodes=None`` includes offline members.
         where: as there. ``$1`` is the ID of the receiving or evicting node.
         database_name: the database of the tables, or None for the default one.
+        all_databases: whether each database with DISTRIBUTED tables gets an exchange instead.
+        role: without `tables`, only those count that this role may change (scatter) or read (gather). The role of a
+            confined site always limits them in the same way.
         cascade: as for `Connection.evict`.
     """
 
@@ -151,6 +157,8 @@ class ExchangeSchedule(NodeSchedule):
         where: Where = None,
         on_conflict: str = "error",
         database_name: str | None = None,
+        all_databases: bool = False,
+        role: str | None = None,
         cascade: bool = False,
     ) -> None:
         super().__init__(command, interval_s)
@@ -158,7 +166,7 @@ class ExchangeSchedule(NodeSchedule):
         self._database, self._node = database, database.replication.node
         self._name, self._command, self._database_name = name, command, database_name
         self._tables, self._nodes, self._where, self._on_conflict = tables, nodes, where, on_conflict
-        self._cascade = cascade
+        self._all_databases, self._role, self._cascade = all_databases, role, cascade
         self._sessions: dict[Nodes, Session] = {}
         self._lock = new_lock()  # guards the statuses
         self._starting_until = monotonic() + START_S
@@ -229,19 +237,52 @@ class ExchangeSchedule(NodeSchedule):
             raise ClusterError(f"this node has no connection to node {node}", retryable=True)
 
     def _exchange(self, nodes: Nodes) -> tuple[int, list[Error]]:
-        """Return the number of rows and the errors. An unusable table does not hold the others back."""
-        errors: list[Error] = []
-        try:
+        """Return the number of rows and the errors. An unusable table or database does not hold the others back."""
+        rows, errors = 0, list[Error]()
+        with _collecting(errors):
             for node in nodes:
                 self._check_reachable(node)
-            with closing(self._database.open_session(self._database_name)) as session:
-                self._sessions[nodes] = session
-                tables = self._tables and [name for name in self._tables if self._is_usable(session, name, errors)]
-                return (0 if tables == [] else self._call_with_retries(session, tables, nodes)), errors
-        except Exception as error:  # noqa: BLE001 - no failure may end the schedule
-            return 0, [*errors, error if isinstance(error, Error) else InternalError(repr(error))]
-        finally:
-            self._sessions.pop(nodes, None)
+            if not self._all_databases:
+                return self._exchange_in(self._database_name, nodes, errors), errors
+            for name in distributed_tables(self._database.dictionary):
+                if not self.stopped.is_set():
+                    with _collecting(errors, f'database "{name or self._database.name}": '):
+                        rows += self._exchange_in(name or None, nodes, errors)
+        return rows, errors
+
+    def _exchange_in(self, database: str | None, nodes: Nodes, errors: list[Error]) -> int:
+        with closing(self._database.open_session(database)) as session:
+            self._sessions[nodes] = session
+            try:
+                if self._tables is None:
+                    tables, skipped = self._permitted(session, nodes[0])
+                else:
+                    tables = [name for name in self._tables if self._is_usable(session, name, errors)]
+                    skipped = set(self._tables).difference(tables)
+                return 0 if tables == [] else self._call_with_retries(session, tables, skipped, nodes)
+            finally:
+                self._sessions.pop(nodes, None)
+
+    def _permitted(self, session: Session, peer: int) -> tuple[list[str] | None, set[str]]:
+        """Return the tables that the roles allow, or None for all, and the keys of `where` that name only others."""
+        dictionary, own = self._database.dictionary, self._node.node_id
+        roles = {node: [site.role] if (site := dictionary.access.admissions.get(node)) else [] for node in (own, peer)}
+        if self._role is not None:
+            dictionary.access.role(self._role)  # It raises 42704.
+            roles[own].append(self._role)
+        sender, receiver = (own, peer) if self._command == "scatter" else (peer, own)
+        tables = distributed_tables(dictionary).get(session.names.path.database, [])
+        denied = {one.name for one in tables if not permitted(dictionary, one, roles[sender], roles[receiver])}
+        if not denied:
+            return None, set()
+        names, skipped = Names(dictionary, session.names.path), set()
+        for key in () if isinstance(self._where, str) else self._where or ():
+            tree = subtree_of(dictionary, dictionary.table(names.loosely(key, key.split(".", 1))))
+            if all(one.partition_key or one.name in denied for one in tree):
+                skipped.add(key)
+        chosen = (one.name for one in tables if one.name not in denied)
+        # Only in the schema public would a stored name depend on the search path.
+        return [f"{PUBLIC_SCHEMA}.{name}" if name == bare_name(name) else name for name in chosen], skipped
 
     def _is_usable(self, session: Session, name: str, errors: list[Error]) -> bool:
         """Whether `name` is a DISTRIBUTED table. If not, add the reason to `errors`."""
@@ -256,27 +297,26 @@ class ExchangeSchedule(NodeSchedule):
             return False
         return True
 
-    def _call_with_retries(self, session: Session, tables: Sequence[str] | None, nodes: Nodes) -> int:
+    def _call_with_retries(self, session: Session, tables: list[str] | None, skipped: set[str], nodes: Nodes) -> int:
+        where = self._conditions(skipped, nodes[0] if self._command == "scatter" else self._node.node_id)
         for pause_s in _PAUSES_S:
             try:
-                return self._call(session, tables, nodes)
+                return self._call(session, tables, where, nodes)
             except ConflictError as error:
                 if not error.retryable or self.stopped.wait(random.SystemRandom().uniform(0, 2 * pause_s)):
                     raise
-        return self._call(session, tables, nodes)
+        return self._call(session, tables, where, nodes)
 
-    def _call(self, session: Session, tables: Sequence[str] | None, nodes: Nodes) -> int:
+    def _call(self, session: Session, tables: list[str] | None, where: Where, nodes: Nodes) -> int:
         calls = session.cluster
         if self._command == "evict":
-            conditions = self._conditions(tables, self._node.node_id)
-            return sum(calls.evict(tables or (), nodes, conditions, self._cascade).evicted.values())
-        call, receiver = (calls.scatter, nodes[0]) if self._command == "scatter" else (calls.gather, self._node.node_id)
-        return call(tables, nodes, self._on_conflict, self._conditions(tables, receiver)).total
+            return sum(calls.evict(tables or (), nodes, where, self._cascade).evicted.values())
+        call = calls.scatter if self._command == "scatter" else calls.gather
+        return call(tables, nodes, self._on_conflict, where).total
 
-    def _conditions(self, usable: Sequence[str] | None, node_id: int) -> Where:
+    def _conditions(self, skipped: set[str], node_id: int) -> Where:
         if isinstance(self._where, str):
             return with_parameters(parse_expression(self._where), [node_id])
-        skipped = set(self._tables or ()).difference(usable or ())
         return {
             table: with_parameters(parse_expression(condition), [node_id])
             for table, condition in (self._where or {}).items()
@@ -311,6 +351,15 @@ class ExchangeSchedule(NodeSchedule):
         elif not errors and node in self._logged_as_failing:
             self._logged_as_failing.remove(node)
             log.warning("%s: %s works again", self._name, subject, extra=extra)
+
+
+@contextmanager
+def _collecting(errors: list[Error], prefix: str = "") -> Iterator[None]:
+    try:
+        yield
+    except Exception as error:  # noqa: BLE001 - no failure may end the schedule
+        errors.append(error if isinstance(error, Error) else InternalError(repr(error)))
+        errors[-1].message = prefix + errors[-1].message
 
 
 def _describe(error: Error) -> str:

@@ -170,6 +170,7 @@ class _StatusCollector(Collector):
         add = partial(self._add, member=str(site.node_id))
         add("site_last_success_timestamp_seconds", site.last_success or 0, "Unix time of the last success, or 0.")
         add("site_backlog_rows", site.backlog, "The site's changes that this node lacks.")
+        add("site_schema_lag_statements", site.schema_lag, "The DDL statements that the site lacks.")
         add("site_certificate_expiry_timestamp_seconds", site.certificate_expires_at, "Unix time of the earliest end.")
         add("site_failing", site.is_failing, "Whether a schedule between the site and this node fails.")
         for place, rows in (("hub", site.quarantined), ("site", site.quarantined_on_site)):

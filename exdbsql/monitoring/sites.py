@@ -1,7 +1,7 @@
 """The exchanges of sites: a site summarises its own, and a node of the hub lists all sites."""
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from exdbsql.cluster.host.site_reports import SiteReport
@@ -20,26 +20,35 @@ def report_to_hub(
     """Tell each connected node about the schedules that name it, once one of them has run."""
     held, connected = _quarantined(engine).total(), {one.node_id for one in node.active_nodes()}
     end = min((int(one.expires_at) for one in certificates), default=None)
+    version = engine.dictionary.version
     node.member_progress.own_reports = {
-        peer: SiteReport(_last_success(own), _backlog(engine, node, peer), held, _error(own), end)
+        peer: SiteReport(_last_success(own), _backlog(engine, node, peer), held, _error(own), end, version)
         for peer, own in _by_node(exchanges).items()
         if peer in connected and any(one.successes or one.failures for one in own)
     }
 
 
 def site_statuses(
-    engine: Engine, node: "ClusterNode", cluster: ClusterStatus, exchanges: Iterable[ExchangeStatus]
+    engine: Engine,
+    node: "ClusterNode",
+    cluster: ClusterStatus,
+    exchanges: Iterable[ExchangeStatus],
+    saved: Mapping[int, int],
 ) -> Iterator[SiteStatus]:
-    """Combine the reports of the sites with this node's own schedules and quarantines."""
+    """Combine the reports of the sites with this node's own schedules and quarantines.
+
+    `saved` has the schema versions that sites have reported before this node started.
+    """
     if node.params.hub_only:
         return
     reports, admissions = node.member_progress.reports, engine.dictionary.access.admissions
     held, scheduled = _quarantined(engine), _by_node(exchanges)
-    sites = {*node.status().sites, *reports, *admissions, *held, *scheduled}
+    sites = {*node.status().sites, *reports, *admissions, *held, *scheduled, *saved}
     for member in cluster.members:
         if (site := member.node_id) in sites and not member.rank:
             report, own = reports.get(site), scheduled.get(site, [])
             error = "; ".join(filter(None, (_error(own), report.error if report else "")))
+            version = report.schema_version if report else saved.get(site)
             yield SiteStatus(
                 node_id=site,
                 is_connected=member.state == "active",
@@ -51,6 +60,7 @@ def site_statuses(
                 quarantined=held[site],
                 quarantined_on_site=report.quarantined if report else None,
                 certificate_expires_at=report.certificate_expires_at if report else None,
+                schema_lag=None if version is None else max(0, engine.dictionary.version - version),
             )
 
 

@@ -35,6 +35,7 @@ class Statistics:
         conflicts: the conflicts that the node's sessions lost, by table ID.
         slow: the recent slow statements with the IDs of their roles, newest first.
         exchanges: the outcomes of the scheduled exchanges, by schedule.
+        site_schemas: the last known schema version of each site. A server restores them at its start.
         log_min_duration_ms: `log_min_duration_statement` for new sessions.
     """
 
@@ -45,6 +46,7 @@ class Statistics:
         self.conflicts: defaultdict[int, int] = defaultdict(int)
         self.slow: deque[tuple[int, SlowStatement]] = deque(maxlen=KEPT_SLOW)
         self.exchanges: dict[str, tuple[ExchangeStatus, ...]] = {}
+        self.site_schemas: dict[int, int] = {}
         self.log_min_duration_ms = -1
         self.sessions = 0
         self._slow_count = 0

@@ -200,6 +200,7 @@ class SiteStatus:
         error: those of the failing schedules. Only superusers see it.
         quarantined, quarantined_on_site: the site's changes that this node has set aside, and those that the site has.
         certificate_expires_at: the earliest end among the certificates of the site.
+        schema_lag: the DDL statements that this node has applied and the site lacked at its last report.
     """
 
     node_id: int
@@ -212,6 +213,7 @@ class SiteStatus:
     quarantined: int
     quarantined_on_site: int | None
     certificate_expires_at: float | None = None
+    schema_lag: int | None = None
 
 
 @lazy_dataclass(frozen=True)

@@ -174,12 +174,12 @@ def _sites(sites: Sequence[Document]) -> Iterator[str]:
 
 def _site(one: Document) -> Document:
     state = "FAILED" if one["is_failing"] else "ok" if one["last_success"] else "waiting"
-    figures = "backlog", "quarantined", "quarantined_on_site"
+    figures = "backlog", "quarantined", "quarantined_on_site", "schema_lag"
     return {
         "site": one["node_id"],
         "state": state if one["is_connected"] else "offline",
         "last success": _time(one["last_success"]) if one["last_success"] else "none yet",
-        **{name.replace("_", " "): "?" if one[name] is None else one[name] for name in figures},
+        **{name.replace("_", " "): "?" if one.get(name) is None else one[name] for name in figures},
     }
 
 

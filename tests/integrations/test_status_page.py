@@ -222,7 +222,7 @@ def test_the_page_and_the_alerts_show_troubled_sites(page, tmp_path):
     with troubled_sites(tmp_path, MARKUP) as chain, serve_http(chain.made.databases[0], "127.0.0.1:0") as http:
         page.goto(http.url)
         rows = page.locator("#sites tbody tr")
-        expect(rows).to_contain_text(["Node 3 confinedFailedNone yet20" + MARKUP, "s ago11", "Node 1 confinedOK"])
+        expect(rows).to_contain_text(["Node 3 confinedFailedNone yet200" + MARKUP, "s ago110", "Node 1 confinedOK"])
         expect(page.get_by_role("alert")).to_contain_text("Exchanges fail for 1 site.")
         expect(page.get_by_role("alert")).to_contain_text("Rows of 1 site are quarantined.")
         expect(page.locator("img, script")).to_have_count(2)

@@ -7,7 +7,8 @@ const NODE_COLUMNS = {
   Node: "", State: "", Address: "", Version: "", Rank: "number", Applied: "number", Lag: "number", "Round trip": "number",
 };
 const SITE_COLUMNS = {
-  Site: "", State: "", "Last success": "", Backlog: "number", Quarantined: "number", Error: "wrap",
+  Site: "", State: "", "Last success": "", Backlog: "number", Quarantined: "number", "Schema lag": "number",
+  Error: "wrap",
 };
 const TABLE_COLUMNS = { Name: "wrap", Rows: "number", Size: "number", Conflicts: "number" };
 const EXCHANGE_COLUMNS = {
@@ -127,6 +128,7 @@ function siteRow(site, now) {
     site.last_success ? ago(now - site.last_success) : "None yet",
     number(site.backlog),
     number(site.quarantined) + there,
+    number(site.schema_lag),
     site.error ? element("bdi", "", site.error) : [],
   ]);
 }

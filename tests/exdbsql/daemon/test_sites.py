@@ -71,11 +71,9 @@ def test_own_schedules_replace_the_sample(tmp_path, encoding, newline):
         assert "CREATE" not in (site / "schema.sql").read_text()
 
 
-def test_voters_gather_in_each_database_of_the_sites(tmp_path):
-    sections = (f"{OWN}\ndatabase = '{name}'\n" for name in ("exdb", 'my "shop"', 'my "shop"'))
-    (tmp_path / "own.toml").write_text("".join(sections), encoding="utf-8")
-    run("init", tmp_path, "--hosts", "a,b,c", "--sites", "north", "--schedules", tmp_path / "own.toml")
-    assert [one.database for one in load_config(tmp_path / "b" / "node.toml").gather] == [None, 'my "shop"']
+def test_voters_gather_in_all_databases(tmp_path):
+    run("init", tmp_path, "--hosts", "a,b,c", "--sites", "north")
+    assert [one.all_databases for one in load_config(tmp_path / "b" / "node.toml").gather] == [True]
 
 
 def test_a_cluster_without_sites_can_become_a_hub(tmp_path):

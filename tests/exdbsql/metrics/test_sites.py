@@ -13,11 +13,11 @@ from waiting import eventually
 
 
 def test_a_report_is_bounded_and_needs_no_common_clock():
-    assert SiteReport.from_wire(SiteReport(9e9, 1, 2, "\ud800", 7).to_wire(9e9 + 5), 100) == (95, 1, 2, " ", 7)
+    assert SiteReport.from_wire(SiteReport(9e9, 1, 2, "\ud800", 7, 3).to_wire(9e9 + 5), 100) == (95, 1, 2, " ", 7, 3)
     report = SiteReport.from_wire([1 << 63, 0, 0, "\x1b\n\u202e" + "x" * 9999], 100)
-    assert report == (None, 0, 0, "   " + "x" * 497, None)
+    assert report == (None, 0, 0, "   " + "x" * 497, None, None)
     for end in (-1, 1 << 60, "soon", 0.5):
-        assert SiteReport.from_wire([0, 0, 0, "", end], 100) == (100, 0, 0, "", None)
+        assert SiteReport.from_wire([0, 0, 0, "", end, end], 100) == (100, 0, 0, "", None, None)
 
 
 @pytest.mark.parametrize(
@@ -33,8 +33,9 @@ def test_the_hub_follows_its_sites(tmp_path):
         hub = chain.made.databases[0]
         status = database_status(hub)
         report, metrics = " ".join(" ".join(status_lines(asdict(status))).split()), exposition(status).decode()
-        assert "3 | FAILED | none yet | 2 | 0 | 0" in report and "site 3: ship: " in report
+        assert "3 | FAILED | none yet | 2 | 0 | 0 | 0" in report and "site 3: ship: " in report
         assert 'site_quarantined_rows{member="2",place="hub"} 1' in metrics and 'site_failing{member="3"} 1' in metrics
+        assert 'site_schema_lag_statements{member="3"} 0' in metrics
         ends = [one.certificate_expires_at for one in status.sites]
         assert ends == [database_status(chain.made.databases[site]).certificates[0].expires_at for site in (1, 2, 3)]
         assert (
