@@ -25,8 +25,8 @@ from exdbsql.cluster.information import ExchangeReport, MemberInfo, QuorumReport
 from exdbsql.commands.cluster_calls import ClusterSession, NodeCalls, SessionWait
 from exdbsql.commands.configuration.setting_definitions import OF_TRANSACTION, shown_name
 from exdbsql.commands.configuration.settings import Settings
+from exdbsql.commands.configuration.table_defaults import changed_defaults
 from exdbsql.commands.context import CommandSession
-from exdbsql.commands.definitions.table_defaults import changed_defaults
 from exdbsql.commands.syntax.control import Show
 from exdbsql.common.result import Answer, ColumnInfo, Row, Shape
 from exdbsql.monitoring.status import cluster_status

@@ -3,9 +3,9 @@
 from dataclasses import replace
 from functools import partial
 
+from exdbsql.commands.configuration.table_defaults import with_table_defaults
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.definitions.create_table_as import column_for
-from exdbsql.commands.definitions.table_defaults import with_table_defaults
 from exdbsql.engine.query.bound.creation import with_bound_definitions
 from exdbsql.engine.query.bound.literals import with_iso_dates
 from exdbsql.engine.query.semantics.name_log import Author

@@ -72,8 +72,8 @@ def kinds(con):
         ("CREATE TABLE p (id int) PARTITION BY LIST (id); CREATE TABLE t PARTITION OF p DEFAULT", CHOSEN),
         ("CREATE LOCAL TABLE p (id int) PARTITION BY LIST (id); CREATE TABLE t PARTITION OF p DEFAULT", LOCAL),
         (
-            "CREATE TABLE p (id int) PARTITION BY LIST (id); ALTER TABLE p RESET (on_conflict, on_error, "
-            "strict_conflicts); CREATE TABLE t PARTITION OF p DEFAULT",
+            """CREATE TABLE p (id int) PARTITION BY LIST (id);
+            ALTER TABLE p RESET (on_conflict, on_error, strict_conflicts); CREATE TABLE t PARTITION OF p DEFAULT""",
             PLAIN,
         ),
         ("CREATE MATERIALIZED VIEW t AS SELECT 1 AS id", REPLICATED),
