@@ -94,7 +94,7 @@ class ColumnMerge:
         self._keep, self._site, self._origin = keep, site, resolution_origin(database.origin)
         columns = zip(self._table.columns, states.column_ids, strict=True)
         self.stamped = [(at, column_id) for at, (one, column_id) in enumerate(columns) if not one.generated]
-        self._is_on_site = node_of(database.origin) in database.dictionary.access.admissions
+        self._sites = database.dictionary.access.admissions
         self._ids = {KEPT, *states.column_ids}
 
     def joined(self, target: Version | None, source: Version, here: Causality, there: Causality) -> Joined:
@@ -104,7 +104,7 @@ class ColumnMerge:
         ours = _Side(target.row, target.dot, ColumnTimes.of(target.dot), here)
         sent = self._verified(ColumnTimes.of(source.dot), ours.times if target.row else None)
         theirs = _Side(source.row, source.dot, sent, there)
-        if self._is_on_site and not here.has_seen(source.dot, source.row):
+        if here.node_id in self._sites and not here.has_seen(source.dot, source.row):
             ours = ours._replace(times=_without_dropped(ours.times, sent, here.node_id, there.knowledge.received))
         if ours.times.base[0] < sent.reinserted:
             return self._whole(theirs, ours, KEEP_TARGET)
@@ -133,7 +133,7 @@ class ColumnMerge:
 
     def _whole(self, winner: _Side, loser: _Side, keeps_loser: str) -> Joined:
         """Apply rule 1 or 2. ON CONFLICT KEEP reverses the result if it is `keeps_loser`."""
-        unknown = [one for one in loser.times.stamps if not loser.is_known_to(winner, one)]
+        unknown = any(self._is_overruled(loser, one, winner, winner.times.base) for one in loser.times.stamps)
         is_blind = bool(loser.row and not unknown and loser.times.base[0] < winner.times.reinserted)
         is_blind = is_blind and not winner.holder.holds(loser.dot, loser.row) and loser.dot[:2] != SETTLED_HERE
         is_conflict = is_blind or bool(unknown and (winner.row or loser.row))
@@ -163,7 +163,7 @@ class ColumnMerge:
             if _is_later(theirs, sent_stamp, ours, own_stamp):
                 winner, won, loser, lost_at = theirs, sent_stamp, ours, own_stamp
             is_loss = self._table.strict_conflicts or differ(mine[at], new[at])
-            if is_loss and not loser.is_known_to(winner, lost_at, only_whole=own_base != sent_base):
+            if is_loss and self._is_overruled(loser, lost_at, winner, won):
                 if self._keep == (KEEP_SOURCE if loser is theirs else KEEP_TARGET):
                     changed[column_id] = self._after(won)
                     winner, won, loser, lost_at = loser, lost_at, winner, won
@@ -175,6 +175,18 @@ class ColumnMerge:
         times = _normal(base, max(own_reinserted, sent_reinserted), changed)
         row, error = self._completed(tuple(values), mine, new)
         return Joined(row, times, [Loss(*one) for one in lost.values()], error)
+
+    def _is_overruled(self, loser: _Side, lost_at: Stamp, winner: _Side, won: Stamp) -> bool:
+        """Whether the winner's node may have lacked a change. In two cases, its knowledge of that stamp proves nothing.
+
+        The rows may stem from different inserts. And a voter hears of a site's change without getting it, if the site has
+        already taken the row back from another voter.
+        """
+        author, holders = node_of(lost_at[1]), (loser.holder.node_id, winner.holder.node_id)
+        is_other_row = bool(loser.row and winner.row) and winner.times.reinserted <= loser.times.base[0]
+        is_other_row = is_other_row and loser.times.base != winner.times.base
+        is_relayed = author in self._sites and author != node_of(won[1]) and not any(map(self._sites.get, holders))
+        return not loser.is_known_to(winner, lost_at, only_whole=is_other_row or is_relayed)
 
     def _completed(self, row: Row, *sides: Row) -> tuple[Row, Error | None]:
         """Compute the generated columns of a row that mixes two others."""

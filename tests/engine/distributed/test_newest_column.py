@@ -9,7 +9,7 @@ from confined_network import ConfinedNetwork
 
 from exdbsql.engine.mvcc.dots.column_times import ColumnTimes
 from exdbsql.schema.distribution.shipment import columns_of
-from exdbsql.schema.errors import DataError, IntegrityError, ProgrammingError, ProtocolError
+from exdbsql.schema.errors import ClusterError, DataError, IntegrityError, ProgrammingError
 
 COLUMNS = "id int PRIMARY KEY, a int, b int, c int"
 EVERY_NODE = pytest.mark.parametrize("is_confined", [False, True])
@@ -266,12 +266,12 @@ def test_a_site_cannot_pass_its_values_as_those_of_the_hub(start, times):
         lambda stamp, true: true._replace(changed={3: (stamp[0] + 1, stamp[1])}).to_bytes(),
         lambda stamp, true: true._replace(reinserted=stamp[0]).to_bytes(),
         lambda stamp, true: true.to_bytes()[:-1],
-        lambda stamp, true: b"",
+        lambda stamp, true: b"\x94",
     ],
 )
 def test_the_hub_refuses_malformed_times(start, times):
     net = start()
     net.run(1, "UPDATE t SET c = 1")
     forge(net, 1, times)
-    with pytest.raises(ProtocolError, match="column time"):
+    with pytest.raises(ClusterError, match="column time"):
         net.scatter(1, 0)
