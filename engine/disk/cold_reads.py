@@ -26,7 +26,9 @@ MultiGet = Callable[[list[bytes]], list[Any]]
 
 SAMPLE_KEYS: Final = 16
 SLOW_SAMPLE_S: Final = 0.004
-"""The disk is slow if `SAMPLE_KEYS` take this long. From the page cache, they take a small fraction of it."""
+"""The disk is slow if a sample takes this long. From the page cache, it takes a small fraction of that."""
+_SAMPLE_STEP: Final = 61
+_LARGEST_SAMPLE: Final = 128
 MOST_READERS: Final = 16
 
 _thread: Final = threading.local()
@@ -49,17 +51,25 @@ def read_cold(read: Read) -> Any:
 
 
 def read_overlapped(multi_get: MultiGet, keys: list[bytes]) -> list[Any]:
-    """Return the result of `multi_get`. If a sample of the keys is slow, threads read the others at the same time."""
+    """Return the result of `multi_get`. If a sample of the keys is slow, threads read the others at the same time.
+
+    The sample is spread over the batch, because cached or new keys are often adjacent. It grows with a long batch, in
+    which a small share of cold keys already takes long.
+    """
     readers = min(len(keys) // SAMPLE_KEYS, MOST_READERS)
     if readers < 3:
         return multi_get(keys)
-    began, values, rest = monotonic(), multi_get(keys[:SAMPLE_KEYS]), keys[SAMPLE_KEYS:]
+    step = max(min(len(keys) // SAMPLE_KEYS, _SAMPLE_STEP), len(keys) // _LARGEST_SAMPLE)
+    step -= step % 2 == 0  # An even step would miss all of the odd places.
+    rest = [key for at, key in enumerate(keys) if at % step]
+    began, sampled = monotonic(), iter(multi_get(keys[::step]))
     if monotonic() - began < SLOW_SAMPLE_S + sys.getswitchinterval():  # The time includes one wait for the GIL.
-        return values + multi_get(rest)
-    size = -(-len(rest) // readers)
-    for share in [_Share(multi_get, rest[at : at + size]) for at in range(0, len(rest), size)]:
-        values += share.values()
-    return values
+        others = iter(multi_get(rest))
+    else:
+        size = -(-len(rest) // readers)
+        shares = [_Share(multi_get, rest[at : at + size]) for at in range(0, len(rest), size)]
+        others = (value for share in shares for value in share.values())
+    return [next(others if at % step else sampled) for at in range(len(keys))]
 
 
 class _Share:

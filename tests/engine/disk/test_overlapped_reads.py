@@ -25,7 +25,7 @@ def slow_disk(monkeypatch):
     monkeypatch.setattr(cold_reads, "SLOW_SAMPLE_S", -1)
 
 
-@pytest.mark.parametrize("count", [1, SAMPLE_KEYS, 3 * SAMPLE_KEYS - 1, 3 * SAMPLE_KEYS, 100, 257, 1001])
+@pytest.mark.parametrize("count", [1, SAMPLE_KEYS, 3 * SAMPLE_KEYS - 1, 3 * SAMPLE_KEYS, 100, 257, 1001, 20_000])
 def test_each_key_is_read_once_and_keeps_its_place(slow_disk, count):
     keys, read = keys_of(count), []
     assert read_overlapped(lambda some: read.extend(some) or values_of(some), keys) == values_of(keys)
@@ -42,6 +42,24 @@ def test_the_reads_after_the_sample_are_under_way_together(slow_disk):
         return values_of(some)
 
     assert read_overlapped(multi_get, keys) == values_of(keys)
+
+
+@pytest.mark.parametrize(
+    ("count", "cold"),
+    [(200, range(SAMPLE_KEYS, 200)), (9500, range(7000, 9500)), (9500, range(3000, 4000)), (9500, range(1, 9500, 4))],
+    ids=["after_the_first", "last", "middle", "scattered"],
+)
+def test_cached_keys_do_not_hide_a_slow_disk(monkeypatch, count, cold):
+    keys, threads, cold_reads_so_far = keys_of(count), set(), []
+    monkeypatch.setattr(cold_reads, "monotonic", lambda: 0.001 * len(cold_reads_so_far))
+
+    def multi_get(some):
+        threads.add(threading.get_ident())
+        cold_reads_so_far.extend(key for key in some if int(key) in cold)
+        return values_of(some)
+
+    assert read_overlapped(multi_get, keys) == values_of(keys)
+    assert threads - {threading.get_ident()}
 
 
 def test_a_fast_disk_needs_no_thread(monkeypatch):
