@@ -1,7 +1,6 @@
-"""Chooses the table locks of statements, as PostgreSQL does."""
+"""Chooses the table locks of DDL, as PostgreSQL does."""
 
 from collections import Counter
-from collections.abc import Collection
 from dataclasses import replace
 
 from exdbsql.engine.ddl.definition_changes import checked_indexes, is_same_table
@@ -11,14 +10,8 @@ from exdbsql.schema.isolation.lock_modes import ACCESS_EXCLUSIVE_LOCK, ACCESS_SH
 from exdbsql.schema.model.changed_objects import changed_sequences, changed_tables
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entries.parts import changed_entries, parts_of
-from exdbsql.schema.model.objects.table import ONLY_CHECKS, ForeignKey, Table
-from exdbsql.schema.model.partitioning.partition_tree import (
-    ancestors_of,
-    default_partition,
-    keys_from_rows,
-    keys_to_rows,
-    subtree_of,
-)
+from exdbsql.schema.model.objects.table import ForeignKey, Table
+from exdbsql.schema.model.partitioning.partition_tree import ancestors_of, default_partition, subtree_of
 from exdbsql.schema.model.statements.ddl_actions import (
     AddConstraint,
     AlterAction,
@@ -48,29 +41,6 @@ from exdbsql.schema.model.statements.ddl_statements import (
 )
 from exdbsql.schema.model.text.queries import read_relations
 from exdbsql.schema.types.nested_types import user_types
-
-
-def locks_of_change(
-    dictionary: Dictionary, table: Table, assigned: Collection[str] | None, *, deletes: bool
-) -> set[tuple[int, int]]:
-    """The locks of a change and of its foreign key checks and actions. `assigned` is None for an insert."""
-    locks = {(table.id, modes.ROW_EXCLUSIVE_LOCK)}
-    if assigned and table.partition_key is not None:  # A row that moves is deleted and inserted.
-        assigned, deletes = None, True
-    for key in keys_from_rows(dictionary, table):
-        if assigned is None or not set(assigned).isdisjoint(key.columns):
-            locks.add((dictionary.tables[key.parent].id, modes.ROW_SHARE_LOCK))
-    parents, seen = [table.name] if deletes or assigned else [], {table.name}
-    for parent in parents:
-        for child, key in keys_to_rows(dictionary, parent):
-            if parent == table.name and not deletes and set(assigned or ()).isdisjoint(key.parent_columns):
-                continue
-            acts = key.on_update not in ONLY_CHECKS or (deletes and key.on_delete not in ONLY_CHECKS)
-            locks.add((child.id, modes.ROW_EXCLUSIVE_LOCK if acts else modes.ROW_SHARE_LOCK))
-            if acts and child.name not in seen:
-                seen.add(child.name)
-                parents.append(child.name)
-    return locks
 
 
 def named_locks(dictionary: Dictionary, statement: DdlStatement) -> dict[int, int]:

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
 from sys import getsizeof
 from typing import Any, Final, NamedTuple, Protocol, TypeVar
 from weakref import WeakKeyDictionary
 
-from exdbsql.engine.ddl.table_locks import locks_of_change
 from exdbsql.engine.mvcc.tables.catalog import Catalog
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.query.batches import compile_batch
@@ -17,7 +16,13 @@ from exdbsql.engine.query.bind_statement import bind_statement
 from exdbsql.engine.query.binder import literal_lists
 from exdbsql.engine.query.binder.queries.locking_clauses import locked_tables
 from exdbsql.engine.query.binder.system.system_relations import reads_definitions
-from exdbsql.engine.query.codegen.change_steps import assigned_columns, has_before_triggers
+from exdbsql.engine.query.codegen.change_steps import (
+    final_checks,
+    given_rows,
+    has_before_triggers,
+    is_observed,
+    queues_events,
+)
 from exdbsql.engine.query.codegen.disk_reads import scanned_stores
 from exdbsql.engine.query.codegen.function import compile_on_demand, compile_statement, compile_stream
 from exdbsql.engine.query.codegen.partition_locks import LocksOf, partition_locks
@@ -29,7 +34,7 @@ from exdbsql.engine.query.ir.expressions import Call, Exists, HasMatch, InArray,
 from exdbsql.engine.query.ir.per_dictionary import PerDictionary
 from exdbsql.engine.query.ir.plan import Join, Limit, walk
 from exdbsql.engine.query.ir.setting_dependence import reads_settings
-from exdbsql.engine.query.ir.statements import BoundStatement, Change, Delete, Insert, Update
+from exdbsql.engine.query.ir.statements import BoundStatement, Change, Delete, Insert, events_of
 from exdbsql.engine.query.ir.volatility import (
     called_routines,
     evaluated_parts,
@@ -55,11 +60,17 @@ from exdbsql.engine.query.statistics import DatabaseStatistics
 from exdbsql.engine.query.templates import Template
 from exdbsql.engine.query.variants import Asked, Run, Variant, Variants, size_of_questions
 from exdbsql.schema.errors import DataError, ProgrammingError
-from exdbsql.schema.isolation.lock_modes import ACCESS_SHARE_LOCK, ROW_EXCLUSIVE_LOCK, ROW_SHARE_LOCK, TableLocks
+from exdbsql.schema.isolation.lock_modes import (
+    ACCESS_SHARE_LOCK,
+    ROW_EXCLUSIVE_LOCK,
+    ROW_SHARE_LOCK,
+    ProvisionalLocks,
+    TableLocks,
+)
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.names.search_path import Names, SearchPath
 from exdbsql.schema.model.objects.table import REPLICATED, Table, TableKind
-from exdbsql.schema.model.partitioning.partition_tree import with_partitions
+from exdbsql.schema.model.partitioning.partition_tree import keys_from_rows, keys_to_rows, with_partitions
 from exdbsql.schema.syntax.parse import Placeholders, parse_statement
 from exdbsql.schema.types.sql_types import TEXT
 
@@ -161,8 +172,9 @@ def compile_source(source: Source, catalog: Catalog, states: NameStates, planner
             partial(_table_locks, bound, [*context.tables.values()], locked_tables(context), database.dictionary)
         ),
         partition_locks=_partition_locks(bound, context, database),
-        routes_rows=any(one.row.table.partition_key and not isinstance(one, Delete) for one in bound.changes),
-        may_skip_rows=any(one.conflict or has_before_triggers(one) for one in bound.changes if isinstance(one, Insert)),
+        locks_late=any(_locks_late(one, bound, database) for one in _table_changes(bound)),
+        locks_ahead=_inserts_values(bound) and len(bound.changes) == 1 and not bound.changes[0].row.table.partition_key,
+        may_skip_rows=any(_may_skip_rows(one) for one in bound.changes if isinstance(one, Insert)),
         batch=fast_path(compile_batch, bound, len(context.slots), database),
         is_restartable=Lazy(partial(is_restartable, bound)),
         sequence_demand=Lazy(partial(sequence_demand, bound, database.dictionary)),
@@ -358,16 +370,40 @@ def _read_fast_path(bound: BoundStatement, *arguments: Any) -> ReadFastPath | No
 
 def _table_locks(bound: BoundStatement, read: list[Table], locked: list[Table], dictionary: Dictionary) -> TableLocks:
     locks = {(table.id, ROW_SHARE_LOCK) for table in locked}
-    for change in _table_changes(bound):
-        table = change.row.table
-        for assigned, deletes in _effects(change):
-            names = None if assigned is None else [table.columns[at].name for at in assigned]
-            locks |= locks_of_change(dictionary, table, names, deletes=deletes)
+    locks |= {(change.row.table.id, ROW_EXCLUSIVE_LOCK) for change in _table_changes(bound)}
     if dictionary.sequences:  # A statement waits for these before its snapshot. `Sequences.next` locks the others.
         locks |= {(sequence.id, ROW_EXCLUSIVE_LOCK) for sequence in sequence_demand(bound, dictionary)}
     stronger = {table for table, _ in locks}
     locks |= {(table.id, ACCESS_SHARE_LOCK) for table in read if table.id not in stronger}
-    return frozenset(lock for lock in locks if lock[0] > 0)  # temporary tables have negative ids
+    kept = frozenset(lock for lock in locks if lock[0] > 0)  # temporary tables have negative ids
+    keys = bound.change.row.table.foreign_keys if bound.change and _inserts_values(bound) else ()
+    parents = [dictionary.tables[key.parent].id for key in keys if not key.initially_deferred]
+    if not parents or min(parents) < 0:
+        return kept
+    provisional = ProvisionalLocks(kept | {(parent, ROW_SHARE_LOCK) for parent in parents})
+    provisional.kept = kept
+    return provisional
+
+
+def _inserts_values(bound: BoundStatement) -> bool:
+    """Whether a statement is sure to insert a row. PostgreSQL then waits for the referenced tables, even with NULL."""
+    change = bound.change
+    return isinstance(change, Insert) and not _may_skip_rows(change) and given_rows(change.source) is not None
+
+
+def _may_skip_rows(insert: Insert) -> bool:
+    return insert.conflict is not None or has_before_triggers(insert)
+
+
+def _locks_late(change: Change, bound: BoundStatement, database: Catalog) -> bool:
+    """Whether a row of a change may need a partition, or the other table of a foreign key."""
+    table, dictionary = change.row.table, database.dictionary
+    if table.partition_key and not isinstance(change, Delete):
+        return True
+    if not (keys_from_rows(dictionary, table) or (_may_replace(change) and keys_to_rows(dictionary, table.name))):
+        return False
+    has_events = len(bound.changes) > 1 or queues_events(change, database) or is_observed(bound, database)
+    return has_events or "check_references" in final_checks(change, database)
 
 
 def _partition_locks(bound: BoundStatement, context: StatementContext, database: Catalog) -> Sequence[LocksOf]:
@@ -380,25 +416,16 @@ def _partition_locks(bound: BoundStatement, context: StatementContext, database:
 
 def _changed(bound: BoundStatement) -> list[tuple[str, bool]]:
     """The tables that a statement changes, each with whether it may do more than insert."""
-    return [(change.row.table.name, _effects(change) != [(None, False)]) for change in _table_changes(bound)]
+    return [(change.row.table.name, _may_replace(change)) for change in _table_changes(bound)]
 
 
 def _table_changes(bound: BoundStatement) -> list[Change]:
     return [change for change in bound.changes if not change.row.is_view]
 
 
-def _effects(change: Change) -> list[tuple[Collection[int] | None, bool]]:
-    """For each thing that a change may do to a row: the assigned columns (None: an insert), and whether it deletes."""
-    if change.row.firing is not None and change.row.firing.events != ("INSERT",):  # a trigger may set any column
-        return [(None, True)]
-    match change:
-        case Insert(conflict=conflict) if conflict is not None and conflict.new_row is not None:
-            return [(None, False), (assigned_columns(change.row, conflict.new_row, conflict.old_rel), False)]
-        case Insert():
-            return [(None, False)]
-        case Update():
-            return [(assigned_columns(change.row, change.new_row, change.target_rel), False)]
-    return [((), True)] if isinstance(change, Delete) else [(None, True)]
+def _may_replace(change: Change) -> bool:
+    """Whether a change may update or delete rows."""
+    return not isinstance(change, Insert) or "UPDATE" in events_of(change)
 
 
 def _written(bound: BoundStatement, context: StatementContext) -> str | None:

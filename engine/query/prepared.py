@@ -98,7 +98,8 @@ class PreparedStatement:
         wide_columns: the positions at which it may read such values.
         table_locks: the weak locks that it takes, without those on partitions.
         partition_locks: the locks of each scan of a partitioned table.
-        routes_rows: whether it may route rows to partitions.
+        locks_late: whether a row may need a lock on a partition, or on the other table of a foreign key.
+        locks_ahead: whether `table_locks` has all of these locks, unless SET CONSTRAINTS makes a check immediate.
         may_skip_rows: whether an INSERT has ON CONFLICT or a trigger that may discard a row.
         batch: the change for many rows of parameters, if it has such a form.
         is_short: whether it finishes quickly and never blocks.
@@ -143,7 +144,8 @@ class PreparedStatement:
     wide_columns: Lazy[tuple[int, ...]] = field(repr=False, default_factory=Lazy)
     table_locks: Lazy[TableLocks] = field(repr=False, default_factory=Lazy)
     partition_locks: Sequence[LocksOf] = field(repr=False, default=())
-    routes_rows: bool = False
+    locks_late: bool = False
+    locks_ahead: bool = False
     may_skip_rows: bool = False
     batch: Lazy[Batch] = field(repr=False, default_factory=Lazy)
     is_restartable: Lazy[bool] = field(repr=False, default_factory=Lazy)

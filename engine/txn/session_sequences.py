@@ -104,7 +104,8 @@ class SessionValues:
         last: the id of the sequence used last.
         last_copy: the result of `copy`. Whatever changes the state sets it to None.
         locker: the session's row locks, if any.
-        lock_leaf: locks a partition to which the running statement routes a row, if it takes locks.
+        lock_table: locks a table that a row of the running statement needs, if it takes locks. Its arguments are the
+            store, the mode and the IDs to lock.
         host: runs the session's routines. It is None without a session.
         former: by sequence, earlier values that a re-executed statement has yet to reuse.
         generator: that of ``random()``, once it is needed.
@@ -127,7 +128,7 @@ class SessionValues:
     is_seeded: bool = False
     last: int | None = None
     locker: "RowLocker | None" = None
-    lock_leaf: Callable[[Any], None] | None = None
+    lock_table: Callable[[Any, int, tuple[int, ...]], None] | None = None
     host: "RoutineHost | None" = None
     settings: SessionSettings | None = None
     work_memory: int | None = None

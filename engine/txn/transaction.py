@@ -113,6 +113,8 @@ class Transaction(Reads):
         builds: the row work of its DDL, or None.
         temporary: its view of the session's temporary tables, or None.
         deferral: the deferred constraints.
+        needed_tables: the IDs of the tables that its foreign keys have needed, or will need in a deferred check.
+        has_spare_locks: whether a check of the client's statement has met NULL, which needs no table lock.
         former: the transaction whose statements it is re-executing, or None.
         shared: the rows selected FOR SHARE, which certification validates, or None.
         given_values: the session's sequence values and settings.
@@ -172,13 +174,14 @@ class Transaction(Reads):
     has_unlisted_reads = True
     first_snapshot = review_offset = 0
     waivers: list[Waiver] | None = None
+    needed_tables: set[int] | None = None
     statement_start: "StatementStart | None" = None
     descriptors: dict[int, Any] | None = None
     reinsertions: Reinsertions | None = None
     stream_events: EventState | None = None
     trigger_depth = 0
     changing: tuple[str, ...] = ()
-    defers_key_change = is_bulk = False
+    defers_key_change = has_spare_locks = is_bulk = False
 
     def __init__(
         self,

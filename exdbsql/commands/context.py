@@ -121,6 +121,9 @@ class CommandCoordination(Protocol):
     def lock_weakly(self, wanted: TableLocks) -> bool:
         """Take weak table locks."""
 
+    def lock_deferred_tables(self, transaction: Transaction) -> None:
+        """Lock the tables of the deferred foreign key checks."""
+
     def lock_deferred(self, transaction: Transaction) -> None:
         """Take the row locks of the deferred checks."""
 

@@ -305,6 +305,7 @@ def _set_constraints(session: CommandSession, names: tuple[str, ...] | None, def
             session.perform(lambda own: set_constraints(own, names, deferred=deferred), replicated=False)
     else:
         if not deferred and session.block.transaction is not None and session.coordination.waits:
+            session.coordination.lock_deferred_tables(session.block.transaction)
             # Finding the locks reads rows, so it needs a snapshot of its own. The checks need one after the waits.
             session.coordination.lock_deferred(session.enter_statement(replicated=True))
         transaction = session.enter_statement(replicated=not deferred)

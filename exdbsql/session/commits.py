@@ -128,8 +128,8 @@ class Committer:
             fire = partial(self._locks.run_routines, partial(fire_deferred, at_commit=at_commit), transaction)
             self._guard.in_callers_context(self._guard.running.run, fire)
 
-    def _replace_released_snapshot(self, transaction: Transaction) -> None:
-        """Deferred triggers and the locks of a commit read rows, for which the old snapshot may lack the versions."""
+    def _replace_snapshot(self, transaction: Transaction) -> None:
+        """Deferred triggers and the locks of a commit read rows, for which the old snapshot may lack versions or tables."""
         if transaction.catalog is not None or transaction.emptied:
             transaction.await_release()
             return
@@ -141,7 +141,7 @@ class Committer:
 
     def _commit_any(self, transaction: Transaction) -> None:
         if transaction.released is not None:
-            self._replace_released_snapshot(transaction)
+            self._replace_snapshot(transaction)
         if transaction.deferred_events is not None:
             self.fire_deferred(transaction)
         if transaction.catalog is None:
@@ -224,6 +224,11 @@ class Committer:
                 self._await_history(transaction)
             if self._engine.late_dots.runs:
                 self._await_totals(transaction)
+            if transaction.needed_tables and self._engine.code.has_deferrable:
+                locks.lock_deferred_tables(transaction)
+                is_outdated = transaction.snapshot < self._engine.ddl_versions.rebuilt_at
+                if is_outdated and transaction.isolation == READ_COMMITTED:
+                    self._replace_snapshot(transaction)
             if locks.guarded and (
                 not locks.waits or locks.checks_commit or self._engine.code.has_deferrable or not transaction.is_plain
             ):

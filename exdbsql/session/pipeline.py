@@ -39,7 +39,7 @@ from exdbsql.session.transactions.attempts import retry
 from exdbsql.session.transactions.concurrency_guard import ConcurrencyGuard
 from exdbsql.session.transactions.consistency import Consistency
 from exdbsql.session.transactions.read_committed import Call, follow, kept_rows, log_read, run_logged
-from exdbsql.session.transactions.statement_restart import run_restartable, run_routing
+from exdbsql.session.transactions.statement_restart import run_restartable, with_late_locks
 from exdbsql.session.transactions.transaction_block import TransactionBlock
 from exdbsql.session.utilities import Utilities, match_savepoint
 
@@ -227,7 +227,7 @@ class Pipeline:
         block = self._block
         if block.modes.waits and not block.failed:
             catalog = None if block.transaction is None else block.transaction.catalog
-            if catalog is not None:
+            if catalog is not None and any(table >= catalog.base.next_table_id for table, _ in wanted):
                 wanted = frozenset(lock for lock in wanted if lock[0] < catalog.base.next_table_id)
             self._locks.lock_weakly(wanted)
             if catalog is not None:
@@ -353,8 +353,8 @@ class Pipeline:
         is_batch = call is not planned.run and planned.writes
         if locks.ordered is not None:
             in_context = partial(locks.ordered.run, planned, len(values) if is_batch else None, in_context)
-        if planned.statement.routes_rows and locks.waits:
-            call = partial(run_routing, block, self._locked_under, call)
+        if planned.statement.locks_late and locks.waits:
+            call = with_late_locks(block, planned, self._locked_under, call)
         try:
             if block.autocommitting:
                 return self._execute_alone(planned, call, values, in_context)
@@ -372,6 +372,8 @@ class Pipeline:
                 outcome = run_restartable(block, planned, in_context, arguments)
             else:
                 outcome = in_context(*arguments)
+            if transaction.has_spare_locks and locks.queued_by is None:  # The next run would keep the snapshot.
+                locks.release_spare(transaction, block.saved_locks)
             if block.early is not None and planned.writes:
                 block.early.after_statement(block.enter())  # A replay replaces the transaction.
             self._running.shield()
@@ -515,8 +517,8 @@ class Pipeline:
         if planned.writes and transaction.log is not None:
             transaction.log.append(None)
         call = call or planned.statement.call
-        if planned.statement.routes_rows and self._locks.waits:
-            call = partial(run_routing, self._block, before, call)
+        if planned.statement.locks_late and self._locks.waits:
+            call = with_late_locks(self._block, planned, before, call)
         if self._running.thread and not self._guard.is_reentered:
             return call(transaction, values)
         return self._guard.run_cancellable(call, transaction, values)

@@ -18,6 +18,17 @@ constraint. Two of its keys conflict if they satisfy the operators."""
 TableLocks = frozenset[tuple[int, int]]
 """Pairs of a table id and a mode."""
 
+
+class ProvisionalLocks(TableLocks):
+    """Locks of which a statement releases those that no row has needed, except `kept`. They equal no other locks."""
+
+    kept: TableLocks = frozenset()
+    __hash__ = frozenset.__hash__
+
+    def __eq__(self, other: object) -> bool:
+        return type(other) is ProvisionalLocks and super().__eq__(other)
+
+
 SHARED: Final = 1
 """FOR SHARE."""
 EXCLUSIVE: Final = 2

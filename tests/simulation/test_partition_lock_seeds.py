@@ -13,6 +13,7 @@ import pytest
 
 import exdbsql
 from exdbsql.engine.ddl import truncation
+from exdbsql.engine.txn.writes import partitions
 from exdbsql.schema.isolation.lock_modes import ACCESS_SHARE_LOCK
 from exdbsql.session.locking.lock_owner import LockOwner
 from exdbsql.session.transactions import statement_restart
@@ -105,8 +106,11 @@ def test_seeds(seeds, monkeypatch):
         run_seed(seed, monkeypatch)
 
 
-@pytest.mark.parametrize(("rule", "broken"), [("_rules", lambda *_: None), ("ROW_EXCLUSIVE_LOCK", ACCESS_SHARE_LOCK)])
-def test_a_broken_rule_is_found(monkeypatch, rule, broken):
-    monkeypatch.setattr(statement_restart, rule, broken)
+@pytest.mark.parametrize(
+    ("module", "rule", "broken"),
+    [(statement_restart, "_rules", lambda *_: None), (partitions, "ROW_EXCLUSIVE_LOCK", ACCESS_SHARE_LOCK)],
+)
+def test_a_broken_rule_is_found(monkeypatch, module, rule, broken):
+    monkeypatch.setattr(module, rule, broken)
     with pytest.raises((AssertionError, exdbsql.ConflictError, exdbsql.InternalError)):
         test_seeds(range(0, 40, 2), monkeypatch)

@@ -51,7 +51,7 @@ def explaining(
         call=run,
         table_locks=explained.table_locks,
         partition_locks=() if options.generic_plan else explained.partition_locks,
-        routes_rows=explained.routes_rows,
+        locks_late=explained.locks_late,
     )
     if options.generic_plan:
         return replace(statement, parameters=Placeholders(), converters=(), generic_converters=(), slots=())

@@ -20,10 +20,17 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.triggers.events import Events, RowEvent, fire
 from exdbsql.engine.txn.waivers import is_enforced, waive
 from exdbsql.engine.txn.writes.partitions import PartitionWriter, in_root, routing_of
-from exdbsql.engine.txn.writes.references import Child, Gone, check_children, check_references, locked_children
-from exdbsql.schema.isolation.lock_modes import KEY_SHARE, REPLACED, UPDATED
+from exdbsql.engine.txn.writes.references import (
+    Child,
+    Gone,
+    check_children,
+    check_references,
+    lock_table,
+    locked_children,
+)
+from exdbsql.schema.isolation.lock_modes import KEY_SHARE, REPLACED, ROW_EXCLUSIVE_LOCK, ROW_SHARE_LOCK, UPDATED
 from exdbsql.schema.model.objects.access import ObjectKey
-from exdbsql.schema.model.objects.table import ReferentialAction
+from exdbsql.schema.model.objects.table import ONLY_CHECKS, ReferentialAction
 from exdbsql.schema.model.partitioning.partition_tree import all_copies, original_of
 from exdbsql.schema.model.published import require_identity
 from exdbsql.schema.threads.preemption import give_way, preempted, yielding
@@ -122,8 +129,11 @@ def _act(statement: "Statement", reference: Reference, gone: Gone, *, deletes: b
     action = key.on_delete if deletes else key.on_update
     if not is_enforced(txn, reference.parent):
         waive(txn, reference, gone)
-    elif action is ReferentialAction.NO_ACTION:
-        if not txn.deferral.is_deferred(key):
+        return
+    is_deferred = action is ReferentialAction.NO_ACTION and txn.deferral.is_deferred(key)
+    lock_table(txn, reference.child, ROW_SHARE_LOCK if action in ONLY_CHECKS else ROW_EXCLUSIVE_LOCK, is_deferred)
+    if action is ReferentialAction.NO_ACTION:
+        if not is_deferred:
             statement.checks.append((check_children, reference, gone))
         elif not deletes and key.on_delete is not ReferentialAction.NO_ACTION:
             txn.defers_key_change = True  # The commit could take this UPDATE for a DELETE.
@@ -216,6 +226,8 @@ def _change_leaves(
     triggers = statement.triggers_of(reference.child, "DELETE" if removes else "UPDATE", columns)
     table = txn.dictionary.tables[reference.child.name]
     routing = routing_of(txn.definitions, table, columns, is_observed=True)
+    for leaf in routing.tree.leaves:
+        lock_table(txn, leaf.store, ROW_EXCLUSIVE_LOCK)
     names = {(one.name, name) for one, name in all_copies(txn.dictionary, table, reference.key.name, "foreign key")}
     copies = {one.child: one for one in txn.links.incoming[reference.parent] if one.name in names}
     found = (

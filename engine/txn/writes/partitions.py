@@ -22,6 +22,7 @@ from exdbsql.engine.txn.triggers.relations import NO_TRIGGERS, EventTriggers
 from exdbsql.engine.txn.writes.conflicts import find_conflict, lock_proposed
 from exdbsql.engine.txn.writes.rows import Changed
 from exdbsql.schema.errors import NotSupportedError
+from exdbsql.schema.isolation.lock_modes import ROW_EXCLUSIVE_LOCK
 from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.model.objects.triggers import Event
 from exdbsql.schema.model.published import require_identity
@@ -92,8 +93,8 @@ class PartitionWriter:
     def _route(self, row: Row) -> Leaf:
         if (leaf := self._routing.tree.route(row)) not in self._locked:
             self._locked.add(leaf)
-            if (lock := self._txn.given_values.lock_leaf) is not None:
-                lock(leaf)
+            if (lock := self._txn.given_values.lock_table) is not None:
+                lock(leaf.store, ROW_EXCLUSIVE_LOCK, leaf.path)
                 self._txn.check_tables((leaf.table.name,))
         return leaf
 

@@ -29,7 +29,7 @@ from exdbsql.engine.txn.waivers import is_enforced, waive, waivers_of
 from exdbsql.engine.txn.writes.rows import Changed, newest_snapshot
 from exdbsql.schema.errors import IntegrityError
 from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
-from exdbsql.schema.isolation.lock_modes import KEY_SHARE
+from exdbsql.schema.isolation.lock_modes import KEY_SHARE, ROW_SHARE_LOCK
 from exdbsql.schema.model.objects.table import UniqueKey
 from exdbsql.schema.model.partitioning.partition_tree import all_copies
 from exdbsql.schema.threads.preemption import give_way, preempted, yielding
@@ -40,20 +40,41 @@ Gone = dict[Value, Row | None]
 Child = tuple[Value, Key, Row]
 
 
+def lock_table(txn: Transaction, store: StoredTable, mode: int, is_deferred: bool = False) -> None:
+    """Lock the other table of a foreign key, because a row needs it.
+
+    If the check is deferred, or the statement has the lock provisionally, this only adds to `needed_tables`.
+    """
+    table, needed = store.definition.id, txn.needed_tables
+    if (lock := txn.given_values.lock_table) is not None and not is_deferred:
+        lock(store, mode, (table,))
+    elif (needed is None or table not in needed) and txn.takes_locks and txn.is_shared(store):
+        needed = txn.needed_tables = needed or set()
+        needed.add(table)
+        if txn.journal is not None:
+            txn.journal.append((needed.discard, table))
+
+
 def check_references(txn: Transaction, store: StoredTable, changed: Changed) -> None:
     """Check and lock the references that written rows did not have before."""
     for reference in txn.links.outgoing.get(store, ()) if changed else ():
         read, own = reference.child_value, txn.by_table[store].writes
         writes = own if isinstance(own, dict) else own.prefetched(changed)
+        is_deferred = reference.key.deferrable and txn.deferral.is_deferred(reference.key)
         if not is_enforced(txn, store):
             unchecked = map(read, filter(None, map(writes.get, changed)))
             waive(txn, reference, _without_parent(txn, reference, unchecked) if txn.is_bulk else unchecked)
-        elif not (reference.key.deferrable and txn.deferral.is_deferred(reference.key)):
+        elif not is_deferred or (txn.takes_locks and reference.parent.definition.id not in (txn.needed_tables or ())):
             values: dict[Value, None] = {}
             for key, old in changed.items():
                 if (row := writes[key]) is not None and (old is None or read(old) != read(row)):
                     values[read(row)] = None
-            for one, some in reference.by_leaf(values) if values else ():
+            for value in values if txn.takes_locks else ():
+                if not reference.is_null(value):
+                    lock_table(txn, reference.parent, ROW_SHARE_LOCK, is_deferred)
+                    break
+                txn.has_spare_locks = True
+            for one, some in reference.by_leaf(values) if values and not is_deferred else ():
                 _check_values(txn, one, some, txn.takes_locks)
 
 

@@ -169,7 +169,8 @@ class PlannedStatement:
 
     def locks_for(self, values: tuple[Any, ...] | None) -> TableLocks:
         """`table_locks`, and the locks on the partitions that it scans with these values, or with any."""
-        return self.table_locks.union(*[locks(values) for locks in self.statement.partition_locks])
+        scanned = [locks(values) for locks in self.statement.partition_locks]
+        return self.table_locks.union(*scanned) if scanned else self.table_locks
 
     def locked_tables(self, locks: TableLocks) -> list[str]:
         """`tables` without the partitions that a result of `locks_for` omits."""

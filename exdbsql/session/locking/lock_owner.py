@@ -26,7 +26,13 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.monitoring.statistics import DatabaseCounters
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ClusterError, Error, OperationalError
-from exdbsql.schema.isolation.lock_modes import ACCESS_SHARE_LOCK, EXPLICIT, IMPLICIT, PROBE, TableLocks
+from exdbsql.schema.isolation.lock_modes import (
+    ACCESS_SHARE_LOCK,
+    EXPLICIT,
+    IMPLICIT,
+    PROBE,
+    TableLocks,
+)
 from exdbsql.schema.model.objects.table import REPLICATED
 from exdbsql.schema.model.partitioning.partition_tree import ancestors_of
 from exdbsql.schema.threads.cancellation import Cancellation
@@ -189,7 +195,7 @@ class LockOwner:
         is_granted = True
         while is_granted and (requests := self.manager.weak.to_request(self._holder, wanted)):
             del self.weak[wanted]
-            self.weak[frozenset((_relation_of(one), one.mode) for one, _ in requests)] = None
+            self.weak[type(wanted)((_relation_of(one), one.mode) for one, _ in requests)] = None
             self._unlock_weak_from(len(self.weak))
             is_granted = self._request_weak(sorted(requests, key=lambda pair: self._lock_order(pair[0])))
             self.weak[wanted] = None

@@ -34,7 +34,7 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.writes.references import verify_deferred_parents
 from exdbsql.schema.errors import ClusterError, ConflictError
 from exdbsql.schema.isolation import lock_modes as modes
-from exdbsql.schema.isolation.lock_modes import CLAIM, COMMIT, IMPLICIT, KEY_SHARE, PRIORITY
+from exdbsql.schema.isolation.lock_modes import CLAIM, COMMIT, IMPLICIT, KEY_SHARE, PRIORITY, ProvisionalLocks
 from exdbsql.schema.model.objects.table import REPLICATED, TableKind
 from exdbsql.schema.threads.cancellation import Cancellation
 from exdbsql.session.locking.lock_manager import LockManager
@@ -190,6 +190,18 @@ class SessionLocks(StatementLocks):
         else:
             self.ordered.run(None, None, work, transaction)
 
+    def release_spare(self, transaction: Transaction, since: Mark) -> None:
+        """After a client's statement, release the provisional locks that no row has needed.
+
+        `since` is the last savepoint. The locks before it must keep their positions.
+        """
+        transaction.has_spare_locks, needed = False, transaction.needed_tables
+        for held in [*self.weak][since[1] :]:
+            if type(held) is ProvisionalLocks:
+                self.weak[held.kept.union([one for one in held if one[0] in needed]) if needed else held.kept] = None
+                del self.weak[held]
+        self._unlock_weak_from(len(self.weak))
+
     def undo_effects(self, kept: int = 0) -> None:
         """Undo all but the first `kept` of the `effects`, before a new attempt."""
         while len(self.effects) > kept:
@@ -219,6 +231,11 @@ class SessionLocks(StatementLocks):
                     keys, wide = losses.rows[store], store.kind is REPLICATED
                     self.acquire(rows_of(store), keys, PRIORITY, cluster_wide=wide, lease_s=lease_s)
         losses.begin_attempt()
+
+    def lock_deferred_tables(self, transaction: Transaction) -> None:
+        """Lock the tables of the deferred foreign key checks. DDL may have replaced them since the snapshot."""
+        if transaction.needed_tables:
+            self.lock_weakly(frozenset([(table, modes.ROW_SHARE_LOCK) for table in transaction.needed_tables]))
 
     def lock_deferred(self, transaction: Transaction) -> None:
         """With waiting locks, take those of the deferred checks."""

@@ -34,7 +34,7 @@ from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.session.routines.call_stack import CallStack
 from exdbsql.session.routines.context import RoutineSession
 from exdbsql.session.streams import is_small
-from exdbsql.session.transactions.statement_restart import run_routing
+from exdbsql.session.transactions.statement_restart import with_late_locks
 
 _SHORT_RESULTS: Final = 8
 
@@ -190,12 +190,12 @@ class NestedPlan:
             locks.repeated = planned
         try:
             call = planned.statement.spool if spools else planned.statement.call
-            if planned.statement.routes_rows and locks.waits:
-                call = partial(run_routing, self._session.block, before, call)
+            if planned.statement.locks_late and locks.waits:
+                call = with_late_locks(self._session.block, planned, before, call)
             outcome: list[Row] | int = call(txn, planned.literals + values)
             return outcome
         except DefinitionsChanged:
-            if not planned.statement.routes_rows:
+            if not planned.statement.locks_late:
                 raise
         finally:
             activation.running = locks.repeated = None

@@ -1,21 +1,25 @@
-"""Runs a statement again if DDL has altered its node-local tables while it ran, or a partition that it had yet to lock.
+"""Runs a statement again if DDL has altered its node-local tables while it ran, or a table that it had yet to lock.
 
 Table locks prevent this for other tables. :mod:`exdbsql.engine.ddl.remote_ddl` handles DDL between statements.
 This module only undoes the statement. The pipeline plans it again, as after any `DefinitionsChanged`.
 """
 
 from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 from exdbsql.commands.planning.statement_cache import DefinitionsChanged, PlannedStatement
-from exdbsql.engine.partitions.tree import Leaf
+from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.engine.txn.deferral import AS_DEFINED
+from exdbsql.engine.txn.row_locks import catch_up
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.errors import ConflictError, IntegrityError
 from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
-from exdbsql.schema.isolation.lock_modes import ROW_EXCLUSIVE_LOCK
+from exdbsql.schema.isolation.lock_modes import ROW_SHARE_LOCK
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.partitioning.partition_tree import subtree_of
 from exdbsql.session.locking.locks import NO_LOCKS
-from exdbsql.session.transactions.read_committed import is_current
+from exdbsql.session.transactions.read_committed import Call, is_current
 from exdbsql.session.transactions.transaction_block import NamedSavepoint, TransactionBlock
 
 
@@ -58,33 +62,48 @@ def _is_overtaken(block: TransactionBlock, planned: PlannedStatement, transactio
     return planned.statement.calls_routines or not is_current(block, planned)
 
 
-def run_routing(
+def with_late_locks(block: TransactionBlock, planned: PlannedStatement, before: Dictionary, call: Call) -> Call:
+    """Wrap the run of a plan that `locks_late`. Most inserts need no wrapper, unless they would use an enclosing one."""
+    is_as_defined = block.transaction is None or block.transaction.deferral is AS_DEFINED
+    if planned.statement.locks_ahead and is_as_defined and block.given_values.lock_table is None:
+        return call
+    return partial(_run_locking, block, planned, before, call)
+
+
+def _run_locking(
     block: TransactionBlock,
+    planned: PlannedStatement,
     before: Dictionary,
-    call: Callable[[Transaction, Any], Any],
+    call: Call,
     transaction: Transaction,
     values: Any,
 ) -> Any:
-    """Run a change that locks each partition at its first routed row. `before` was committed when its plan was checked.
+    """Run a change that locks a partition, or the other table of a foreign key, at the first row that needs it.
 
-    If DDL has changed that partition since, this undoes the statement and raises DefinitionsChanged. The locks stay.
+    `before` was committed when its plan was checked. If DDL has changed that table since, this undoes the statement and
+    raises DefinitionsChanged. The locks stay.
     """
-    given, locks, journal = transaction.given_values, block.locks, transaction.journal
+    given, locks, journal, held = transaction.given_values, block.locks, transaction.journal, planned.table_locks
 
-    def lock_leaf(leaf: Leaf) -> None:
-        first_own = (
-            transaction.catalog.base if transaction.catalog else transaction._database.dictionary
-        ).next_table_id
-        locks.lock_weakly(frozenset([(table, ROW_EXCLUSIVE_LOCK) for table in leaf.path if 0 < table < first_own]))
-        now = transaction._database.dictionary
-        if now is not before and (leaf.store.dropped or _rules(before, leaf) != _rules(now, leaf)):
-            locks.settle()  # A rollback would drop the queued locks of earlier statements.
-            raise DefinitionsChanged
+    def lock_table(store: StoredTable, mode: int, tables: tuple[int, ...]) -> None:
+        engine, catalog = transaction._database, transaction.catalog
+        first_own = (catalog.base if catalog else engine.dictionary).next_table_id
+        wanted = frozenset([(table, mode) for table in tables if 0 < table < first_own])
+        if locks.contested and tables[-1] in locks.contested and not (wanted <= held or wanted in locks.weak):
+            locks.settle()  # Others must wait for the new keys of a waiting statement.
+        locks.lock_weakly(wanted)
+        if (now := engine.dictionary) is not before and not wanted <= held:
+            is_replaced = store.dropped or store.rebuilt_at > transaction.snapshot
+            if is_replaced or _rules(before, store.name, mode) != _rules(now, store.name, mode):
+                locks.settle()  # A rollback would drop the queued locks of earlier statements.
+                raise DefinitionsChanged
+        if store.rebuilt_at > transaction.snapshot and mode == ROW_SHARE_LOCK:  # A repeated INSERT keeps its snapshot.
+            catch_up(transaction)
 
-    outer, effects = given.lock_leaf, len(locks.effects)
+    outer, effects = given.lock_table, len(locks.effects)
     position = None if block.autocommitting and not locks.in_routine else block.position(transaction, NO_LOCKS)
     try:
-        given.lock_leaf = lock_leaf
+        given.lock_table = lock_table
         return call(transaction, values)
     except DefinitionsChanged:
         locks.undo_effects(effects)
@@ -92,12 +111,14 @@ def run_routing(
             block.go_back(transaction, NamedSavepoint("", *position[:-1], locks.mark()))
         raise
     finally:
-        given.lock_leaf = outer
+        given.lock_table = outer
         if journal is None and not block.cursors:
             transaction.journal = None  # Nothing has a position in it.
 
 
-def _rules(dictionary: Dictionary, leaf: Leaf) -> object:
-    """The definitions that a writer of a partition must obey."""
-    name = leaf.table.name
-    return dictionary.tables.get(name), dictionary.indexes_of(name), dictionary.triggers.get(name)
+def _rules(dictionary: Dictionary, name: str, mode: int) -> object:
+    """The definitions on which a check of a table depends, or those that its writer must obey."""
+    if (table := dictionary.tables.get(name)) is None:
+        return None
+    found = table, [one.id for one in subtree_of(dictionary, table)]
+    return found if mode == ROW_SHARE_LOCK else (found, dictionary.indexes_of(name), dictionary.triggers.get(name))

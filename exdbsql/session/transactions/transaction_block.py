@@ -146,6 +146,11 @@ class TransactionBlock:
         return bool(self._savepoints)
 
     @property
+    def saved_locks(self) -> Mark:
+        """The position of the locks at the last savepoint."""
+        return self._savepoints[-1].locks if self._savepoints else NO_LOCKS
+
+    @property
     def autocommit(self) -> bool:
         """Whether statements outside an explicit block are transactions of their own."""
         return self.default_autocommit
@@ -315,7 +320,7 @@ class TransactionBlock:
         if self.transaction is not None and not (self._savepoints or self.locks.in_routine):
             self.transaction.is_aborted = True
         if self.locks.active:
-            self.locks.rollback_to(self._savepoints[-1].locks if self._savepoints else NO_LOCKS)
+            self.locks.rollback_to(self.saved_locks)
             if not self._savepoints:
                 self.locks.ids.end()
 

@@ -210,3 +210,13 @@ def test_a_trigger_computes_after_the_wait_of_its_insert(cluster, holder, value)
             eventually(lambda: is_blocked(cluster))
             earlier = holder.execute(f"SELECT {value}").fetchone()
         assert waiter.result().fetchone() > earlier
+
+
+@pytest.mark.parametrize("source", ["VALUES ($1, $1, nullif($1, 1))", "SELECT $1, $1, nullif($1, 1)"])
+def test_a_run_with_a_reference_follows_a_rewrite_of_its_parent(cluster, holder, client, source):
+    holder.execute("BEGIN; LOCK parent")
+    client.socket.sendall(series(sql=f"INSERT INTO child {source}") + SYNC)
+    eventually(lambda: is_blocked(cluster))
+    holder.execute("ALTER TABLE parent ADD v float DEFAULT random(); ALTER TABLE parent DROP v; COMMIT")
+    assert [one[0] for one in client.ask()] == ["C"] * ROWS
+    assert holder.execute("SELECT count(*), count(parent) FROM child").fetchone() == (ROWS, ROWS - 1)
