@@ -162,18 +162,3 @@ def test_a_broken_rule_is_found(monkeypatch, owner, rule):
     monkeypatch.setattr(owner, rule, lambda *_: None)
     with pytest.raises((AssertionError, exdbsql.ConflictError, exdbsql.InternalError)):
         test_seeds(range(0, 40, 2), monkeypatch)
-
-
-def test_a_repeated_insert_follows_a_rewrite_between_its_runs(monkeypatch):
-    end, rewrites = SessionLocks.end_statement, []
-
-    def end_before_ddl(owner):
-        end(owner)
-        if owner.queued_by is not None and not rewrites:
-            rewrites.append(other_thread.submit(admin.execute, "ALTER TABLE p ALTER v TYPE text").result())
-
-    with sessions(in_cluster=True) as (admin, con), ThreadPoolExecutor(1) as other_thread:
-        set_up(admin, con)
-        monkeypatch.setattr(SessionLocks, "end_statement", end_before_ddl)
-        con.execute("INSERT INTO inbox VALUES (1, NULL), (2, 1)")
-        assert rewrites and admin.execute("SELECT id, p FROM c ORDER BY id").fetchall() == [(1, None), (2, 1)]

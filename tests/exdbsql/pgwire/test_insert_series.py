@@ -8,6 +8,7 @@ from itertools import count
 import psycopg
 import pytest
 
+from exdbsql.pgwire.insert_series import InsertSeries
 from exdbsql.session.locking.statement_locks import StatementLocks
 from waiting import eventually
 
@@ -18,7 +19,7 @@ from .test_message_flow import STARTUP, SYNC, bind, dial, execute, message, pars
 pytestmark = pytest.mark.slow
 
 SCHEMA = """
-CREATE TABLE parent (id int PRIMARY KEY);
+CREATE TABLE parent (id int PRIMARY KEY, v int);
 CREATE TABLE child (id int PRIMARY KEY CHECK (id > 0), code int UNIQUE, parent int REFERENCES parent);
 CREATE TABLE entry (id serial PRIMARY KEY, parent int REFERENCES parent);
 """
@@ -212,11 +213,22 @@ def test_a_trigger_computes_after_the_wait_of_its_insert(cluster, holder, value)
         assert waiter.result().fetchone() > earlier
 
 
-@pytest.mark.parametrize("source", ["VALUES ($1, $1, nullif($1, 1))", "SELECT $1, $1, nullif($1, 1)"])
-def test_a_run_with_a_reference_follows_a_rewrite_of_its_parent(cluster, holder, client, source):
-    holder.execute("BEGIN; LOCK parent")
-    client.socket.sendall(series(sql=f"INSERT INTO child {source}") + SYNC)
-    eventually(lambda: is_blocked(cluster))
-    holder.execute("ALTER TABLE parent ADD v float DEFAULT random(); ALTER TABLE parent DROP v; COMMIT")
-    assert [one[0] for one in client.ask()] == ["C"] * ROWS
+@pytest.mark.parametrize("source", ["VALUES ($1, $1, nullif($1, 1))", "SELECT $1, $1, nullif($1, 1) WHERE $1 > 0"])
+def test_the_runs_follow_a_rewrite_of_their_parent(cluster, holder, client, monkeypatch, source):
+    """The first run stores NULL. The rewrite follows it, and gets its lock unless that run has locked ahead."""
+    end, outcomes, locks_ahead = InsertSeries.end_run, [], source.startswith("VALUES")
+
+    def end_before_ddl(runs, ahead):
+        end(runs, ahead)
+        if not outcomes:
+            try:
+                outcomes.append(holder.execute("ALTER TABLE parent ALTER v TYPE int USING 1").statusmessage)
+                eventually(lambda: cluster.databases[1].engine.head[1] == cluster.databases[0].engine.head[1])
+            except psycopg.errors.LockNotAvailable:
+                outcomes.append(None)
+
+    holder.execute(f"SET lock_timeout = {100 if locks_ahead else 0}")
+    monkeypatch.setattr(InsertSeries, "end_run", end_before_ddl)
+    assert [one[0] for one in client.ask(series(sql=f"INSERT INTO child {source}") + SYNC)] == ["C"] * ROWS
+    assert outcomes == [None if locks_ahead else "ALTER TABLE"]
     assert holder.execute("SELECT count(*), count(parent) FROM child").fetchone() == (ROWS, ROWS - 1)
