@@ -73,14 +73,13 @@ class _Side(NamedTuple):
     times: ColumnTimes
     holder: Causality
 
-    def is_known_to(self, other: "_Side", stamp: Stamp, *, only_whole: bool = False) -> bool:
-        """Whether the other node has received one of the changes of this version. An unverified one is no change.
+    def is_known_to(self, other: "_Side", stamp: Stamp) -> bool:
+        """Whether the other node has received this whole version, or the stamp is unverified and so no change."""
+        return stamp[0] <= self.times.reinserted or other.holder.has_seen(self.dot, self.row)
 
-        A node can have heard of an earlier change without getting its row. With `only_whole`, that does not count.
-        """
-        if stamp[0] <= self.times.reinserted or other.holder.has_seen(self.dot, self.row):
-            return True
-        return not only_whole and other.holder.has_seen((stamp[1], stamp[0]), self.row)
+    def is_heard_by(self, other: "_Side", stamp: Stamp) -> bool:
+        """Whether the knowledge of the other node includes one of the changes of this version."""
+        return self.is_known_to(other, stamp) or other.holder.has_seen((stamp[1], stamp[0]), self.row)
 
     def by(self, stamp: Stamp) -> Version:
         return Version(self.row, (stamp[1], stamp[0]))
@@ -182,11 +181,13 @@ class ColumnMerge:
         The rows may stem from different inserts. And a voter hears of a site's change without getting it, if the site has
         already taken the row back from another voter.
         """
+        if loser.is_known_to(winner, lost_at):
+            return False
         author, holders = node_of(lost_at[1]), (loser.holder.node_id, winner.holder.node_id)
         is_other_row = bool(loser.row and winner.row) and winner.times.reinserted <= loser.times.base[0]
         is_other_row = is_other_row and loser.times.base != winner.times.base
         is_relayed = author in self._sites and author != node_of(won[1]) and not any(map(self._sites.get, holders))
-        return not loser.is_known_to(winner, lost_at, only_whole=is_other_row or is_relayed)
+        return is_other_row or is_relayed or not loser.is_heard_by(winner, lost_at)
 
     def _completed(self, row: Row, *sides: Row) -> tuple[Row, Error | None]:
         """Compute the generated columns of a row that mixes two others."""
@@ -211,13 +212,16 @@ class ColumnMerge:
         may_take = is_theirs and (self._site is None or all(node_of(by) == self._site for _, by in sent.stamps))
         if target is None:
             return dot if may_take else SETTLED_HERE
+        is_ours = made.row == target.row and made.times == ColumnTimes.of(target.dot)
+        if not (is_ours or may_take):
+            return SETTLED_HERE
         mine, is_seen = target.dot[:2], here.has_seen(dot, source.row)
-        if made.row == target.row and made.times == ColumnTimes.of(target.dot):
+        if is_ours:
             is_known_there = mine in there.knowledge.received or there.may_skip(mine)
             if is_theirs:
                 return dot if may_take and not is_seen and (is_known_there or dot > mine) else mine
             return mine if is_seen and not is_known_there else SETTLED_HERE
-        return dot if may_take and not is_seen and there.has_seen(mine, target.row) else SETTLED_HERE
+        return dot if not is_seen and there.has_seen(mine, target.row) else SETTLED_HERE
 
     def overruling(self, kept: Version | None, other: Version) -> ColumnTimes:
         """Return the times with which a version, or the absence of a row, beats another version."""
@@ -273,8 +277,8 @@ def by_insert(version: Version) -> Version:
 
 def _is_later(side: _Side, stamp: Stamp, other: _Side, other_stamp: Stamp) -> bool:
     if stamp[0] < FIRST_TIMESTAMP > other_stamp[0]:
-        has_seen = other.is_known_to(side, other_stamp)
-        if has_seen != side.is_known_to(other, stamp):
+        has_seen = other.is_heard_by(side, other_stamp)
+        if has_seen != side.is_heard_by(other, stamp):
             return has_seen
     return stamp > other_stamp
 

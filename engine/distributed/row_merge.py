@@ -45,7 +45,7 @@ from exdbsql.engine.distributed.sites.rights import SiteRights, row_of_key
 from exdbsql.engine.distributed.sites.submissions import Preview, Submission
 from exdbsql.engine.distributed.spilled_changes import Piece
 from exdbsql.engine.mvcc.base.versions import Key, Row
-from exdbsql.engine.mvcc.dots.column_times import check_times
+from exdbsql.engine.mvcc.dots.column_times import ColumnTimes, check_times
 from exdbsql.engine.mvcc.dots.conflict_log import AMOUNT, DISCARD, EVICTED, MERGE, POLICY, REINSERT
 from exdbsql.engine.mvcc.dots.pn_counters import PnCounter
 from exdbsql.engine.mvcc.dots.version_vectors import (
@@ -358,13 +358,14 @@ class RowMerge:
         """Whether the source has seen every version that this node has of these rows."""
         if self._target.earlier and any(self._incoming.dots_of(changes.keys)):
             return False
-        stored = list(filter(None, self._dots.get_many(changes.keys)))
+        stored = list(filter(None, own_dots := self._dots.get_many(changes.keys)))
         if self._columns is None:
-            needs_times = stored and self._newest_wins and self._submission  # `_is_later` refutes a false vector.
+            needs_times = bool(stored and self._newest_wins and self._submission)  # `_is_later` refutes a false vector.
         elif self._submission:  # Its stamps are not verified yet.
-            needs_times = stored or changes.provenances
+            needs_times = bool(stored or changes.provenances)
         else:  # A site's row may have more than its dot tells (rule 7 of column_merge.py).
-            needs_times = stored and is_site_filter(self._filter)
+            pairs = zip(changes.dots(), own_dots, strict=True) if stored and is_site_filter(self._filter) else ()
+            needs_times = any(mine and not ColumnTimes.of(dot).includes(ColumnTimes.of(mine)) for dot, mine in pairs)
         return not needs_times and self._theirs.knowledge.holds_all(stored)
 
     def _merge_each(self, changes: ChangeColumns, ours: Causality) -> Sequence[Key]:
@@ -460,10 +461,10 @@ class RowMerge:
 
     def _protected_insert(self, own: Version, theirs: Version, ours: Causality) -> Version | None:
         """Apply rule 11 to concurrent versions from different inserts or deletes. A voter has judged all others."""
-        first, second = by_insert(own), by_insert(theirs)
-        if first.dot == second.dot or self._theirs.has_seen(own.dot, own.row) or ours.has_seen(theirs.dot, theirs.row):
+        if self._theirs.has_seen(own.dot, own.row) or ours.has_seen(theirs.dot, theirs.row):
             return None
-        winner = self._protected(first, second)
+        first, second = by_insert(own), by_insert(theirs)
+        winner = self._protected(first, second) if first.dot != second.dot else None
         return winner and (own if winner is first else theirs)
 
     def _take(

@@ -6,6 +6,7 @@ columns. That holds for a new row, and for a version from before the table had t
 """
 
 from collections.abc import Iterable, Mapping
+from functools import lru_cache
 from struct import Struct
 from typing import Final, NamedTuple, TypeAlias
 
@@ -48,9 +49,7 @@ class ColumnTimes(NamedTuple):
             pn_counter = PnCounter.of(dot)
             if not (packed := pn_counter.times):
                 return ColumnTimes((pn_counter.edit[0], pn_counter.edit[1][0]))
-        _, time, origin, reinserted = _HEAD.unpack_from(packed)
-        changed = {one: (at, by) for one, at, by in _COLUMN.iter_unpack(packed[_HEAD.size :])}
-        return ColumnTimes((time, origin), reinserted, changed)
+        return _unpacked(packed)
 
     def to_bytes(self) -> bytes:
         """Encode the times. The result is longer than a provenance."""
@@ -62,6 +61,12 @@ class ColumnTimes(NamedTuple):
         is_implied = not (self.changed or self.reinserted) and self.base == (dot[1], dot[0])
         return dot[:2] if is_implied else (dot[0], dot[1], self.to_bytes())
 
+    def includes(self, other: "ColumnTimes") -> bool:
+        """Whether these are the times of the same insert, and no column is older than in the others."""
+        if self.base != other.base or self.reinserted < other.reinserted:
+            return False
+        return all(stamp <= self.changed.get(one, self.base) for one, stamp in other.changed.items())
+
     @property
     def newest(self) -> Stamp:
         """The stamp of the last change."""
@@ -71,6 +76,14 @@ class ColumnTimes(NamedTuple):
     def stamps(self) -> list[Stamp]:
         """All stamps."""
         return [self.base, *self.changed.values()]
+
+
+@lru_cache(maxsize=2048)
+def _unpacked(packed: bytes) -> ColumnTimes:
+    """A merge reads the times of the two versions of each row in a piece several times."""
+    _, time, origin, reinserted = _HEAD.unpack_from(packed)
+    changed = {one: (at, by) for one, at, by in _COLUMN.iter_unpack(packed[_HEAD.size :])}
+    return ColumnTimes((time, origin), reinserted, changed)
 
 
 def check_times(table: Table, third_fields: Iterable[object]) -> None:
