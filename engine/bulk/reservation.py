@@ -21,6 +21,7 @@ from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.integrity import constraints
+from exdbsql.engine.txn.integrity.exclusions import had_value
 from exdbsql.engine.txn.integrity.foreign_keys import ForeignKeyGraph, Reference, Value
 from exdbsql.engine.txn.integrity.removals import Removal
 from exdbsql.schema.distribution.shipment import ScratchMap
@@ -104,7 +105,7 @@ class ReservingValidation(Validation):
                 raise constraints.pending_conflict(store, constraints.index_value_text(index, value))
             found = store.lookup(index, (value,)) if may_exist else ()
             owners = found and [one for one in found if one != key and keeps(one, value)]
-            if owners or holder is own or value in taken:
+            if (owners or holder is own or value in taken) and not had_value(index, key, value):
                 keys = [key, *(owners or [taken.get(value, claimants.get(value, key))])]
                 self._reject_row(store, keys, constraints.unique_violation(store, index, value), is_rival=not owners)
             else:
@@ -134,10 +135,11 @@ class ReservingValidation(Validation):
             yield from self._check_unreferenced(removal, gone)
 
     def _check_parents_exist(self, removal: Removal, gone: ScratchMap) -> Steps[None]:
-        """Under NOT VALID, rows without a parent may exist, but their number must not grow."""
+        """Under a late or NOT VALID key, rows without a parent may exist, but their number must not grow."""
         own, reference, parent = self._holder, removal.reference, removal.reference.parent
         read, tolerated = reference.child_value, own.new_map()
-        for batch in () if reference.key.is_valid else self._replaced(reference.child):
+        has_orphans = reference.child.definition.has_late_constraints or not reference.key.is_valid
+        for batch in self._replaced(reference.child) if has_orphans else ():
             counts = Counter(map(read, filter(None, batch.values())))
             tolerated.update([(value, tolerated.get(value, 0) + more) for value, more in counts.items()])
             yield len(batch)

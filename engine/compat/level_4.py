@@ -14,7 +14,7 @@ from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.tree import walk
 
 _FUNCTIONS: Final = frozenset({"exdb_cancel_job", "pg_logical_emit_message"})
-_VIEWS: Final = frozenset({"exdb_jobs"})
+_VIEWS: Final = frozenset({"exdb_jobs", "exdb_violations"})
 
 
 def level_5_forms(catalog: PrivateCatalog) -> Iterator[str]:
@@ -22,6 +22,8 @@ def level_5_forms(catalog: PrivateCatalog) -> Iterator[str]:
     if any(new and new.merges_columns for _, new in changed_tables(catalog.base, catalog.dictionary)):
         yield "the conflict policy newest_column"
     for part, _, _, new in changed_entries(parts_of(catalog.base), parts_of(catalog.dictionary)):
+        if part == "tables" and new and new.has_late_constraints:
+            yield "a new constraint on an existing DISTRIBUTED table"
         for one in texts_of(part, new) if new else ():
             yield from _text_forms(one.text, catalog.dictionary)
 

@@ -28,6 +28,7 @@ from exdbsql.engine.ddl.definition_changes import (
     only_renames,
     promised_by,
     refuse_by_rows,
+    row_dependent_change,
 )
 from exdbsql.engine.ddl.inherited_indexes import inherited_indexes
 from exdbsql.engine.ddl.new_columns import (
@@ -70,8 +71,14 @@ from exdbsql.schema.errors import DataError, DdlNotSupportedError, IntegrityErro
 from exdbsql.schema.memory.gc_untracking import untrack_each, untrack_nested
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.objects.domains import expanded
-from exdbsql.schema.model.objects.table import REPLICATED, Check, ForeignKey, IndexDef, Table
-from exdbsql.schema.model.statements.ddl_statements import AlterTable, AlterType, DdlStatement, NamespaceStatement
+from exdbsql.schema.model.objects.table import REPLICATED, Check, ForeignKey, IndexDef, Table, TableKind
+from exdbsql.schema.model.statements.ddl_statements import (
+    AlterTable,
+    AlterType,
+    CreateIndex,
+    DdlStatement,
+    NamespaceStatement,
+)
 from exdbsql.schema.model.table_rules import index_expressions
 from exdbsql.schema.model.text.expressions import referenced_columns
 from exdbsql.schema.structures.copies import replace
@@ -193,6 +200,31 @@ class Action:
         checks = self.new.checks if added and self.rows_differ else ()
         reads = {one: set(referenced_columns(one.expression)) for one in checks if "*" not in one.expression}
         return tuple(one for one, names in reads.items() if names and names <= added)
+
+    @property
+    def proven_old(self) -> Table:
+        """If rows differ, `old` with those changes of the action that no existing row can violate."""
+        old, new = self.old, self.new
+        if not self.has_layouts:
+            return old
+        checks = *old.checks, *self.constant_checks, *(check for check in new.checks if not check.is_valid)
+        keys = (old if any(key.is_valid for key in _new_foreign_keys(self)) else new).foreign_keys
+        return replace(self.widened_old, foreign_keys=keys, checks=checks)
+
+    @property
+    def indexes(self) -> tuple[Collection[IndexDef], Collection[IndexDef]]:
+        """The table's indexes before and after the action."""
+        return self.before.indexes_of(self.old.name), self.made.indexes_of(self.new.name)
+
+    @property
+    def is_late(self) -> bool:
+        """Whether it adds a constraint that the rows of other nodes may break, or has another row-dependent outcome."""
+        return (
+            self.rows_differ
+            and isinstance(self.statement, AlterTable | CreateIndex)
+            and not only_renames(self.statement)
+            and row_dependent_change(self.proven_old, self.new, *self.indexes) is not None
+        )
 
     @property
     def kept_deferrables(self) -> dict[str, str]:
@@ -341,15 +373,34 @@ def _refuse_new_unique_values(action: Action) -> None:
             )
 
 
+def _refuse_by_rows(action: Action) -> None:
+    """A table with a quarantine takes late constraints. Those of a domain or a primary key cannot be late."""
+    old, new, (before, after) = action.proven_old, action.new, action.indexes
+    if new.kind is TableKind.DISTRIBUTED and action.is_late:
+        keys, columns = (
+            (key for key in new.uniques if key.is_primary),
+            (replace(c, not_null=False) for c in new.columns),
+        )
+        bare = replace(new, columns=tuple(columns), uniques=tuple(keys), checks=(), foreign_keys=())
+        refuse_by_rows(old, bare, before, ())
+        if new.on_error != "quarantine":
+            refuse_by_rows(
+                old,
+                new,
+                before,
+                after,
+                "Give the table a quarantine first: ALTER TABLE ... SET (on_error = 'quarantine').",
+            )
+    else:
+        refuse_by_rows(old, new, before, after)
+
+
 def _refuse_for_node_local(action: Action) -> None:
     statement, old, new = action.statement, action.old, action.new
     if action.rows_differ and action.narrowed_by is not None:
         raise refuse_narrowing(new)
     if action.rows_differ and not isinstance(statement, AlterType) and not only_renames(statement):
-        if action.has_layouts and not any(key.is_valid for key in _new_foreign_keys(action)):
-            checks = *old.checks, *action.constant_checks, *(check for check in new.checks if not check.is_valid)
-            old = replace(action.widened_old, foreign_keys=new.foreign_keys, checks=checks)
-        refuse_by_rows(old, new, action.before.indexes_of(old.name), action.made.indexes_of(new.name))
+        _refuse_by_rows(action)
         _refuse_new_unique_values(action)
     if action.rows_differ and drops_attributes(statement):
         raise DdlNotSupportedError(
@@ -499,9 +550,14 @@ def _convert(
     else:
         change = step.row_change(old, new)
         altered.source = lambda: derived(previous.rows(), partial(step.convert, old=old, new=new))
-        if not action.rows_differ and _may_reject_rows(action, step):
-            change = _checked_change(action, transaction, step)
-            _validate(transaction, altered, change, omitting(previous.rows(), own))
+        if action.is_late:
+            check = _late_check(action, change)
+        elif not action.rows_differ and _may_reject_rows(action, step):
+            check = _checked_change(action, transaction, step)
+        else:
+            check = None
+        if check is not None:
+            _validate(transaction, altered, change := check, omitting(previous.rows(), own))
     if change is not None:
         altered.changes += (change,)
     return change
@@ -517,6 +573,18 @@ def _checked_change(action: Action, transaction: "Transaction", step: RowMapping
     change = step.row_change(action.old, action.new)
     assert change is not None, "a column is added"
     return validating(action.statement, action.old, action.made, action.new, change)
+
+
+def _late_check(action: Action, change: RowChange | None) -> RowChange | None:
+    """Like `_checked_change`, for the new NOT NULL and CHECK constraints alone. Rows may break the earlier ones."""
+    old, new = action.old, action.new
+    required = {one.name for one in new.columns if one.not_null} - {one.name for one in old.columns if one.not_null}
+    checks = tuple(one for one in new.checks if one.is_valid and one not in old.checks)
+    if not (required or checks):
+        return None
+    columns = tuple(replace(one, not_null=one.name in required) for one in new.columns)
+    added = replace(new, columns=columns, checks=checks)
+    return validating(action.statement, old, action.made, added, change or (lambda row: row))
 
 
 def _sources(action: Action, transaction: "Transaction") -> tuple[Source, ...]:
@@ -542,10 +610,11 @@ def _added_sources(action: Action, transaction: "Transaction") -> dict[str, Sour
     added = [column for column in action.new.columns if not action.old.has_column(column.name)]
     is_volatile = volatile_column(action.statement, action.made, action.new) is not None
     if not is_volatile and all(column.generated is None for column in added):
+        new, checks = action.new, action.constant_checks
+        if action.is_late:  # The rows decide, as in a table without any.
+            new, checks = replace(new, columns=tuple(replace(one, not_null=False) for one in new.columns)), ()
         try:
-            values = first_values(
-                action.before, action.old, action.made, action.new, transaction, action.constant_checks
-            )
+            values = first_values(action.before, action.old, action.made, new, transaction, checks)
         except (DataError, IntegrityError):
             if action.rows_differ:
                 raise
@@ -592,7 +661,12 @@ def _build_for_commit(
     wanted = {index for index in wanted if index.name not in lent}
     for index in sorted(wanted, key=lambda index: index.name) if origin.count() else ():
         finish_conversion(transaction._database, origin)
-        build_index(origin, index, action.made, may_fail=not action.rows_differ, builder=transaction.online_builder())
+        build_index(origin, index, action.made, may_fail=_must_fit(action, index), builder=transaction.online_builder())
+
+
+def _must_fit(action: Action, index: IndexDef) -> bool:
+    """Whether a row of this node that does not fit a new or converted index fails the action."""
+    return not action.rows_differ or (index.unique and action.is_late)
 
 
 def _verify_indexes(
@@ -612,5 +686,5 @@ def _verify_indexes(
         else:
             indexes.insert(0, key_definition(table, key))
     if rows and indexes:
-        builds, may_fail = transaction.own_builds(), not action.rows_differ
+        builds, may_fail = transaction.own_builds(), any(_must_fit(action, index) for index in indexes)
         verify_rows(table, omitting(rows, own), indexes, action.made, builds, may_fail=may_fail)

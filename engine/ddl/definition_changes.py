@@ -38,7 +38,7 @@ def _layout(table: Table) -> object:
     otherwise.
     """
     columns = [(column.name, column.not_null, column.generated, column.key_rule) for column in table.columns]
-    return table.kind, columns, table.primary_key
+    return table.kind, columns, table.primary_key, table.has_late_constraints
 
 
 def _continues(old: SqlType, new: SqlType) -> bool:
@@ -113,15 +113,17 @@ def checked_indexes(dictionary: Dictionary, table: Table) -> set[IndexDef]:
     return {*unique_definitions(table), *(index for index in listed if index.unique or not index.is_plain)}
 
 
-def refuse_by_rows(
+def row_dependent_change(
     before: Table, after: Table, indexes_before: Collection[IndexDef], indexes_after: Collection[IndexDef]
-) -> None:
-    """Reject a change whose outcome depends on node-local rows."""
+) -> str | None:
+    """Name a part of a change that existing rows could violate, or return None."""
     before, after = expanded(before), expanded(after)
     unique_before = {*before.unique_keys, *(index for index in indexes_before if index.unique)}
     unique_after = {*after.unique_keys, *(index for index in indexes_after if index.unique)}
     what = None
-    if not unique_after <= unique_before:
+    if after.declared_primary_key not in (None, *unique_before):
+        what = "a primary key"
+    elif not unique_after <= unique_before:
         what = "a unique index"
     elif any(index.exclusion and index not in indexes_before for index in indexes_after):
         what = "an EXCLUDE constraint"
@@ -135,9 +137,20 @@ def refuse_by_rows(
         what = "another collation"
     elif _adds_generated(before, after):
         what = "a generated column"
-    if what is not None:
+    return what
+
+
+def refuse_by_rows(
+    before: Table,
+    after: Table,
+    indexes_before: Collection[IndexDef],
+    indexes_after: Collection[IndexDef],
+    hint: str = "Declare it in CREATE TABLE, or in the transaction that creates the table.",
+) -> None:
+    """Reject a change whose outcome depends on node-local rows."""
+    if (what := row_dependent_change(before, after, indexes_before, indexes_after)) is not None:
         raise DdlNotSupportedError(
             f"{what} on {after.kind.value} table {after.name} cannot be made in a cluster: "
             "existing rows could violate it on some nodes only",
-            hint="Declare it in CREATE TABLE, or in the transaction that creates the table.",
+            hint=hint,
         )

@@ -8,11 +8,14 @@ commit, unless it can follow the change (:mod:`exdbsql.engine.ddl.remote_ddl`).
 
 from collections.abc import Callable, Collection, Iterable
 from dataclasses import field, replace
+from functools import cache, partial
 from typing import Protocol
 
+from exdbsql.engine.ddl.definition_changes import row_dependent_change
 from exdbsql.engine.ddl.dropped_rows import dropped_rows
 from exdbsql.engine.ddl.node_local_rows import another_origin, successors
 from exdbsql.engine.ddl.stores import indexes_for, new_store
+from exdbsql.engine.ddl.violations import row_check
 from exdbsql.engine.mvcc.tables.catalog import Definitions
 from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.table import StoredTable, footprint_of, shape_of
@@ -235,6 +238,11 @@ def install_schema_change(
     finally:
         database.in_force = Definitions(database.dictionary, database.tables)
     database.hooks.after_schema_change(before)
+    for table in filter(None, map(schema_change.made.table_by_id, schema_change.touched)):
+        if table.has_late_constraints and (old := before.dictionary.table_by_id(table.id)) is not None:
+            indexes = before.dictionary.indexes_of(old.name), schema_change.made.indexes_of(table.name)
+            if row_dependent_change(old, table, *indexes):
+                database.hooks.on_late_constraint(table.id)
     kept = footprint_of(filter(None, map(schema_change.stores.get, schema_change.touched)))
     discarded = {lazy_free: size for lazy_free, size in held.items() if lazy_free not in kept}
     database.hooks.on_discarded(discarded, schema_change.dropped if rows is None else ())
@@ -284,6 +292,7 @@ def _replace(database: EngineState, schema_change: SchemaChange, *, advances: bo
         if store.name != table.name:
             store.renamed_at = version
         _redefine(store, table)
+        store.row_check = cache(partial(row_check, table, made))
         indexes = schema_change.indexes.get(store)
         if indexes is not None:
             _adopt_indexes(database, store, indexes, version)
@@ -345,8 +354,8 @@ def _effects(dictionary: Dictionary, table: str) -> set[Trigger]:
 def _move_what_is_set_aside(old: StoredTable, anew: StoredTable, change: RowChange | None) -> None:
     """Move the writes and reservations of prepared commits and exchanges to a rebuilt table.
 
-    That cannot fail: only LOCAL and DISTRIBUTED tables have such rows, and no ALTER of theirs is taken that rows may
-    not fit (`definition_changes.refuse_by_rows`).
+    That cannot fail: only LOCAL and DISTRIBUTED tables have such rows. A change of theirs that rows may not fit is
+    refused, unless it is a late constraint, which older rows may break.
     """
     has_row_ids = loses_key(old, anew)
     holders: list[ReservationHolder] = old.reserved.key_holders()

@@ -32,6 +32,7 @@ from exdbsql.engine.txn.writes.references import check_parents
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.changed_objects import changed_sequences, changed_tables
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.late_constraints import is_in_marked_tree, with_late_constraints
 from exdbsql.schema.model.objects.table import REPLICATED, ForeignKey, Table
 from exdbsql.schema.model.partitioning.partition_changes import detached_leaves, narrowed_leaves
 from exdbsql.schema.model.statements.ddl_statements import AlterTable, AlterType, DdlStatement
@@ -118,6 +119,8 @@ def with_tables(
         elif old is not None:
             own.pop(old.id, None)
             altered.pop(old.id, None)
+    if (marked := with_late_constraints(made, _tables_to_mark(made, changed, actions))) is not made:
+        return with_tables(transaction, catalog, statement, marked, in_cluster)
     for action in actions:
         transaction.deferral = transaction.deferral.after_change(action.old, action.new)
         if names := action.kept_deferrables:
@@ -134,6 +137,14 @@ def with_tables(
     for reference, former, lost in shrunk_references(catalog.graph, after.graph):
         check_unreferenced(reference, former, lost, _referencing_rows(transaction, after, reference))
     return after
+
+
+def _tables_to_mark(made: Dictionary, changed: Changed, actions: list[Action]) -> list[Table]:
+    """The later steps of one statement start from a dictionary that lacks the marks of the earlier ones."""
+    late = [one.new for one in actions if one.new.on_error == "quarantine" and one.is_late]
+    return late + [
+        new for old, new in changed if new and (old and old.has_late_constraints or is_in_marked_tree(made, new))
+    ]
 
 
 def _after_action(transaction: "Transaction", catalog: PrivateCatalog, action: Action) -> AlteredTable | None:
@@ -227,7 +238,7 @@ def _check_new_references(transaction: "Transaction", catalog: PrivateCatalog, a
                 _check_rows(transaction, catalog, reference, filter(None, own.values()), len(own))
                 continue
             _check_reference(transaction, catalog, reference)
-            if action.new.id in catalog.altered and key not in action.proven_keys:
+            if action.new.id in catalog.altered and not action.rows_differ:  # R2: no node-local row decides.
                 catalog.altered[action.new.id].has_new_references = True
     for reference in catalog.graph.incoming.get(store, ()) if columns else ():
         if reference.key.is_valid and columns.intersection(reference.key.parent_columns):

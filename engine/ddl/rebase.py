@@ -28,6 +28,7 @@ from exdbsql.schema.errors import ConflictError
 from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entries.parts import changed_entries, parts_of, with_entries
+from exdbsql.schema.model.late_constraints import with_late_constraints
 from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.model.preconditions import preconditions_of
 from exdbsql.schema.structures.persistent_map import PersistentMap
@@ -101,6 +102,9 @@ def rebase(database: EngineState, transaction: Transaction, catalog: PrivateCata
     first_id = base.next_table_id + id_gap
     # TRUNCATE changes no definition, but the plans for its private tables need a dictionary of their own.
     made = (replace(base, next_table_id=first_id) if id_gap or catalog.truncated else base).with_all(catalog.steps)
+    made = with_late_constraints(
+        made, (one.definition for one in catalog.own.values() if one.definition.has_late_constraints)
+    )
     changed = changed_tables(base, made)
     tables = _own_tables(catalog, made, shared)
     if any(old is None and new is not None and new.id not in tables for old, new in changed) or any(

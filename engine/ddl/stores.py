@@ -10,7 +10,7 @@ from exdbsql.engine.ddl.snapshot_catalog import former_table
 from exdbsql.engine.mvcc.base.derived_rows import without_keys
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.builds.table_build import Conversion, RowsBuild
-from exdbsql.engine.mvcc.indexing.index_inputs import is_functional, read_positions
+from exdbsql.engine.mvcc.indexing.index_inputs import may_have_conflicts, read_positions
 from exdbsql.engine.mvcc.memory_account import MemoryAccount
 from exdbsql.engine.mvcc.places import new_table
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
@@ -54,7 +54,7 @@ def as_unlogged(writes: Collection[Key]) -> Writes:
 
 
 def has_new_index_keys(old: StoredTable, made: Dictionary, change: TableChange) -> bool:
-    """Whether a table gets a functional index, or new values for one."""
+    """Whether a table gets an index that `may_have_conflicts`, or new values for one."""
     table = made.table_by_id(change.table_id)
     sources = () if change.mapping is None else change.mapping.sources
     new_values = {at for at, source in enumerate(sources) if source.is_computed or source.labels is not None}
@@ -62,8 +62,8 @@ def has_new_index_keys(old: StoredTable, made: Dictionary, change: TableChange) 
         index.name not in old.indexes
         or not _is(old.indexes[index.name], index)
         or not new_values.isdisjoint(read_positions(table, index))
-        for index in made.indexes_of(table.name)
-        if is_functional(table, index)
+        for index in (*made.indexes_of(table.name), *(unique_definitions(table) if table.has_late_constraints else ()))
+        if may_have_conflicts(table, index)
     )
 
 

@@ -1,4 +1,8 @@
-"""Decides what a violated constraint means for an exchange. :mod:`exdbsql.engine.bulk.reservation` finds it."""
+"""Checks the merged rows of an exchange, and decides what a violated constraint means for it.
+
+:mod:`exdbsql.engine.bulk.reservation` finds the violations that involve several rows. NOT NULL and CHECK are tested only
+where the writer's own test does not cover the merged row.
+"""
 
 from collections.abc import Iterator
 from functools import partial
@@ -15,7 +19,9 @@ from exdbsql.engine.txn.integrity.foreign_keys import ForeignKeyGraph, Reference
 from exdbsql.engine.txn.reading.reads import NEWEST_READS
 from exdbsql.schema.distribution.shipment import Phase, Progress
 from exdbsql.schema.errors import Error
+from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.threads.steps import Steps
+from exdbsql.schema.types.codec import is_identical
 
 _DISK_COST: Final = 8
 """A step has so many times fewer rows if its lookups go to disk."""
@@ -32,10 +38,22 @@ class ExchangeValidation(ReservingValidation):
         pending, related = self._pending, [store for one in self.references for store in (one.child, one.parent)]
         pending.watch(related)
         total = sum(len(rows) * (len(one.checked_indexes) + related.count(one)) for one, rows in self.written.items())
-        pending.progress = Progress(Phase.CHECKING, 0, total)
+        doubtful = [store for store in self.written if _may_get_invalid_rows(store.definition)]
+        pending.progress = Progress(Phase.CHECKING, 0, total + sum(len(self.written[store]) for store in doubtful))
         weight = _DISK_COST if any(store.is_on_disk for store in pending.incoming) else 1
+        for store in doubtful:
+            yield from self._check_rows(store)
         for rows in super().steps():
             yield rows * weight
+
+    def _check_rows(self, store: StoredTable) -> Steps[None]:
+        """A row that the merge leaves as it is on this node adds no violation."""
+        for batch in self._batches(store):
+            violation = store.row_check()
+            for key, row in batch.items():
+                if row and (error := violation(row)) and not is_identical(row, store.newest(key)):
+                    self._reject_row(store, [key], error)
+            yield self._pending.advance(len(batch))
 
     def reserve(self) -> Steps[None]:
         if self._pending.is_large:  # Any other is installed in one step.
@@ -63,6 +81,11 @@ class ExchangeValidation(ReservingValidation):
             rejections.add(reference.child, child, reference.missing_parent(value), depends=depends)
         else:
             rejections.add(reference.parent, parent, reference.remaining_child(value), depends=depends)
+
+
+def _may_get_invalid_rows(table: Table) -> bool:
+    """Whether a row may be older than a constraint, or may combine the columns of two versions."""
+    return table.has_late_constraints or table.merges_columns
 
 
 def _is_excused(pending: PreparedExchange, store: StoredTable, key: Key) -> bool:

@@ -47,6 +47,14 @@ class Resolution(NamedTuple):
     keeps_dot: bool
 
 
+class ColumnNames(NamedTuple):
+    """The names of all columns of a table, of its key columns, and of its json columns."""
+
+    columns: Sequence[str]
+    key_columns: Sequence[str]
+    json_columns: Sequence[str]
+
+
 class Resolver:
     """Resolves the conflicts of one table in one exchange. `keep` is "source", "target" or None."""
 
@@ -90,24 +98,24 @@ class Resolver:
 
         With the positions of some `columns`, its rows have only those and the primary key, if the table has one.
         """
-        (names, *other_names), losing, winning = self._columns, loser.row, winner.row
+        (names, key_names, json_names), losing, winning = self._columns, loser.row, winner.row
         if columns and losing and winning and (keys := self._table.key_positions):
             shown = sorted({*keys, *columns})
             names, losing, winning = (tuple(one[at] for at in shown) for one in (names, losing, winning))
         losing_node, winning_node = node_of(loser.dot[0]), node_of(winner.dot[0])
         return ResolvedConflict(
-            time_us, rule or self._rule_text, names, *other_names, losing, losing_node, winning, winning_node
+            time_us, rule or self._rule_text, names, key_names, json_names, losing, losing_node, winning, winning_node
         )
 
     @cached_property
-    def _columns(self) -> tuple[Sequence[str], Sequence[str], Sequence[str]]:
+    def _columns(self) -> ColumnNames:
         return column_names(self._table)
 
 
-def column_names(table: Table) -> tuple[Sequence[str], Sequence[str], Sequence[str]]:
-    """Return the names of all columns, of the key columns, and of the json columns."""
+def column_names(table: Table) -> ColumnNames:
+    """Return the names with which a row can be shown after DDL."""
     json_columns = tuple(column.name for column in table.columns if JSON in (column.type, column.type.element))
-    return tuple(table.column_names), table.primary_key.columns if table.primary_key else (), json_columns
+    return ColumnNames(tuple(table.column_names), table.primary_key.columns if table.primary_key else (), json_columns)
 
 
 def are_separate_writes(target: Version, source: Version) -> bool:

@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
+from functools import partial
 from operator import itemgetter
 from typing import Any, Final
 
@@ -172,7 +173,7 @@ class MendedEngine(Engine):
 
     def _invalidate_foreign_keys(self) -> None:
         tables = dict(self.dictionary.tables)
-        for store in self.tables.values():
+        for store in (one for one in self.tables.values() if not one.definition.has_late_constraints):
             for reference in self.links.outgoing.get(store, ()):
                 if reference.key.is_valid and reference.whole is None and validate_rows(reference, {}) is not None:
                     name, table = reference.key.name, tables[store.name]
@@ -185,6 +186,8 @@ class MendedEngine(Engine):
 
     def _relaxed(self, table: Table) -> Table:
         """A lost commit may have corrected rows for a later constraint. The replay does not validate that again."""
+        if table.has_late_constraints:
+            return table
         columns, checks = list(table.columns), list(table.checks)
         for at, column in enumerate(columns):
             if column.not_null and any(value is None for value in self._values(table, column.name)):
@@ -217,17 +220,17 @@ class MendedEngine(Engine):
 
 
 def _check_columns(store: StoredTable, rows: Iterable[Row]) -> None:
-    columns = expanded(store.definition).columns
+    table = expanded(store.definition)
     for row in rows:
-        if len(row) != len(columns) or not all(map(_fits, columns, row)):
+        if len(row) != len(table.columns) or not all(map(partial(_fits, table), table.columns, row)):
             raise OperationalError(
                 f'their rows do not fit the columns of table "{store.name}"', sqlstate=DATA_CORRUPTED
             )
 
 
-def _fits(column: Column, value: object) -> bool:
+def _fits(table: Table, column: Column, value: object) -> bool:
     if value is None:
-        return not column.not_null
+        return table.may_be_null(column)
     try:
         return column.type.is_json or column.type.is_array or type(column.type.coerce(value)) is type(value)
     except Error:
@@ -235,7 +238,7 @@ def _fits(column: Column, value: object) -> bool:
 
 
 def _conflicting(store: StoredTable, writes: Writes) -> Iterator[Key]:
-    for index in store.checked_indexes:
+    for index in () if store.definition.has_late_constraints else store.checked_indexes:
         for value in map(index.value_of, filter(None, writes.values())):
             if index.holds(value) and not index.is_null(value):
                 if isinstance(index, ExclusionIndex):

@@ -11,6 +11,7 @@ from datetime import timedelta
 from pathlib import Path
 from typing import Final
 
+from exdbsql.engine.distributed.resolution import ColumnNames
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.dots.conflict_log import MAX_BYTES, MAX_ENTRIES, ResolvedConflict
 from exdbsql.engine.mvcc.dots.quarantine import QuarantinedChange
@@ -81,7 +82,9 @@ def conflict_row(schema: str, name: str, one: ResolvedConflict) -> dict[str, obj
     }
 
 
-def document_of(entry: ResolvedConflict | QuarantinedChange, row: Row | None, names: Sequence[str]) -> Jsonb | None:
+def document_of(
+    entry: ResolvedConflict | QuarantinedChange | ColumnNames, row: Row | None, names: Sequence[str]
+) -> Jsonb | None:
     """Return some columns of one of an entry's rows as jsonb."""
     if row is None:
         return None

@@ -299,7 +299,7 @@ class Dictionary(ABC):
         return list(map(without_prefixes, schemas + differences(mine, theirs, sides)))
 
     def _definitions(self) -> Definitions:
-        without_ids = {name: replace(table, id=0) for name, table in self.tables.items()}
+        without_ids = {name: replace(table, id=0, has_late_constraints=False) for name, table in self.tables.items()}
         sequences = {name: replace(made, id=0) for name, made in self.sequences.items()}
         return Definitions(
             self.types, without_ids, self.indexes, sequences, self.views, self.comments, self.routines, self.triggers

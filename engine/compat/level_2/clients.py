@@ -26,7 +26,9 @@ def dictionary_for_client(dictionary: Dictionary) -> dict[str, Any]:
     routines = {
         name: tuple(replace(one, qualifiers=()) for one in group) for name, group in dictionary.routines.items()
     }
-    dictionary = replace(dictionary, routines=persistent(routines))  # A client calls no routine.
+    late = {name: one for name, one in dictionary.tables.items() if one.has_late_constraints}
+    tables = dictionary.tables.updated({name: replace(one, has_late_constraints=False) for name, one in late.items()})
+    dictionary = replace(dictionary, routines=persistent(routines), tables=tables)  # A client runs no routine or plan.
     packed, newer = _for_level_1(dictionary), {}
     packed |= {key: _without_zones(part) for key, part in packed.items() if key.endswith(("types", "tables"))}
     forms = set(value_forms((*dictionary.types.values(), *dictionary.tables.values(), *dictionary.indexes.values())))

@@ -48,6 +48,11 @@ def is_functional(table: Table, definition: IndexDef) -> bool:
     )
 
 
+def may_have_conflicts(table: Table, definition: IndexDef) -> bool:
+    """Whether a node may hold rows that do not fit an index. See `Index.may_have_conflicts`."""
+    return (definition.unique and table.has_late_constraints) or is_functional(table, definition)
+
+
 def excludes_only_nulls(predicate: str, columns: Sequence[str]) -> bool:
     """Whether the predicate of a partial index holds for each row that has no NULL in some columns."""
     root = bind_stored(parse_expression, predicate)

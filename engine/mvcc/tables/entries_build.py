@@ -18,7 +18,7 @@ class EntriesBuild(Build):
         duplicate: returns the error for a value that several rows have in a unique index, or for a pair of values
             that an EXCLUDE constraint forbids. None accepts them.
         may_fail: whether an expression that fails for a row is an error. Otherwise the row stays outside.
-            A functional index then also accepts duplicates, and the build sets `has_conflicts`.
+            An index that `may_have_conflicts` then also accepts duplicates. A functional one sets `has_conflicts`.
     """
 
     def __init__(
@@ -33,7 +33,7 @@ class EntriesBuild(Build):
     def continues_as(self, fresh: Build) -> bool:
         """A build that has verified its rows can stand for one that need not."""
         assert isinstance(fresh, EntriesBuild)
-        if fresh._may_fail and not self._may_fail and self._index.is_computed:
+        if fresh._may_fail and not self._may_fail and (self._index.is_computed or self._index.may_have_conflicts):
             return False
         self._may_fail = fresh._may_fail
         return True
@@ -49,6 +49,6 @@ class EntriesBuild(Build):
         index = self._index
         if self._duplicate is None:
             return
-        if self._may_fail or not (isinstance(index, ComputedIndex) and index.is_functional):
+        if self._may_fail or not index.may_have_conflicts:
             raise self._duplicate(value)
-        self.has_conflicts = True
+        self.has_conflicts = index.is_functional

@@ -159,6 +159,11 @@ class Index:
         self.split = self._split()
         self.adopt(self.new_entries(is_ordered=True))
 
+    @property
+    def may_have_conflicts(self) -> bool:
+        """Whether committed rows may violate its constraint. They stay, and may be updated if they keep their values."""
+        return self.is_functional or (self.store.definition.has_late_constraints and not self.is_primary)
+
     def new_entries(self, *, is_ordered: bool) -> ColumnEntries | GroupedEntries:
         """Return an empty container for entries of this index."""
         return ColumnEntries(is_ordered) if self.width == 1 else GroupedEntries(self.order, self.split, is_ordered)
@@ -422,9 +427,8 @@ class PrimaryIndex(Index):
 def column_part(table: Table, column: IndexColumn) -> KeyPart:
     """Return the sort properties of an index column."""
     definition = table.column(column.name)
-    in_key = table.primary_key is not None and column.name in table.primary_key.columns
     return KeyPart(
-        may_be_null=not (definition.not_null or in_key),
+        may_be_null=table.may_be_null(definition),
         may_be_nan=definition.type.is_float or definition.type.name == "numeric",
         descending=column.descending,
         nulls_swapped=column.nulls_swapped,

@@ -27,7 +27,7 @@ from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.tables.index import Index, PrimaryIndex
 from exdbsql.engine.mvcc.tables.row_counts import RowCounts
 from exdbsql.engine.mvcc.tables.storage import PLACES, Inheritance, Storage, Writes
-from exdbsql.schema.errors import ProtocolError
+from exdbsql.schema.errors import Error, ProtocolError
 from exdbsql.schema.memory.lazy_free import Footprint, LazyFree
 from exdbsql.schema.model.objects.domains import expanded
 from exdbsql.schema.model.objects.table import Table, TableKind, UniqueKey
@@ -72,6 +72,7 @@ class StoredTable:
         former: what those snapshots read instead (:mod:`exdbsql.engine.ddl.snapshot_catalog`), or None.
         successor: for a node-local table of a cluster, the store that has replaced it and the conversion of a row.
         renamed_at: version at which it got its name; 0 if that is its first.
+        row_check: returns the compiled `exdbsql.engine.ddl.violations.row_check` of a committed table.
         row_cost: the relative time that a commit takes for a row with its index entries.
         row_functions: a definition and its row functions, compiled on first use (`Transaction.row_rules`).
         size_of: estimated bytes of a row; None without a memory limit.
@@ -115,6 +116,7 @@ class StoredTable:
         "renamed_at",
         "reserved",
         "retired",
+        "row_check",
         "row_cost",
         "row_functions",
         "shape",
@@ -130,6 +132,7 @@ class StoredTable:
 
     newest: Callable[[Key], Row | None]
     apply: Callable[["StoredTable", int, Writes], int]
+    row_check: Callable[[], Callable[[Row], Error | None]]
 
     def __init__(
         self, definition: Table, version: int, new_store: Callable[["StoredTable"], Storage], *, sized: bool = False
@@ -360,6 +363,7 @@ def shape_of(definition: Table) -> str:
         [(key.columns, key.nulls_not_distinct) for key in definition.uniques],
         [check.expression for check in definition.checks],
         *[(column.name, column.key_rule) for column in definition.columns if column.key_rule],
+        *filter(None, [definition.has_late_constraints]),
     )
     return hashlib.blake2b(repr(facts).encode(), digest_size=8).hexdigest()
 

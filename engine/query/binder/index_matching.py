@@ -16,7 +16,7 @@ from dataclasses import field, fields, replace
 from functools import partial
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.indexing.index_inputs import is_functional
+from exdbsql.engine.mvcc.indexing.index_inputs import may_have_conflicts
 from exdbsql.engine.query.binder.definitions import is_corrected, selected
 from exdbsql.engine.query.binder.queries.query import row_binder
 from exdbsql.engine.query.binder.value_tests import (
@@ -109,7 +109,7 @@ def bound_index(table: Table, index: IndexDef, dictionary: Dictionary) -> BoundI
         tuple(None if one is None else one[1] for one in bound),
         () if condition is None else tuple(conjuncts(condition[1])),
         (*(None if one is None else one[0] for one in bound), None if condition is None else condition[0]),
-        index.unique and not (is_functional(table, index) or is_corrected(table, index, dictionary)),
+        index.unique and not (may_have_conflicts(table, index) or is_corrected(table, index, dictionary)),
     )
 
 

@@ -31,7 +31,7 @@ def row_checks(
     for at, column in enumerate(table.columns):
         if (column.not_null or at in table.key_positions) and (not nullable or nullable[at] or at in generated):
             lines += [f"if row[{at}] is None:", f"    null_violation({name}, {module.constant(column.name)})"]
-    validated = {check.name for check in table.checks if check.is_valid}
+    validated = {check.name for check in table.checks if check.is_valid and not table.has_late_constraints}
     zoned = _zoned_domain_checks(module, table) if event == "UPDATE" else set()
     for constraint, check in row.checks:
         read = _columns(check)

@@ -390,15 +390,8 @@ def joined_source(alias: str, rel: int, columns: Sequence[Visible], names: Seque
 
 def table_source(table: Table, alias: str, rel: int) -> Source:
     """The source that a table is in FROM."""
-    key = set(table.primary_key.columns) if table.primary_key else set()
-    return Source(
-        alias,
-        rel,
-        table.column_names,
-        table.column_types,
-        [not (c.not_null or c.name in key) for c in table.columns],
-        table,
-    )
+    nullable = list(map(table.may_be_null, table.columns))
+    return Source(alias, rel, table.column_names, table.column_types, nullable, table)
 
 
 def field_referents(kind: SqlType) -> list[Referent]:

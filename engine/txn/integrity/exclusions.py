@@ -24,11 +24,8 @@ _MANY: Final = 8
 
 
 def had_value(index: Index, key: Key, value: Any) -> bool:
-    """Whether a committed row has this value in a functional index.
-
-    Rows that were accepted under other outside data may conflict. An update that keeps their values is allowed.
-    """
-    if not index.is_functional or index.is_null(value) or index.store.newest(key) is None:
+    """Whether a committed row has this value in an index that `may_have_conflicts`. An update may keep that value."""
+    if not index.may_have_conflicts or index.is_null(value) or index.store.newest(key) is None:
         return False
     return key in index.store.lookup(index, (value,))
 

@@ -193,7 +193,20 @@ def made_values(
     return lambda value: value in waived or test_of(reference.for_value(value))(value)
 
 
+def has_twin(reference: Reference, parents: Writes, value: Value) -> bool:
+    """Whether a row keeps a value although `parents` remove it from another. A reserved row may lose it too."""
+    reserved = reference.parent.reserved
+    return any(key not in parents and not reserved.key_taken(key, None) for key in reference.parent_keys(value))
+
+
 def _made_in(reference: Reference, parents: Writes, waived: Collection[Value]) -> Callable[[Value], bool]:
+    is_written = _written_in(reference, parents, waived)
+    if parents and reference.parents.index.may_have_conflicts:
+        return lambda value: is_written(value) or has_twin(reference, parents, value)
+    return is_written
+
+
+def _written_in(reference: Reference, parents: Writes, waived: Collection[Value]) -> Callable[[Value], bool]:
     if type(parents) is SpilledWrites:
         lookup = reference.parents
         return lambda value: value in waived or bool(parents.keys_with(lookup.index, lookup.value(value), 1))

@@ -8,7 +8,7 @@ from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn.integrity.foreign_key_checks import written_parents
+from exdbsql.engine.txn.integrity.foreign_key_checks import has_twin, written_parents
 from exdbsql.engine.txn.integrity.foreign_keys import Reference, Value
 
 
@@ -43,7 +43,10 @@ class Removal(NamedTuple):
                 value = former.parent_value(before)
                 if row is None or reference.parent_value(row) != value:
                     lost[value] = key
-        return {value: key for value, key in lost.items() if not (reference.is_null(value) or self.is_made(value))}
+        lost = {value: key for value, key in lost.items() if not (reference.is_null(value) or self.is_made(value))}
+        if former.parents.index.may_have_conflicts:
+            return {value: key for value, key in lost.items() if not has_twin(former, self.parents, value)}
+        return lost
 
     def accepts(self, batch: Writes) -> bool:
         """Whether none of these committed children stays without its parent."""
@@ -65,6 +68,7 @@ class Removal(NamedTuple):
     def tolerates(self, holder: SpilledWrites, table: StoredTable, changed: Writes) -> bool:
         """Whether the rule still holds after others have changed these keys. `holder` stands for empty `parents`."""
         whole = self._replace(parents=self.parents or holder)
-        if table is self.former.parent and any(key in whole.parents for key in changed):
+        may_lose_twin = self.former.parents.index.may_have_conflicts
+        if table is self.former.parent and any(may_lose_twin or key in whole.parents for key in changed):
             return False
         return table is not self.reference.child or whole.accepts({key: table.newest(key) for key in changed})

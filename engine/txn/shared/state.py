@@ -412,6 +412,7 @@ class Hooks:
         on_database_removed: called under the commit lock with the name of a dropped or renamed database.
         on_discarded: called with storage and dropped tables that no new snapshot can read. It must not block.
         on_doubtful_rows: called with definitions and node-local rows, before DDL or a snapshot may discard these.
+        on_late_constraint: called with the id of a table whose rows may break a new constraint. It must not block.
         after_schema_change: called under the commit lock, with the definitions that were replaced.
     """
 
@@ -422,12 +423,14 @@ class Hooks:
         "on_database_removed",
         "on_discarded",
         "on_doubtful_rows",
+        "on_late_constraint",
     )
 
     def __init__(self) -> None:
         self.on_database_removed: Callable[[str], None] = lambda name: None
         self.on_discarded: Callable[[Footprint, Iterable[StoredTable]], None] = lambda storage, tables: None
         self.on_doubtful_rows: Callable[[Dictionary, list[DoubtfulRows]], None] = lambda definitions, rows: None
+        self.on_late_constraint: Callable[[int], None] = lambda table_id: None
         self.after_schema_change: Callable[[Definitions], None] = lambda before: None
         self.has_other_writers: Callable[[], bool] = bool
         self.members_have_room: Callable[[list[int], Demand], bool] = lambda table_ids, demand: True

@@ -9,6 +9,9 @@ from time import time
 from typing import Final
 
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.ddl.violations import scan_rows
+from exdbsql.engine.distributed.rejections import reason_of
+from exdbsql.engine.distributed.resolution import column_names
 from exdbsql.engine.log.counters import LogCounters
 from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
 from exdbsql.engine.mvcc.tables.row_counts import RowCounts
@@ -17,9 +20,10 @@ from exdbsql.monitoring.query_text import HIDDEN
 from exdbsql.monitoring.status import database_status, may_read_statements
 from exdbsql.replication.conflict_file import conflict_row, document_of
 from exdbsql.schema.errors import invalid_argument
-from exdbsql.schema.lexer.stored_names import schema_of, split_name
+from exdbsql.schema.lexer.stored_names import schema_of, split_name, without_prefixes
 from exdbsql.schema.model.objects.access import ObjectKey
 from exdbsql.schema.model.row_security import may_see_reported_rows
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.column_decoding import EPOCH_UTC
 from exdbsql.session.session import Session, SessionRegistry
 
@@ -64,6 +68,10 @@ class StatisticsViews:
     def quarantine(self) -> Rows:
         """``exdb_quarantine``."""
         return _quarantine_rows(self._database.engine, self._session.path.database, self._user)
+
+    def violations(self) -> Rows:
+        """``exdb_violations``."""
+        return _violation_rows(self._database.engine, self._session.path.database, self._user)
 
     def start_time(self) -> datetime:
         """When the database was opened."""
@@ -261,6 +269,24 @@ def _readable_logs(engine: Engine, database: str, user: str) -> Iterator[tuple[s
         its_database, schema, name = split_name(store.name)
         if store.distributed is not None and its_database == database and _may_read(engine, user, store.name):
             yield schema, name, store.distributed.conflicts
+
+
+def _violation_rows(engine: Engine, database: str, user: str) -> Iterator[dict[str, object]]:
+    """Yield the rows that break a late constraint, in the tables that a user may read in one database."""
+    for table in list(engine.dictionary.tables.values()):
+        its_database, schema, name = split_name(table.name)
+        if table.has_late_constraints and its_database == database and _may_read(engine, user, table.name):
+            for store, row, error in yielding(scan_rows(engine, table.id)):
+                if error is not None:
+                    names = column_names(store.definition)
+                    yield {
+                        "schemaname": schema,
+                        "relname": name,
+                        "key": document_of(names, row, names.key_columns),
+                        "row_data": document_of(names, row, names.columns),
+                        "sqlstate": error.sqlstate,
+                        "reason": without_prefixes(reason_of(error)),
+                    }
 
 
 def _may_read(engine: Engine, user: str, table: str) -> bool:

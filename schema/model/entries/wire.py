@@ -44,9 +44,10 @@ from exdbsql.schema.types.type_names import parse_declared_type, parse_type, sto
 def table_to_wire(table: Table) -> list[Any]:
     """id, name, kind, columns, primary key or None, uniques, checks, foreign keys; a materialized view's query and state.
 
-    The last fields are omitted where they have their defaults.
+    The last fields are omitted where they have their defaults. True after the counters marks late constraints.
     """
-    rules = (table.on_error, *table.counters) if table.counters or table.on_error != "abort" else ()
+    last = *table.counters, *filter(None, [table.has_late_constraints])
+    rules = (table.on_error, *last) if last or table.on_error != "abort" else ()
     is_long = table.is_in_partition_tree or table.strict_conflicts or bool(rules)
     is_plain = table.enforces_references and not (table.has_parameters or is_long)
     return [
@@ -128,7 +129,8 @@ def table_from_wire(packed: Any, types: Mapping[str, SqlType]) -> Table:
         partition_of=decoder(PartitionOf | None)(options[4]) if options[3:] else None,
         strict_conflicts=any(options[5:6]),
         on_error=options[6] if options[6:] else "abort",
-        counters=tuple(map(require_text, options[7:])),
+        counters=tuple(require_text(one) for one in options[7:] if one is not True),
+        has_late_constraints=True in options[7:],
     )
 
 

@@ -304,6 +304,8 @@ class Table:
         counters: the columns whose concurrent changes add up.
         partition_key: of a partitioned table, which has no rows of its own.
         partition_of: the parent and the bound of a partition.
+        has_late_constraints: stored rows may break any constraint but the primary key
+            (:mod:`exdbsql.schema.model.late_constraints`).
     """
 
     id: int
@@ -325,6 +327,7 @@ class Table:
     strict_conflicts: bool = False
     on_error: ErrorAction = "abort"
     counters: tuple[str, ...] = ()
+    has_late_constraints: bool = False
 
     @property
     def is_in_partition_tree(self) -> bool:
@@ -377,6 +380,11 @@ class Table:
     def has_column(self, name: str) -> bool:
         """Whether there is a column of that name."""
         return any(column.name == name for column in self.columns)
+
+    def may_be_null(self, column: Column) -> bool:
+        """Whether a stored row can have NULL in one of the columns."""
+        in_key = self.primary_key is not None and column.name in self.primary_key.columns
+        return not in_key and (self.has_late_constraints or not column.not_null)
 
     def has_key_rule(self, names: Container[str]) -> bool:
         """Whether one of these columns has a `key_rule`."""

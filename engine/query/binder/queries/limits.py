@@ -111,5 +111,5 @@ def _has_at_most_one_row(plan: Plan, database: Catalog) -> bool:
             return not plan.keys
         case Scan(access=SeekAccess(index=name, key=key)) if all(isinstance(part, Param) for part in key):
             store = database.table(plan.table)
-            return store.indexes[name].unique and not (store.deferrable_keys or store.indexes[name].is_functional)
+            return store.indexes[name].unique and not (store.deferrable_keys or store.indexes[name].may_have_conflicts)
     return isinstance(plan, OneRow) or (isinstance(plan, Scan) and isinstance(plan.access, PointAccess))

@@ -158,10 +158,9 @@ def _plain(index: IndexDef, table: Table, rel: int) -> Candidate:
         KeyPart(_column(table, rel, table.column_index(c.name)), c.descending, c.descending is not c.nulls_swapped)
         for c in index.columns
     )
-    return Candidate(index.name, parts, index.unique)
+    return Candidate(index.name, parts, index.unique and not table.has_late_constraints)
 
 
 def _column(table: Table, rel: int, position: int) -> Column:
     definition = table.columns[position]
-    nullable = not (definition.not_null or position in table.key_positions)
-    return Column(definition.type, nullable, rel, position, definition.name)
+    return Column(definition.type, table.may_be_null(definition), rel, position, definition.name)

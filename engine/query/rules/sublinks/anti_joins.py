@@ -61,5 +61,5 @@ def _is_never_null(column: Column, scan: Scan, join: Join, statistics: Statistic
 
     if any(rejects_nulls(condition, is_column) for condition in join.conditions):
         return True
-    columns = statistics.table(scan.table).columns
-    return column.index < len(columns) and columns[column.index].not_null
+    table = statistics.table(scan.table)
+    return column.index < len(table.columns) and not table.may_be_null(table.columns[column.index])

@@ -1,0 +1,101 @@
+"""Finds the rows that break the constraints of their table (:mod:`exdbsql.schema.model.late_constraints`).
+
+It ignores NOT VALID constraints, which promise nothing about stored rows. It also ignores a CHECK that needs the
+writer's session, for example for the time zone or ``now()``.
+"""
+
+import logging
+from collections.abc import Callable, Generator
+from contextlib import closing, suppress
+from itertools import islice
+from typing import Final
+
+from exdbsql.engine.mvcc.base.expression_errors import with_known_errors
+from exdbsql.engine.mvcc.base.versions import Row
+from exdbsql.engine.mvcc.tables.catalog import Definitions
+from exdbsql.engine.mvcc.tables.definition_compiler import compiler
+from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.engine.txn.integrity.constraints import unique_violation
+from exdbsql.engine.txn.integrity.foreign_keys import Reference
+from exdbsql.engine.txn.reading.reads import Reads
+from exdbsql.engine.txn.shared.state import EngineState
+from exdbsql.schema.errors import DataError, Error, IntegrityError
+from exdbsql.schema.lexer.stored_names import without_prefixes
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.objects.domains import expanded
+from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.threads.jobs import LOW
+from exdbsql.schema.threads.steps import Steps
+
+_ROWS_PER_STEP: Final = 256
+
+
+def row_check(table: Table, dictionary: Dictionary) -> Callable[[Row], Error | None]:
+    """Compile a function that returns a row's first error for NOT NULL and CHECK, or None."""
+    table = expanded(table)
+    checks = [
+        check
+        for check in table.checks
+        if check.is_valid and not (check.uses_session_zone or compiler().check_is_volatile(dictionary, table, check))
+    ]
+    accepted = compiler().accepted_function(table, Definitions(dictionary, {}), checks)
+    accepted = with_known_errors(f"a constraint of table {table.name}", accepted)
+
+    def violation(row: Row) -> Error | None:
+        try:
+            accepted(row)
+        except (IntegrityError, DataError) as error:
+            return error.with_traceback(None)
+        return None
+
+    return violation
+
+
+def _violation_of(reads: Reads, store: StoredTable, references: tuple[Reference, ...], row: Row) -> Error | None:
+    """Return the first error of a visible row, or None. `references` has the foreign keys of its table."""
+    try:
+        for index in store.unique_indexes:
+            if not index.is_null(value := index.verify(row)) and len([*islice(reads.seek_items(index, value), 2)]) > 1:
+                return unique_violation(store, index, value, row)
+        for one in references:
+            if one.key.is_valid and one.whole is None:
+                one.check_match(value := one.child_value(row))
+                if not one.is_null(value) and one.parent_key_seen(reads, value) is None:
+                    return one.missing_parent(value)
+    except (IntegrityError, DataError) as error:
+        return error.with_traceback(None)
+    return store.row_check()(row)
+
+
+def scan_rows(database: EngineState, table_id: int) -> Generator[tuple[StoredTable, Row, Error | None], None, None]:
+    """Yield each committed row with its first error, from one snapshot. A dropped table has none."""
+    with database.commit_lock:  # The definitions belong to the snapshot, and the rows of a commit with DDL are in it.
+        store, links, reader = database.tables_by_id.get(table_id), database.links, database.begin(read_only=True)
+    try:
+        if store is not None:
+            references = links.outgoing.get(store, ())
+            for row in reader.scan_in_batches(store):
+                yield store, row, _violation_of(reader, store, references, row)
+    finally:
+        reader.end()
+
+
+def review_in_background(database: EngineState, table_id: int) -> None:
+    """Log a warning if a row of a table breaks a constraint. The caller may hold the commit lock."""
+    with suppress(RuntimeError):  # The supervisor has reported that no thread can start.
+        database.jobs.job("constraint check", LOW, is_cancellable=True).start(_review(database, table_id))
+
+
+def _review(database: EngineState, table_id: int) -> Steps[None]:
+    with closing(scan_rows(database, table_id)) as rows:
+        for number, (store, _, error) in enumerate(rows, 1):
+            if error is not None:
+                logging.getLogger("exdbsql.engine").warning(
+                    "table %s has older rows on this node that break a new constraint (%s). All rows are kept, but "
+                    "other nodes quarantine these. exdb_violations lists them; correct or delete them.",
+                    without_prefixes(store.name),
+                    without_prefixes(error.message),
+                )
+                return
+            if number % _ROWS_PER_STEP == 0:
+                yield _ROWS_PER_STEP
