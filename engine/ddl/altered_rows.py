@@ -29,6 +29,7 @@ from exdbsql.engine.ddl.definition_changes import (
     promised_by,
     refuse_by_rows,
     row_dependent_change,
+    without_late_kinds,
 )
 from exdbsql.engine.ddl.inherited_indexes import inherited_indexes
 from exdbsql.engine.ddl.new_columns import (
@@ -218,7 +219,7 @@ class Action:
 
     @property
     def is_late(self) -> bool:
-        """Whether it adds a constraint that the rows of other nodes may break, or has another row-dependent outcome."""
+        """Whether the rows of other nodes may break the new definition. Only late constraints are accepted then."""
         return (
             self.rows_differ
             and isinstance(self.statement, AlterTable | CreateIndex)
@@ -374,23 +375,13 @@ def _refuse_new_unique_values(action: Action) -> None:
 
 
 def _refuse_by_rows(action: Action) -> None:
-    """A table with a quarantine takes late constraints. Those of a domain or a primary key cannot be late."""
+    """Only a DISTRIBUTED table with a quarantine takes late constraints."""
     old, new, (before, after) = action.proven_old, action.new, action.indexes
     if new.kind is TableKind.DISTRIBUTED and action.is_late:
-        keys, columns = (
-            (key for key in new.uniques if key.is_primary),
-            (replace(c, not_null=False) for c in new.columns),
-        )
-        bare = replace(new, columns=tuple(columns), uniques=tuple(keys), checks=(), foreign_keys=())
-        refuse_by_rows(old, bare, before, ())
+        refuse_by_rows(old, without_late_kinds(new), before, ())
         if new.on_error != "quarantine":
-            refuse_by_rows(
-                old,
-                new,
-                before,
-                after,
-                "Give the table a quarantine first: ALTER TABLE ... SET (on_error = 'quarantine').",
-            )
+            hint = f"Give the table a quarantine first: ALTER TABLE {new.name} SET (on_error = 'quarantine')."
+            refuse_by_rows(old, new, before, after, hint)
     else:
         refuse_by_rows(old, new, before, after)
 
@@ -610,9 +601,8 @@ def _added_sources(action: Action, transaction: "Transaction") -> dict[str, Sour
     added = [column for column in action.new.columns if not action.old.has_column(column.name)]
     is_volatile = volatile_column(action.statement, action.made, action.new) is not None
     if not is_volatile and all(column.generated is None for column in added):
-        new, checks = action.new, action.constant_checks
-        if action.is_late:  # The rows decide, as in a table without any.
-            new, checks = replace(new, columns=tuple(replace(one, not_null=False) for one in new.columns)), ()
+        # `_late_check` tests the default only if this node has a row.
+        new, checks = (without_late_kinds(action.new), ()) if action.is_late else (action.new, action.constant_checks)
         try:
             values = first_values(action.before, action.old, action.made, new, transaction, checks)
         except (DataError, IntegrityError):

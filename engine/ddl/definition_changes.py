@@ -140,6 +140,13 @@ def row_dependent_change(
     return what
 
 
+def without_late_kinds(table: Table) -> Table:
+    """The table without the kinds of constraint that can be late. Those of its domains and its primary key stay."""
+    columns = tuple(replace(column, not_null=False) for column in table.columns)
+    uniques = tuple(key for key in table.uniques if key.is_primary)
+    return replace(table, columns=columns, uniques=uniques, checks=(), foreign_keys=())
+
+
 def refuse_by_rows(
     before: Table,
     after: Table,

@@ -20,9 +20,10 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from exdbsql.engine.ddl.alterations import first_values
-from exdbsql.engine.ddl.definition_changes import checked_indexes, needs_rebuild, refuse_by_rows
+from exdbsql.engine.ddl.definition_changes import checked_indexes, needs_rebuild, refuse_by_rows, without_late_kinds
 from exdbsql.engine.ddl.dropped_rows import dropped_rows
 from exdbsql.engine.ddl.layouts import layout_after, mapping_between
+from exdbsql.engine.ddl.violations import row_check
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.mvcc.dots.version_vectors import node_of, origin_of, resolution_origin
 from exdbsql.engine.mvcc.places import reset_dots
@@ -153,6 +154,9 @@ def _converted(store: StoredTable, before: Dictionary, made: Dictionary, match: 
     has_stale_functions = has_other_functions and not all(index.is_plain for index in checked)
     if match.change or needs_rebuild(old, table) or has_stale_functions or checked - checked_indexes(before, old):
         anew = rebuilt(store, table, made, store.rows_at(), version, match.change, may_fail=False)
+        if old.has_late_constraints and not table.has_late_constraints:  # It belongs to another or a restored cluster.
+            for error in filter(None, map(row_check(table, made), anew.rows_at().values())):
+                raise error
         if match.is_exact and same_key(old, table, or_wider=True):
             share_history(store, anew)
         if match.is_exact or anew.distributed is store.distributed:
@@ -266,7 +270,9 @@ def _assumed_mapping(before: Dictionary, old: Table, made: Dictionary, new: Tabl
     """
     widened = replace(old, columns=tuple(_widened(column, new) for column in old.columns))
     indexes = [replace(index, table=new.name) for index in before.indexes_of(old.name)]
-    refuse_by_rows(widened, new, indexes, made.indexes_of(new.name))
+    if new.has_late_constraints:
+        new = without_late_kinds(new)
+    refuse_by_rows(widened, new, indexes, () if new.has_late_constraints else made.indexes_of(new.name))
     added = [column for column in new.columns if not old.has_column(column.name)]
     gone = {str(column.type) for column in old.columns if not new.has_column(column.name)}
     if not same_key(widened, new) or any(str(column.type) in gone for column in added):

@@ -6,8 +6,9 @@ writer's session, for example for the time zone or ``now()``.
 
 import logging
 from collections.abc import Callable, Generator
-from contextlib import closing, suppress
+from contextlib import closing
 from itertools import islice
+from time import monotonic
 from typing import Final
 
 from exdbsql.engine.mvcc.base.expression_errors import with_known_errors
@@ -25,9 +26,12 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.objects.domains import expanded
 from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.threads.jobs import LOW
+from exdbsql.schema.threads.on_demand import OnDemand
 from exdbsql.schema.threads.steps import Steps
 
 _ROWS_PER_STEP: Final = 256
+_QUIET_S: Final = 600.0
+"""A table gets one warning in this time, because a migration adds many constraints."""
 
 
 def row_check(table: Table, dictionary: Dictionary) -> Callable[[Row], Error | None]:
@@ -80,22 +84,39 @@ def scan_rows(database: EngineState, table_id: int) -> Generator[tuple[StoredTab
         reader.end()
 
 
-def review_in_background(database: EngineState, table_id: int) -> None:
-    """Log a warning if a row of a table breaks a constraint. The caller may hold the commit lock."""
-    with suppress(RuntimeError):  # The supervisor has reported that no thread can start.
-        database.jobs.job("constraint check", LOW, is_cancellable=True).start(_review(database, table_id))
+class Reviews:
+    """Scans the tables that have got a late constraint, in one background job, and warns of those with violations."""
 
+    def __init__(self, database: EngineState) -> None:
+        self._database, self._due, self._quiet_until = database, set[int](), dict[int, float]()
+        self._job = OnDemand(database.jobs, "constraint check", LOW, self._steps)
 
-def _review(database: EngineState, table_id: int) -> Steps[None]:
-    with closing(scan_rows(database, table_id)) as rows:
-        for number, (store, _, error) in enumerate(rows, 1):
-            if error is not None:
-                logging.getLogger("exdbsql.engine").warning(
-                    "table %s has older rows on this node that break a new constraint (%s). All rows are kept, but "
-                    "other nodes quarantine these. exdb_violations lists them; correct or delete them.",
-                    without_prefixes(store.name),
-                    without_prefixes(error.message),
-                )
-                return
-            if number % _ROWS_PER_STEP == 0:
-                yield _ROWS_PER_STEP
+    def request(self, table_id: int) -> None:
+        """Have a table scanned. This does not block."""
+        self._due.add(table_id)
+        self._job.request()
+
+    def _steps(self) -> Steps[None]:
+        try:
+            while self._due:
+                if self._quiet_until.get(table_id := self._due.pop(), 0.0) <= monotonic():
+                    yield from self._review(table_id)
+        except Error:
+            if not self._database.health.is_closed:
+                raise
+
+    def _review(self, table_id: int) -> Steps[None]:
+        with closing(scan_rows(self._database, table_id)) as rows:
+            for number, (store, _, error) in enumerate(rows, 1):
+                if error is not None:
+                    self._quiet_until[table_id] = monotonic() + _QUIET_S
+                    logging.getLogger("exdbsql.engine").warning(
+                        "table %s has older rows on this node that break a new constraint (%s). All rows are kept, but "
+                        "other nodes quarantine these. exdb_violations lists them. Correct or delete them.",
+                        without_prefixes(store.name),
+                        without_prefixes(error.message),
+                    )
+                if error is not None or self._database.health.is_closed:
+                    return
+                if number % _ROWS_PER_STEP == 0:
+                    yield _ROWS_PER_STEP

@@ -23,11 +23,9 @@ from exdbsql.schema.structures.copies import replace
 
 def with_late_constraints(dictionary: Dictionary, tables: Iterable[Table]) -> Dictionary:
     """Mark some tables of a dictionary, and their partition trees. The version stays."""
-    trees = (
-        [table, *ancestors_of(dictionary, table)]
-        for table in filter(None, (dictionary.table_by_id(t.id) for t in tables))
-    )
-    roots = {path[-1].name: path[-1] for path in trees if not all(one.has_late_constraints for one in path)}
+    present = filter(None, (dictionary.table_by_id(table.id) for table in tables))
+    paths = ([table, *ancestors_of(dictionary, table)] for table in present)
+    roots = {path[-1].name: path[-1] for path in paths if not all(one.has_late_constraints for one in path)}
     marked = {one.name: replace(one, has_late_constraints=True) for one in with_partitions(dictionary, roots.values())}
     return replace(dictionary, tables=dictionary.tables.updated(marked)) if marked else dictionary
 

@@ -4,8 +4,12 @@ import pytest
 
 import exdbsql as exdb
 from exdbsql.engine.compat.level_2.clients import dictionary_for_client
+from exdbsql.engine.compat.level_4 import level_5_forms
+from exdbsql.engine.ddl.node_local_rows import successors
+from exdbsql.engine.txn.large.spilling import spill_table
 from exdbsql.schema.dictionary_wire import dictionary_from_wire
 from exdbsql.schema.threads.steps import run_steps
+from logged_ddl import execute_ddl
 from waiting import eventually
 
 from .absent_node import Cluster
@@ -20,7 +24,7 @@ CONSTRAINTS = (
     "ALTER TABLE v ADD CONSTRAINT owned FOREIGN KEY (owner) REFERENCES p",
 )
 BROKEN = [(1, "23502"), (2, "23505"), (3, "23505"), (4, "23514"), (5, "23503")]
-STORAGE = ["memory", pytest.param("disk", marks=pytest.mark.rocksdb)]
+STORAGE = ["memory", pytest.param("disk", marks=[pytest.mark.slow, pytest.mark.rocksdb])]
 
 
 def run(con, *statements):
@@ -312,3 +316,47 @@ def test_the_view_needs_the_right_to_read(migrated):
     assert run(migrated.away, "SET ROLE clerk", "TABLE exdb_violations") == []
     run(migrated.origin, "GRANT SELECT ON v TO clerk")
     assert listed(migrated.away) == BROKEN
+
+
+def test_it_needs_feature_level_5(cluster):
+    assert [*level_5_forms_of(cluster, CONSTRAINTS[0])] == ["a new constraint on an existing DISTRIBUTED table"]
+    assert not [*level_5_forms_of(cluster, "ALTER TABLE v ADD more int NOT NULL DEFAULT 1")]
+
+
+def level_5_forms_of(cluster, statement):
+    transaction = cluster.hub.engine.begin()
+    try:
+        execute_ddl(transaction, statement)
+        return [*level_5_forms(transaction.catalog)]
+    finally:
+        transaction.rollback()
+
+
+@pytest.mark.rocksdb
+@pytest.mark.parametrize("storage", STORAGE)
+def test_duplicates_pass_moves_and_spilled_writes(migrated, storage):
+    con, engine = migrated.away, migrated.absent.engine
+    run(con, "DELETE FROM v WHERE id IN (1, 4)", "INSERT INTO v SELECT i, i, i, 1, 1 FROM generate_series(10, 300) i")
+    run(migrated.origin, f"ALTER TABLE v SET (storage = {'disk' if storage == 'memory' else 'memory'})")
+    eventually(lambda: engine.table("v").is_on_disk == (storage == "memory"), "the table has moved")
+    run(migrated.origin, "ALTER TABLE v SET (storage = disk)")
+    eventually(lambda: engine.table("v").is_on_disk, "the table is on disk")
+
+    def spilled(statement):
+        run(con, "BEGIN", "UPDATE v SET note = 'first' WHERE id = 6")
+        spill_table(con._session.block.transaction, engine.table("v"))
+        return statement
+
+    run(con, spilled("UPDATE v SET note = 'x'"), "COMMIT")
+    assert listed(con) == [(2, "23505"), (3, "23505"), (5, "23503")]
+    assert error_of(con, spilled("UPDATE v SET code = replace(code, '300', 'twin')")).sqlstate == "23505"
+    engine.table("v").check()
+
+
+@pytest.mark.parametrize("is_corrected", [False, True])
+def test_a_table_without_the_mark_takes_only_rows_that_fit(migrated, is_corrected):
+    run(migrated.away, "DELETE FROM v WHERE id > 1" if not is_corrected else "DELETE FROM v WHERE id < 6")
+    engine = migrated.absent.engine
+    other = exdb.load_dictionary(engine.dictionary.to_sql())
+    found, _ = successors([engine.table("p"), engine.table("v")], engine.dictionary, other, 1)
+    assert (other.tables["v"].id in found) == is_corrected
