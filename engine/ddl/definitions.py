@@ -8,14 +8,13 @@ commit, unless it can follow the change (:mod:`exdbsql.engine.ddl.remote_ddl`).
 
 from collections.abc import Callable, Collection, Iterable
 from dataclasses import field, replace
-from functools import cache, partial
 from typing import Protocol
 
 from exdbsql.engine.ddl.definition_changes import row_dependent_change
 from exdbsql.engine.ddl.dropped_rows import dropped_rows
 from exdbsql.engine.ddl.node_local_rows import another_origin, successors
 from exdbsql.engine.ddl.stores import indexes_for, new_store
-from exdbsql.engine.ddl.violations import row_check
+from exdbsql.engine.ddl.violations import current_row_check
 from exdbsql.engine.mvcc.tables.catalog import Definitions
 from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.table import StoredTable, footprint_of, shape_of
@@ -292,7 +291,7 @@ def _replace(database: EngineState, schema_change: SchemaChange, *, advances: bo
         if store.name != table.name:
             store.renamed_at = version
         _redefine(store, table)
-        store.row_check = cache(partial(row_check, table, made))
+        store.row_check = current_row_check(database, table)
         indexes = schema_change.indexes.get(store)
         if indexes is not None:
             _adopt_indexes(database, store, indexes, version)

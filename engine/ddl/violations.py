@@ -1,12 +1,13 @@
 """Finds the rows that break the constraints of their table (:mod:`exdbsql.schema.model.late_constraints`).
 
-It ignores NOT VALID constraints, which promise nothing about stored rows. It also ignores a CHECK that needs the
-writer's session, for example for the time zone or ``now()``.
+It ignores NOT VALID constraints, which promise nothing about stored rows. It also ignores a CHECK that is not
+immutable or uses the writer's time zone. Routines run without a session, as in an index.
 """
 
 import logging
 from collections.abc import Callable, Generator
 from contextlib import closing
+from functools import partial
 from itertools import islice
 from time import monotonic
 from typing import Final
@@ -20,7 +21,7 @@ from exdbsql.engine.txn.integrity.constraints import unique_violation
 from exdbsql.engine.txn.integrity.foreign_keys import Reference
 from exdbsql.engine.txn.reading.reads import Reads
 from exdbsql.engine.txn.shared.state import EngineState
-from exdbsql.schema.errors import DataError, Error, IntegrityError
+from exdbsql.schema.errors import DataError, Error, IntegrityError, NotSupportedError, OperationalError
 from exdbsql.schema.lexer.stored_names import without_prefixes
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.objects.domains import expanded
@@ -34,29 +35,49 @@ _QUIET_S: Final = 600.0
 """A table gets one warning in this time, because a migration adds many constraints."""
 
 
-def row_check(table: Table, dictionary: Dictionary) -> Callable[[Row], Error | None]:
+RowCheck = Callable[[Row], Error | None]
+
+
+def row_check(table: Table, dictionary: Dictionary) -> RowCheck:
     """Compile a function that returns a row's first error for NOT NULL and CHECK, or None."""
-    table = expanded(table)
+    table, immutable = expanded(table), compiler().check_is_immutable
     checks = [
-        check
-        for check in table.checks
-        if check.is_valid and not (check.uses_session_zone or compiler().check_is_volatile(dictionary, table, check))
+        one for one in table.checks if one.is_valid and not one.uses_session_zone and immutable(dictionary, table, one)
     ]
+    checks.sort(key=partial(compiler().check_is_volatile, dictionary, table))  # Those with routines come last.
     accepted = compiler().accepted_function(table, Definitions(dictionary, {}), checks)
     accepted = with_known_errors(f"a constraint of table {table.name}", accepted)
 
     def violation(row: Row) -> Error | None:
         try:
             accepted(row)
-        except (IntegrityError, DataError) as error:
+        except OperationalError:
+            raise
+        except NotSupportedError:  # A routine needs a session, although it is declared IMMUTABLE.
+            pass
+        except Error as error:
             return error.with_traceback(None)
         return None
 
     return violation
 
 
+def current_row_check(database: EngineState, table: Table) -> Callable[[], RowCheck]:
+    """Return `StoredTable.row_check`. It compiles on first use, and again after a routine has changed."""
+    kept: tuple[object, RowCheck] | None = None
+
+    def current() -> RowCheck:
+        nonlocal kept
+        dictionary = database.dictionary
+        if kept is None or kept[0] is not dictionary.routines:
+            kept = dictionary.routines, row_check(table, dictionary)
+        return kept[1]
+
+    return current
+
+
 def _violation_of(reads: Reads, store: StoredTable, references: tuple[Reference, ...], row: Row) -> Error | None:
-    """Return the first error of a visible row, or None. `references` has the foreign keys of its table."""
+    """Return a visible row's first error for an index or one of its table's foreign keys, or None."""
     try:
         for index in store.unique_indexes:
             if not index.is_null(value := index.verify(row)) and len([*islice(reads.seek_items(index, value), 2)]) > 1:
@@ -68,18 +89,19 @@ def _violation_of(reads: Reads, store: StoredTable, references: tuple[Reference,
                     return one.missing_parent(value)
     except (IntegrityError, DataError) as error:
         return error.with_traceback(None)
-    return store.row_check()(row)
+    return None
 
 
 def scan_rows(database: EngineState, table_id: int) -> Generator[tuple[StoredTable, Row, Error | None], None, None]:
     """Yield each committed row with its first error, from one snapshot. A dropped table has none."""
     with database.commit_lock:  # The definitions belong to the snapshot, and the rows of a commit with DDL are in it.
-        store, links, reader = database.tables_by_id.get(table_id), database.links, database.begin(read_only=True)
+        if (store := database.tables_by_id.get(table_id)) is None:
+            return
+        check, references = store.row_check(), database.links.outgoing.get(store, ())
+        reader = database.begin(read_only=True)
     try:
-        if store is not None:
-            references = links.outgoing.get(store, ())
-            for row in reader.scan_in_batches(store):
-                yield store, row, _violation_of(reader, store, references, row)
+        for row in reader.scan_in_batches(store):
+            yield store, row, check(row) or _violation_of(reader, store, references, row)
     finally:
         reader.end()
 

@@ -7,6 +7,7 @@ from exdbsql.engine.mvcc.tables.definition_compiler import DefinitionCompiler
 from exdbsql.engine.query.definitions.expression_checks import (
     change_is_volatile,
     check_definitions,
+    check_is_immutable,
     check_is_volatile,
     default_is_stable,
     default_is_volatile,
@@ -36,6 +37,7 @@ COMPILER: Final = DefinitionCompiler(
     role_filter=role_filter,
     part_types=part_types,
     check_is_volatile=check_is_volatile,
+    check_is_immutable=check_is_immutable,
     change_is_volatile=change_is_volatile,
     default_is_volatile=default_is_volatile,
     default_is_stable=default_is_stable,

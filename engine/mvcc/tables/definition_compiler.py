@@ -69,6 +69,7 @@ class DefinitionCompiler:
     role_filter: Callable[[Table, Catalog, SearchPath, str, bool], RoleFilter]
     part_types: Callable[[Table, IndexDef, Dictionary], list[SqlType]]
     check_is_volatile: Callable[[Dictionary, Table, Check], bool]
+    check_is_immutable: Callable[[Dictionary, Table, Check], bool]
     change_is_volatile: Callable[[Dictionary, Table, str], bool]
     default_is_volatile: Callable[[Dictionary, Table, int], bool]
     default_is_stable: Callable[[Dictionary, Table, int], bool]

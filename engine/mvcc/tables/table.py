@@ -72,7 +72,7 @@ class StoredTable:
         former: what those snapshots read instead (:mod:`exdbsql.engine.ddl.snapshot_catalog`), or None.
         successor: for a node-local table of a cluster, the store that has replaced it and the conversion of a row.
         renamed_at: version at which it got its name; 0 if that is its first.
-        row_check: returns the compiled `exdbsql.engine.ddl.violations.row_check` of a committed table.
+        row_check: returns the compiled `exdbsql.engine.ddl.violations.row_check` of a committed table. It needs the commit lock.
         row_cost: the relative time that a commit takes for a row with its index entries.
         row_functions: a definition and its row functions, compiled on first use (`Transaction.row_rules`).
         size_of: estimated bytes of a row; None without a memory limit.

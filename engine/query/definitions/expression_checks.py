@@ -271,6 +271,11 @@ def check_is_volatile(dictionary: Dictionary, table: Table, check: Check) -> boo
     return needs_transaction(bound_check(dictionary, table, check))
 
 
+def check_is_immutable(dictionary: Dictionary, table: Table, check: Check) -> bool:
+    """Whether a CHECK could be the condition of an index. Unlike `check_is_volatile`, this trusts IMMUTABLE routines."""
+    return not is_volatile(bound_check(dictionary, table, check))
+
+
 def change_is_volatile(dictionary: Dictionary, table: Table, using: str) -> bool:
     """Whether what USING computes over a row of `table` may be another value each time."""
     return needs_transaction(new_expression(using, dictionary, table, ROW_REL, "ALTER TABLE")[2])

@@ -10,7 +10,6 @@ from typing import Final
 
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.violations import scan_rows
-from exdbsql.engine.distributed.rejections import reason_of
 from exdbsql.engine.distributed.resolution import column_names
 from exdbsql.engine.log.counters import LogCounters
 from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
@@ -285,7 +284,7 @@ def _violation_rows(engine: Engine, database: str, user: str) -> Iterator[dict[s
                         "key": document_of(names, row, names.key_columns),
                         "row_data": document_of(names, row, names.columns),
                         "sqlstate": error.sqlstate,
-                        "reason": without_prefixes(reason_of(error)),
+                        "reason": without_prefixes(": ".join(filter(None, (error.message, error.detail)))),
                     }
 
 

@@ -147,7 +147,8 @@ def test_new_writes_are_bound_and_older_rows_can_be_corrected(migrated):
     assert listed(con) == []
 
 
-@pytest.mark.parametrize("storage", STORAGE)
+@pytest.mark.slow
+@pytest.mark.parametrize("storage", ["memory", pytest.param("disk", marks=[pytest.mark.soak, pytest.mark.rocksdb])])
 @pytest.mark.parametrize(
     ("statement", "state"),
     [
@@ -237,6 +238,23 @@ def test_a_receiver_ignores_a_check_that_is_not_valid(cluster):
     assert run(cluster.origin, "SELECT count(*) FROM v") == [(6,)]
 
 
+def test_a_receiver_calls_the_present_immutable_routines(cluster):
+    define = "CREATE OR REPLACE FUNCTION {}(n int) RETURNS bool IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN {}; END'"
+    run(cluster.origin, define.format("reads", "EXISTS (SELECT FROM p)"), define.format("fits", "n > 0"))
+    run(cluster.origin, "ALTER TABLE v ADD CHECK (fits(qty)), ADD CHECK (reads(qty)), ADD CHECK (now() < '2000-01-01')")
+    ship(cluster.absent, cluster.hub)
+    assert listed(cluster.origin, "exdb_quarantine") == listed(cluster.away) == [(4, "23514")]
+    run(cluster.origin, define.format("fits", "true"))
+    ship(cluster.absent, cluster.hub)
+    assert run(cluster.origin, "SELECT count(*) FROM v") == [(6,)]
+
+
+def test_index_expressions_read_older_nulls(cluster):
+    run(cluster.origin, CONSTRAINTS[0], "CREATE INDEX ON v ((n + 1))", "CREATE UNIQUE INDEX ON v (qty) WHERE n IS NULL")
+    assert all(index.is_usable for index in cluster.absent.engine.table("v").indexes.values())
+    assert run(cluster.away, "SELECT id FROM v WHERE n IS NULL AND qty = 1") == [(1,)]
+
+
 def test_one_of_two_referenced_duplicates_can_go(migrated):
     run(migrated.origin, "CREATE DISTRIBUTED TABLE child (id int PRIMARY KEY, code text REFERENCES v (code))")
     run(migrated.away, "INSERT INTO child VALUES (1, 'twin')")
@@ -269,7 +287,7 @@ def test_a_partition_tree_is_marked_as_a_whole(cluster):
     )
     run(cluster.origin, "CREATE TABLE later PARTITION OF tree FOR VALUES FROM (20) TO (30)")
     assert run(cluster.away, "SELECT id FROM tree WHERE n IS NULL ORDER BY 1") == [(1,), (11,)]
-    assert listed(cluster.away) == [(1, "23505"), (2, "23505"), (11, "23502")]
+    assert listed(cluster.away) == [(1, "23502"), (2, "23505"), (11, "23502")]
     tables = cluster.absent.dictionary.tables
     assert all(tables[name].has_late_constraints for name in ("tree", "low", "high", "later"))
 
@@ -332,6 +350,7 @@ def level_5_forms_of(cluster, statement):
         transaction.rollback()
 
 
+@pytest.mark.slow
 @pytest.mark.rocksdb
 @pytest.mark.parametrize("storage", STORAGE)
 def test_duplicates_pass_moves_and_spilled_writes(migrated, storage):
