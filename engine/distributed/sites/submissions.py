@@ -397,9 +397,11 @@ def _violations(
     """Return the errors of an INSERT for NOT NULL, CHECK, generated columns and partition bounds."""
     accepted, errors = view.row_rules(store).accepted, dict[Key, Error]()
     is_in_bounds = admits(view.dictionary, store.name) if store.definition.partition_of else None
+    # `ExchangeValidation` rejects a row that breaks a late constraint, unless it loses a conflict.
+    late = store.row_check() if store.definition.has_late_constraints else None
     for key, row in zip(keys, rows, strict=True):
         try:
-            if row is None:
+            if row is None or (late is not None and late(row)):
                 continue
             if (made := accepted(row, view)) is not row and not is_identical(made, row):
                 raise DataError(f'a generated column of table "{store.name}" has a wrong value')

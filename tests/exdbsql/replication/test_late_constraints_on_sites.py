@@ -59,3 +59,14 @@ def test_older_rows_outlast_restarts_and_backups(tmp_path, storage):
             with pytest.raises(exdbsql.IntegrityError, match="could not create unique index"):
                 con.execute("ALTER TABLE v ADD UNIQUE (code, more)")
             assert_older_rows(con)
+
+
+@pytest.mark.slow
+def test_a_change_that_loses_against_the_backfill_is_not_quarantined(tmp_path):
+    create = "CREATE DISTRIBUTED TABLE v (id int PRIMARY KEY, n int) WITH (on_error = quarantine, on_conflict = newest)"
+    with confined_chain(tmp_path, setup=(create, "GRANT ALL ON v TO sites")) as chain:
+        chain.run(1, "INSERT INTO v VALUES (1), (2)")
+        chain.run(0, "INSERT INTO v VALUES (1, 1)")
+        chain.everywhere("ALTER TABLE v ALTER n SET NOT NULL")
+        chain.run(1, "SCATTER v TO 0")
+        assert chain.run(0, QUARANTINE) == [(2, "23502")]
