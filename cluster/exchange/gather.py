@@ -88,12 +88,12 @@ class Gather(Operation):
                 reader.clear()
             self._report.taken.update({(table, source, self.node_id): n for table, n in counts.items() if n})
         report, store = self._report, self._store
-        for counts, count in (
+        for warned, count in (
             (report.replaced, store.replaced),
             (report.quarantined, store.quarantined),
             (report.overruled, store.overruled),
         ):
-            counts.update({(table, self.node_id): rows for table, rows in count(self.name).items()})
+            warned.update({(table, self.node_id): rows for table, rows in count(self.name).items()})
         self._committed = True
         self._run(self._commit(), is_cancellable=False)
 

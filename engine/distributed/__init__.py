@@ -16,8 +16,9 @@ The rules:
    is the module to read first.
 3. Concurrent versions that differ are a conflict. It fails the exchange, unless the statement or the table's policy
    chooses a winner (:mod:`.resolution`).
-4. Concurrent changes of a counter column add up, and each counts once (:mod:`.counter_merge`).
-5. The merged rows must satisfy the receiver's unique constraints and foreign keys (:mod:`.exchange_checks`).
+4. Concurrent changes of a counter column add up, and each counts once (:mod:`.counter_merge`). Under the policy
+   "newest_column", each other column takes its latest value (:mod:`.column_merge`).
+5. The merged rows must satisfy the receiver's constraints (:mod:`.exchange_checks`).
 6. A change that breaks rule 5 fails the exchange, or is set aside (:mod:`.rejections`, :mod:`.quarantine`). It does not
    count as received in either case, so the sender keeps it and ships it again.
 7. An exchange is atomic (R11). :mod:`.exchange` prepares it and reserves its keys, and :mod:`.exchange_log` makes it
@@ -28,9 +29,8 @@ The rules:
    leaves no tombstone, so it deletes nothing elsewhere. :mod:`.missed_changes` warns if such a row was lost after all.
 10. A confined site is not trusted. The hub accepts from it and delivers to it only what its role allows (:mod:`.sites`).
 
-These rules do not merge the other columns of concurrent versions: a whole row wins. They enforce no constraint across
-nodes, so two nodes can commit the same unique value and learn of it only in an exchange. They do not keep a transaction
-together when a filter, a conflict or the quarantine separates its rows.
+These rules enforce no constraint across nodes, so two nodes can commit the same unique value and learn of it only in an
+exchange. They do not keep a transaction together when a filter, a conflict or the quarantine separates its rows.
 
 This package sends no messages: cluster/exchange/ has the protocol. engine/mvcc/dots/ stores the dots, and
 schema/distribution/ has the values that both sides share. docs/reference/table-kinds.md describes what users see.

@@ -263,10 +263,8 @@ def _without_dropped(times: ColumnTimes, delivered: ColumnTimes, site: int, rece
 def has_news(times: ColumnTimes, delivered: Dot, site: int) -> bool:
     """Whether a confined site's result has a change of its own that the voter's version lacks (rule 7)."""
     sent = ColumnTimes.of(delivered)
-    own = {None: times.base, **times.changed}.items()
-    return any(
-        node_of(at[1]) == site and at != (sent.base if one is None else sent.changed.get(one)) for one, at in own
-    )
+    pairs = [(times.base, sent.base), *((stamp, sent.changed.get(one)) for one, stamp in times.changed.items())]
+    return any(node_of(stamp[1]) == site and stamp != other for stamp, other in pairs)
 
 
 def by_insert(version: Version) -> Version:

@@ -18,7 +18,7 @@ ALTER TABLE price ENABLE ROW LEVEL SECURITY;
 CREATE POLICY own_rows ON reading USING ('site_' || site = current_user);
 CREATE POLICY own_rows ON price USING ('site_' || site = current_user);
 -- One site's clashing or refused rows must not stop the exchanges of others.
-ALTER TABLE reading SET (on_error = 'quarantine', on_conflict = 'newest');
+ALTER TABLE reading SET (on_error = 'quarantine', on_conflict = 'newest_column');
 """
 
 SAMPLE_GRANTS: Final = """\
