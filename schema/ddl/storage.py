@@ -34,7 +34,7 @@ DEFAULT_SETTINGS: Final = {
 }
 """For a field of `Table`, the setting that applies if CREATE TABLE omits it.
 
-With a dot in their names, PostgreSQL and earlier releases accept the settings in a dump.
+With a dot in their names, servers that lack them still accept the settings in a dump.
 """
 
 _PARAMETERS: Final = (

@@ -82,7 +82,7 @@ def test_the_optional_fields_that_level_1_lacks():
             unknown |= {f"{name}.{one.name}" for one in optional if one.name not in known}
     locks = {f"{name}.locks" for name in ("Select", "SetOperation", "Values")}
     routines = {"GrantPrivileges.routines", "SetOwner.routine"}
-    waivers = {"Table.enforces_references", "ValidateConstraint.is_valid"}
+    waivers = {"Table.enforces_references", "Table.has_late_constraints", "ValidateConstraint.is_valid"}
     methods = {
         "AlterIndex.options",
         "IndexDef.method",

@@ -131,7 +131,7 @@ class ConflictLog:
         return map(_unpacked, self._entries())
 
     def add(self, conflict: ResolvedConflict, *, keeps_displaced: bool = False) -> None:
-        """Add an entry. One that is too large loses its long values. Displaced losers need feature level 5."""
+        """Add an entry. One that is too large loses its long values."""
         entry = pack(tuple(conflict))
         if len(entry) > MAX_ENTRY_BYTES:
             losing, winning = _shortened(conflict.losing_row), _shortened(conflict.winning_row)
