@@ -13,7 +13,7 @@ SWITCH = "ALTER TABLE {} SET (on_conflict = 'newest_column')"
 CLIENT = """
 import sys, exdbsql
 with exdbsql.connect(sys.argv[1]) as con:
-    print(con.session.dictionary.tables["v"].on_conflict, con.execute("TABLE v").fetchall())
+    print(con.session.dictionary().tables["v"].on_conflict, con.execute("TABLE v").fetchall())
 """
 
 
@@ -37,4 +37,4 @@ def test_a_table_of_the_release_switches_after_the_upgrade(tmp_path):
         url = f"exdb://{cluster.address(0)}"
         assert released.run(CLIENT, url, commit=released.LEVEL_4_COMMIT) == "newest [(1, 1, 2)]\n"
         with cluster.connect(0) as con:
-            assert con.session.dictionary.tables["v"].merges_columns
+            assert con.session.dictionary().tables["v"].merges_columns
