@@ -13,7 +13,8 @@ In what the world tells, dots are written as 2b7: the seventh change of a table 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any
 
@@ -62,6 +63,7 @@ class DotLedger:
     def __init__(self, say: Callable[[str], None]) -> None:
         self.incoming: Incoming | None = None
         self._say = say
+        self._is_within_step = False
         self._changes: dict[Named, Change] = {}
         self._of_row: dict[Place, list[Dot]] = {}
         self._highest: dict[tuple[int, int], int] = {}  # (table, origin) -> counter
@@ -111,11 +113,22 @@ class DotLedger:
                 dot = _dots_of(store)[0].get(key)
                 if was_there or (dot != former and dot is not None):  # else it came and went within the transaction
                     self._changed(node, engine, store, key, former, made_here=dots is None)
-            if self.incoming is None:
+            if self.incoming is None and not self._is_within_step:
                 for store, keys in touched.items():
                     self._check(node, store, keys)
 
         engine.publish = watched  # type: ignore[method-assign]
+
+    @contextmanager
+    def one_step(self, engine: Database) -> Iterator[None]:
+        """Check the versions that a block publishes only at its end. No thread and no log may see those before."""
+        assert engine.redo is None, "a crash could separate the versions"
+        self._is_within_step = True
+        try:
+            yield
+        finally:
+            self._is_within_step = False
+        self.check(engine.node_id, engine)
 
     def _changed(
         self, node: int, engine: Database, store: StoredTable, key: Key, former: Dot | None, *, made_here: bool

@@ -13,6 +13,7 @@ from exdbsql.engine.mvcc import moves
 from exdbsql.engine.mvcc.dots import dot_space
 from exdbsql.engine.placement import settings
 from exdbsql.engine.placement.placement import Placement
+from exdbsql.replication.detached.detachment import KeptTables
 from exdbsql.replication.durability.node_storage import NodeStorage
 from exdbsql.schema.model.objects.table import TableKind
 
@@ -25,7 +26,7 @@ class PlacedExchanges(StagedExchanges):
     spills = 0
 
     def run(self):
-        disks = set()
+        disks, move = set(), KeptTables._move
 
         def option_of(placement, table):
             disks.add(placement._database.disk)
@@ -40,11 +41,17 @@ class PlacedExchanges(StagedExchanges):
             self.spills += spills
             return spills
 
+        def restore_table(kept, old, store):
+            """A table on disk gets its dots back in batches, all under the commit lock."""
+            with self.ledger.one_step(kept._engine):
+                move(kept, old, store)
+
         try:
             with (
                 patch.object(settings, "DEFAULT", settings.StorageSettings(cache=1 << 22, spill=1500)),
                 patch.multiple(Placement, option_of=option_of, allows_disk=allows_disk, _start_mover=lambda _: None),
                 patch.object(PreparedExchange, "should_spill", should_spill),
+                patch.object(KeptTables, "_move", restore_table),
                 patch.object(moves, "STEP_ROWS", 2),
                 patch.object(dot_space, "SPAN_BITS", 2),
             ):
