@@ -58,6 +58,25 @@ class Bookings(EngineMachine):
             assert room != other_room or one.upper <= other.lower or other.upper <= one.lower, "a double booking"
 
 
+class PlainBookings(Bookings):
+    """The constraint is immediate and has no expressions. Only then does the fast check decide an entry alone."""
+
+    schema = (
+        f"{SCHEMA} CREATE TABLE booking (id int PRIMARY KEY, room int, during int4range,"
+        "CONSTRAINT once EXCLUDE USING gist (during WITH &&, room WITH =));"
+    )
+
+    def _works(self):
+        return self._book, self._book_next_room
+
+    def _book_next_room(self, transaction, rng):
+        """Concurrent transactions choose the same room."""
+        room, start = "coalesce(max(room), 0) + 1", rng.randrange(3)
+        self._run(
+            transaction, f"INSERT INTO booking SELECT {rng.getrandbits(20)}, {room}, int4range({start}, 4) FROM booking"
+        )
+
+
 class Migrations(Bookings):
     """The constraint is added and dropped while the rows change."""
 
@@ -111,12 +130,12 @@ class EscalatingWorld(BookingWorld):
 
 @pytest.mark.parametrize(
     "seeds",
-    [pytest.param(range(2), marks=pytest.mark.slow), pytest.param(range(2, 40), marks=pytest.mark.soak)],
+    [pytest.param(range(3), marks=pytest.mark.slow), pytest.param(range(3, 60), marks=pytest.mark.soak)],
     ids=["few", "many"],
 )
 def test_no_node_has_a_double_booking(seeds):
     for seed in seeds:
-        run_seed(seed, machine=Migrations if seed % 2 else Bookings, disks=seed % 4 > 1)
+        run_seed(seed, machine=(Bookings, Migrations, PlainBookings)[seed % 3], disks=seed % 4 > 1)
 
 
 @pytest.mark.parametrize("seeds", [range(1), pytest.param(range(1, 100), marks=pytest.mark.soak)], ids=["few", "many"])
@@ -128,7 +147,7 @@ def test_overlapping_ranges_have_one_holder(seeds):
 @pytest.mark.parametrize(
     ("rule", "machine"),
     [
-        ("txn.integrity.table_code.newest_clash", Bookings),
+        ("txn.integrity.table_code.newest_clash", PlainBookings),
         ("txn.integrity.constraints.newest_violation", Bookings),
         ("txn.integrity.exclusions.mutual_clash", Bookings),
         ("mvcc.tables.exclusion_index.SearchedEntries.first_clash", Migrations),
