@@ -5,6 +5,7 @@ The checks are those of `EngineMachine`. Besides, names are unique in any case, 
 
 from contextlib import suppress
 from types import SimpleNamespace
+from zlib import crc32
 
 import pytest
 
@@ -144,6 +145,25 @@ class StagingMachine(SummaryMachine):
         self.staged_commits += command[2:8] == b"staged"
         return command[:1] != STAGING or command[3:7] == JOIN.encode()
 
+    def digest(self):
+        """The open stages belong to the replicated state."""
+        stages = sorted(
+            (stage_id, sorted(stage.parts)) for stage_id, stage in self.replication.log.stages.by_id.items()
+        )
+        return crc32(repr(stages).encode(), super().digest())
+
+
+class ClaimingMachine(StagingMachine):
+    """Rivals always take one new name, so a staged commit often follows a plain one that has claimed its key."""
+
+    stagers = (0,)
+
+    def _name(self, transaction, rng):
+        name = f"'{rng.choice('aA')}' || count(*)"
+        self._run(transaction, f"INSERT INTO person SELECT {rng.getrandbits(30)}, {name} FROM person")
+
+    _transfer = _name
+
 
 class PreparingMachine(StagingMachine):
     """Each node stages and checks the rows of a plan on the shared `_board` after some entry, or never."""
@@ -208,11 +228,14 @@ class OverflowingMachine(ResidentMachine):
 
 
 class RepeatingMachine(StagingMachine):
-    """Half of the transactions stay open until their outcome, and commit again after an abort."""
+    """Half of the transactions stay open until their outcome. After an abort, they commit again before other work."""
 
     def __init__(self, node_id):
         super().__init__(node_id)
-        self._proposed, self.repeated = {}, 0
+        self._proposed, self._aborted, self.repeated = {}, [], 0
+
+    def _work(self, rng):
+        return self._aborted.pop() if self._aborted else super()._work(rng)
 
     def _commit(self, transaction):
         if transaction.catalog is not None or self._rng.random() < 0.5:
@@ -234,7 +257,7 @@ class RepeatingMachine(StagingMachine):
         return result
 
     def _repeat(self, transaction):
-        self._open.append(transaction)
+        self._aborted.append(transaction)
         self.repeated += 1
 
 
@@ -286,6 +309,19 @@ def test_staged_commits_are_atomic_and_certified(seeds):
 
 
 @pytest.mark.parametrize("seeds", SEEDS[1:])
+def test_staged_commits_meet_the_claims_of_their_rivals(seeds):
+    worlds = (run_seed(seed, machine=ClaimingMachine, ranks=(1, 1, 1), kind=RivalWorld) for seed in seeds)
+    assert sum(node.machine.staged_commits for world in worlds for node in world.nodes if node.up)
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize(("target", "broken"), [("add_hashes", lambda *_: None), ("_claims_in", lambda *_: ())])
+def test_a_stage_that_hides_its_claims_is_found(monkeypatch, target, broken):
+    monkeypatch.setattr(staged_rows, target, broken)
+    assert first_failure(range(20), lambda replica: None, ClaimingMachine, (1, 1, 1), "taken twice", kind=RivalWorld)
+
+
+@pytest.mark.parametrize("seeds", SEEDS[1:])
 def test_a_repeated_commit_hides_no_conflict(seeds):
     worlds = (run_seed(seed, machine=RepeatingMachine, ranks=(1, 1, 1), kind=RivalWorld) for seed in seeds)
     assert sum(node.machine.repeated for world in worlds for node in world.nodes if node.up)
@@ -293,10 +329,8 @@ def test_a_repeated_commit_hides_no_conflict(seeds):
 
 @pytest.mark.soak
 def test_a_repeated_commit_that_has_lost_its_snapshot_is_found(monkeypatch):
-    monkeypatch.setattr(RepeatingMachine, "_repeat", lambda self, txn: (txn.move_snapshot(), self._open.append(txn)))
-    assert (
-        first_failure(range(20), lambda replica: None, RepeatingMachine, ranks=(1, 1, 1), kind=RivalWorld) is not None
-    )
+    monkeypatch.setattr(RepeatingMachine, "_repeat", lambda self, txn: (txn.move_snapshot(), self._aborted.append(txn)))
+    assert first_failure(range(20), lambda replica: None, RepeatingMachine, (1, 1, 1), "accounts' sum", kind=RivalWorld)
 
 
 def test_a_preparation_stops_waiting_for_a_stage_that_is_gone():
@@ -432,8 +466,6 @@ def test_a_broken_summary_is_found(monkeypatch, target, broken):
     [
         ("replication.large.stages.Stages.chunks", lambda *_, is_local: iter(())),
         ("replication.large.stages.Stages.take", lambda stages, stage_id, count: stages.by_id.pop(stage_id, None)),
-        ("replication.large.staged_rows.add_hashes", lambda *_: None),
-        ("replication.large.staged_rows._claims_in", lambda *_: ()),
         ("engine.txn.certifying.history_summary.HistorySummary.add_range", lambda *_: None),
         ("engine.txn.certifying.certification._is_undisturbed", lambda *_: True),
         ("engine.txn.certifying.claims.Claims.note_new_keys", lambda *_: None),
@@ -441,4 +473,4 @@ def test_a_broken_summary_is_found(monkeypatch, target, broken):
 )
 def test_a_broken_stage_is_found(monkeypatch, target, broken):
     monkeypatch.setattr(f"exdbsql.{target}", broken)
-    assert first_failure(range(10), lambda replica: None, StagingMachine, ranks=(1, 1, 1), kind=RivalWorld) is not None
+    assert first_failure(range(30), lambda replica: None, StagingMachine, ranks=(1, 1, 1), kind=RivalWorld) is not None
