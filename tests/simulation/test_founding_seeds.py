@@ -65,6 +65,21 @@ def test_empty_nodes_found_nothing_and_follow_the_survivor(seeds):
         assert {node.replica.core.cluster for node in emptied} == {survivor.replica.core.cluster}, seed
 
 
+def test_a_hello_that_follows_the_disconnection_of_its_sender_expires():
+    """The transport delivers the frames of one direction after the other direction has closed."""
+    world, emptied = lose_a_quorum_of_disks(2)
+    survivor, lost = (node for node in world.nodes if node not in emptied)
+    late = emptied[0].replica.core.bootstrap.facts[lost.id].hello
+    world.crash(lost)
+    world.advance(100)
+    world.deliver(lost.id, emptied[0].id, late)
+    before = survivor.replica.core.cluster
+    survivor.replica.force_go_on()
+    world.checks.forked(before, survivor)
+    world.advance(3000)
+    assert all(node.replica.status().ready for node in emptied), world.why()
+
+
 def test_founding_with_a_quorum_is_found():
     with patch.object(Bootstrap, "may_hold_data", lambda bootstrap: []), pytest.raises(Violation):
         [lose_a_quorum_of_disks(seed) for seed in range(30)]
