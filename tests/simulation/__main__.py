@@ -27,6 +27,7 @@ A mode can follow the seeds. Without one, soak runs every mode for each hundredt
   durable: The same with real storage, in /dev/shm if it exists
   staged, staged-durable: Exchanges in many steps. Each seed kills the origin, a peer or the leader in one phase.
   cancelled, cancelled-durable: The same, while clients cancel exchanges in any phase.
+  interrupted: The same as staged-durable, with checkpoints while an exchange is logged and DDL while it is installed.
   placed, placed-durable: The same as staged, while nodes keep the tables in memory, keep them on disk, or move them.
   histories, placed-histories: The same with a history of commits. Its replay must give each node's rows, and a
     consumer moves between the nodes.
@@ -47,7 +48,7 @@ The modes from partial to ranges choose each step and each crash of their nodes 
 their replicas also meet message faults, partitions and transfers of leadership. Only in ranges is the engine the
 replica's state machine.
 
-A rule to disable can follow exchange, durable, staged, staged-durable, cancelled or placed-durable, as in
+A rule to disable can follow exchange, durable, staged, staged-durable, cancelled, interrupted or placed-durable, as in
 "4711 exchange dots-of-rows-given-up". An unknown name lists the rules.
 """
 
@@ -69,7 +70,7 @@ SOAK_EVERY = 100
 
 def main(arguments: list[str]) -> int:
     """Exit code 1 when a seed fails."""
-    breakable = {"exchange", "durable", "staged", "staged-durable", "cancelled", "placed-durable"}
+    breakable = {"exchange", "durable", "staged", "staged-durable", "cancelled", "interrupted", "placed-durable"}
     broken = arguments.pop() if breakable.intersection(arguments[-2:-1]) else ""
     if broken and broken not in BROKEN:
         print("rules of an exchange that can be broken:", *BROKEN, sep="\n")

@@ -39,15 +39,29 @@ def test_a_node_is_killed(kind, command, phase, role):
         ("dots-are-not-allocated", 2, "does not cover"),
         ("keys-are-not-reserved", 1, "the change is not there"),
         ("ships-the-newest-rows", 36, "which names"),
-        ("ddl-ignores-the-installation", 114, "KeyError"),
         ("tasks-are-not-cancelled", 10, "which had ended"),
         ("pieces-are-not-logged", 1, "the change is not there"),
         ("commit-is-not-logged", 1, "that were on its disk"),
-        ("logging-ignores-checkpoints", 16, "covers"),
     ],
 )
 def test_a_bug_is_found(bug, first, says):
     assert first_broken(range(first, first + ROUND), bug, says, "staged-durable") is not None
+
+
+@pytest.mark.parametrize(
+    "seeds",
+    [pytest.param(range(4, 9), marks=pytest.mark.slow), pytest.param(range(2 * ROUND), marks=pytest.mark.soak)],
+    ids=["few", "many"],
+)
+def test_checkpoints_and_ddl_may_interrupt_an_exchange(seeds):
+    assert counts_of("interrupted", seeds).keys() == {"checkpoints", "alterations"}
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("bug", ["ddl-ignores-the-installation", "logging-ignores-checkpoints"])
+def test_a_bug_in_an_interruption_is_found(bug):
+    """Each bug has several symptoms. The same seeds hold without it."""
+    assert first_broken(range(ROUND), bug, "", "interrupted") is not None
 
 
 @pytest.mark.parametrize(

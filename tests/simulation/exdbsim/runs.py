@@ -28,6 +28,7 @@ from exdbsim.evictions import CascadeWorld, EvictionWorld
 from exdbsim.exchange_world import ExchangeWorld
 from exdbsim.explorer import Wanderings
 from exdbsim.histories import Histories, PlacedHistories
+from exdbsim.interrupted_exchanges import InterruptedExchanges
 from exdbsim.lock_world import LockWorld
 from exdbsim.long_snapshots import Backlogged, Cramped, MixedPlaces, Paced
 from exdbsim.machine import Machine, Model
@@ -87,6 +88,7 @@ KINDS: dict[str, Callable[[int, bool], Life]] = {
     "staged-durable": lambda seed, trace: StagedDurableExchanges(seed, trace=trace),
     "cancelled": lambda seed, trace: CancelledExchanges(seed, trace=trace),
     "cancelled-durable": lambda seed, trace: CancelledDurableExchanges(seed, trace=trace),
+    "interrupted": lambda seed, trace: InterruptedExchanges(seed, trace=trace),
     "histories": Histories,
     "placed-histories": PlacedHistories,
     "placed": lambda seed, trace: PlacedExchanges(seed, trace=trace),
