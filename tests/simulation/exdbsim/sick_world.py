@@ -336,7 +336,8 @@ class SickWorld(TimedWorld):
         began, terms = self.now, len(self.checks.leaders)
         end = began + (lock_ms + 4000 if duration_ms is None else duration_ms)
         locks_from = began
-        commit_ms += 20 * self.distance_ms * min(elections, 1)  # an election takes several round trips
+        election_ms = 20 * self.distance_ms * min(elections, 1)  # an election takes several round trips
+        commit_ms, lock_ms = commit_ms + election_ms, lock_ms + election_ms
         while self.now < end:
             self.run_until(self.now + 100)
             if len(self.checks.leaders) > terms + elections:
