@@ -106,6 +106,8 @@ class Bootstrap:
             for node_id in c.present:
                 self._tell(node_id, self.round, False)
             return
+        for node_id in self.facts.keys() - c.present.keys():  # A Hello can follow the disconnection of its sender.
+            self.forget(node_id)
         if c.phase == FOUNDED:
             self._go_on_founding()
         self.round += 1
