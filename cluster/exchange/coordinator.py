@@ -36,6 +36,7 @@ verdicts and failures arrive between their steps. A task that applies a verdict 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from hashlib import blake2b
+from zlib import crc32
 
 from exdbsql.cluster.exchange import frames, tasks
 from exdbsql.cluster.exchange.confinement import Confinement
@@ -147,16 +148,20 @@ class ExchangeCoordinator:
             done(ExchangeReport())
             return
         self._count += 1
-        name = self._name_of(self._count)
+        name = self._name_of(self._count, names)
         operation = kind(
             name, self.node_id, others, vectors, self._store, self._host, self.tasks, done, self._ended, keep, filters
         )
         self._own[name] = operation
         self._guarded(operation, operation.start)
 
-    def _name_of(self, number: int) -> str:
-        """A confined site can abort any operation whose name it knows, so it must not be able to guess one."""
-        return f"{self.node_id}-{blake2b(b'%d %d' % (self._secret, number), digest_size=12).hexdigest()}"
+    def _name_of(self, number: int, tables: Sequence[str]) -> str:
+        """A confined site can abort any operation whose name it knows, so it must not be able to guess one.
+
+        The part before the dot selects the connection, and is the same for each attempt.
+        """
+        secret = blake2b(b"%d %d" % (self._secret, number), digest_size=12).hexdigest()
+        return f"{self.node_id}-{crc32(repr(tables).encode()) % 256:02x}.{secret}"
 
     def _ended(self, operation: Operation, result: ExchangeReport | Exception) -> None:
         """An own operation has its result."""

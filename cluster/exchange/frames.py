@@ -109,9 +109,7 @@ def shipment_frame(operation: str, piece: TableShipment, step: int = SHIPMENT) -
     else:
         packed, end = pack_rows(piece.changes), []
     form = piece.form if piece.row_filter is None else [piece.form, piece.row_filter]
-    vector = piece.vector
-    if piece.more and Knowledge.of(vector).is_partial:  # it can be large, and the receiver keeps only the last one
-        vector = {}
+    vector = {} if piece.more else piece.vector  # The receiver keeps only the last one.
     made = frame(step, operation, piece.table, vector_to_wire(vector), packed, piece.more, form, *end)
     return made, max(count, len(packed) // BYTES_PER_ROW)
 

@@ -299,6 +299,7 @@ class Runtime:
             fallback_secret=params.fallback_secret,
             secret_required=params.secret_required,
             hub_only=self.replica.config.hub_only,
+            folder=self._disk_folder,
         )
         try:
             await self._transport.start()
@@ -799,7 +800,8 @@ def _may_found_by_mistake(params: ClusterParams) -> bool:
 
 
 def _lane(transport: TcpTransport, operation: str) -> int:
-    return 1 + crc32(operation.encode()) % max(1, transport.pool - 1)
+    """The attempts of an exchange share a connection, so that each can resume the last."""
+    return 1 + crc32(operation.partition(".")[0].encode()) % max(1, transport.pool - 1)
 
 
 def _refused(reason: str, text: str) -> ClusterError:

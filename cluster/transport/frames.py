@@ -17,6 +17,7 @@ The content after the kind is:
 - WELCOME: the acceptor's own hello.
 - REFUSED: see handshake.py. The connection is then closed.
 - PING, PONG: a number. A ping follows ``keepAliveTime`` of silence.
+- PART: new bytes of a frame, the offset and length of kept ones, or the checksum that ends it (resumption.py).
 - CONSENSUS: one message of the replica. channels.py chooses the connection.
 - STOP: nothing. The sender has called ``stop()``; this counts only without a quorum.
 - ASK_APPLIED: a request number and a log position. The receiver replies once it has applied that position.
@@ -41,6 +42,7 @@ REFUSED: Final = 3
 PING: Final = 4
 PONG: Final = 5
 AUTH: Final = 6
+PART: Final = 7
 CONSENSUS: Final = 10
 STOP: Final = 11
 ASK_APPLIED: Final = 12

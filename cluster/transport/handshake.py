@@ -76,6 +76,7 @@ class Hello:
         level: the highest feature level that it supports (``features.py``).
         known_levels: the feature levels that it knows of, as (node id, level).
         hub_only: it is a site, which opens all of its connections.
+        offer: the ID and size of what it keeps of this bulk channel (resumption.py). None below level 5.
         site_key: the key of a confined site. The transport takes it from the certificate; no frame carries it.
     """
 
@@ -95,6 +96,7 @@ class Hello:
     known_levels: tuple[tuple[int, int], ...] = ()
     hub_only: bool = False
     site_key: str | None = None
+    offer: tuple[int, int] | None = None
 
     def to_frame(self, kind: int = HELLO, version: int = PROTOCOL_VERSION) -> list[Any]:
         """The frame that says it; `kind` is HELLO or WELCOME."""
@@ -117,6 +119,7 @@ class Hello:
             self.level,
             [list(known) for known in self.known_levels],
             self.hub_only,
+            *(self.offer or ()),
         ]
 
 
@@ -229,6 +232,7 @@ def read_hello(frame: list[Any]) -> Hello:
             _int(frame[15]) if len(frame) > 15 else 0,
             tuple((_node_id(node), _int(level)) for node, level in frame[16]) if len(frame) > 16 else (),
             len(frame) > 17 and frame[17] is True,
+            offer=(_int(frame[18]), _int(frame[19])) if len(frame) > 18 else None,
         )
     except (ValueError, TypeError, LookupError, RecursionError) as error:
         raise ProtocolError(f"a hello is malformed: {error}") from None

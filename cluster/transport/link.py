@@ -23,6 +23,7 @@ from exdbsql.cluster.core.budget import Budget
 from exdbsql.cluster.threads.event_loop import READ_BYTES, EventLoop, Selector
 from exdbsql.cluster.threads.strand import Strand
 from exdbsql.cluster.transport.frames import PING, PONG
+from exdbsql.cluster.transport.resumption import Index
 from exdbsql.cluster.transport.secret import Proof
 from exdbsql.cluster.transport.wire import Frame, FrameReader, SiteReader, encode_frame
 from exdbsql.schema.errors import ProtocolError
@@ -134,6 +135,7 @@ class Link(asyncio.Protocol):
         site: the node ID and the key in the other end's certificate, if that is a confined site's.
         budget: the traffic that such a site has left.
         refusal: the reply to the first data of a site that has no budget.
+        index: the chunks that the other end keeps, if this connection resumes transfers.
         was_admitted: the handshake has succeeded.
         node_id: the node at the other end, or -1 until the handshake has told.
         incarnation: the incarnation at the other end.
@@ -155,6 +157,7 @@ class Link(asyncio.Protocol):
         self.budget: Budget | None = None
         self.refusal: Frame = []
         self._slices: deque[bytes] = deque()
+        self.index: Index | None = None
         self.was_admitted = False
         self.node_id = -1
         self.incarnation = 0
@@ -351,7 +354,7 @@ class Link(asyncio.Protocol):
             return
         if not self._unsent:
             self._turn.add(self)
-        self._unsent.append(data)
+        self._unsent.append(data if self.index is None else self.index.split(data, self._level))
 
     def send_last(self, frame: list[Any]) -> None:
         """Send one frame and close the connection once it has left."""

@@ -12,6 +12,7 @@ It runs in the listener's event loop and starts no threads. It guarantees:
 6. Data from an unknown client only closes that client's connection.
 7. If a secret is required, no hello is sent or read before the other side has proved it (secret.py).
    A confined site proves its key by TLS instead.
+8. Data that has crossed a broken bulk connection need not cross the next one again (resumption.py).
 
 Up to `pool` bulk connections are opened on demand, and frames are queued until then. A frame's `lane` selects its bulk
 connection, so frames with the same lane stay in order.
@@ -27,6 +28,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
 from itertools import cycle
+from pathlib import Path
 from typing import Any, Final, Protocol
 
 from exdbsql.cluster.core.budget import Budget
@@ -49,6 +51,7 @@ from exdbsql.cluster.transport.handshake import (
 from exdbsql.cluster.transport.link import BufferedLink, Link, Traffic, Turn
 from exdbsql.cluster.transport.network import Acceptor, Network
 from exdbsql.cluster.transport.peer import Peer
+from exdbsql.cluster.transport.resumption import Resumption
 from exdbsql.cluster.transport.secret import ANY_NODE, UNAUTHENTICATED_LIMIT, AcceptorProof, DiallerProof, Proof
 from exdbsql.cluster.transport.sockets import Sockets, is_local, remove_socket
 from exdbsql.cluster.transport.tls import site_of_peer
@@ -172,11 +175,12 @@ class TcpTransport:
         fallback_secret: str | None = None,
         secret_required: bool = True,
         hub_only: bool = False,
+        folder: Path | None = None,
     ) -> None:
         """`strand`: runs all calls of `owner` and `acceptor` that change their state.
 
-        `network`: sockets by default. `configured`: the addresses of ``ClusterParams.nodes``. The other keyword
-        arguments are those of ``ClusterParams``.
+        `network`: sockets by default. `configured`: the addresses of ``ClusterParams.nodes``. `folder`: the place
+        of temporary files. The other keyword arguments are those of ``ClusterParams``.
         """
         self.node_id = node_id
         self.addr = addr
@@ -185,6 +189,7 @@ class TcpTransport:
         self._secret = secret
         self._hub_only = hub_only
         self._detector = FailureDetector(parameters)
+        self._resumption = Resumption(folder)
         self._requires_secret = secret is not None and secret_required
         self._offers = [*(() if self._requires_secret else [None]), *filter(None, (secret, fallback_secret))]
         self.parameters = parameters
@@ -240,6 +245,7 @@ class TcpTransport:
         for link in links:
             link.abort()
         await asyncio.gather(*self._tasks, return_exceptions=True)
+        self._resumption.close()
         await self._network.finish()
 
     # ---- peers ----
@@ -443,7 +449,16 @@ class TcpTransport:
     def _send_hello(self, link: Link) -> None:
         if self._hub_only and link.channel != CONTROL:  # a large frame may arrive together with the WELCOME
             link.reader.limit = FRAME_LIMIT
-        link.send(replace(self._acceptor.own_hello(link.channel), dials=link.node_id).to_frame())
+        link.send(replace(self._own_hello(link, link.node_id, link.channel), dials=link.node_id).to_frame())
+
+    def _own_hello(self, link: Link, node_id: int, channel: str) -> Hello:
+        """The hello for a connection. A bulk connection accepts parts from now on."""
+        hello = self._acceptor.own_hello(channel)
+        if channel == CONTROL:
+            return hello
+        assembler = self._resumption.assembler((node_id, channel, link.dialled), self._loop.time())
+        link.reader.assemble = assembler.add
+        return replace(hello, offer=assembler.offer)
 
     async def _dial(self, peer: Peer, addr: str) -> Link | None:
         peer.unreachable.discard(addr)
@@ -741,7 +756,7 @@ class TcpTransport:
                 self._welcome(link, hello)
 
     def _welcome(self, link: Link, hello: Hello) -> None:
-        link.send(self._acceptor.own_hello(hello.channel).to_frame(WELCOME))
+        link.send(self._own_hello(link, hello.node_id, hello.channel).to_frame(WELCOME))
         self._admit(link, hello)
 
     def _admit(self, link: Link, hello: Hello) -> None:
@@ -751,7 +766,10 @@ class TcpTransport:
         link.reader.limit = FRAME_LIMIT
         if link.site is not None:
             link.reader.limit = SITE_FRAME_LIMIT if hello.channel == SITE_CHANNELS[1] else SITE_MESSAGE_LIMIT
-        if self._direct_polling is not None and hello.channel == CONTROL:
+        if hello.channel != CONTROL:
+            channel = hello.node_id, hello.channel, link.dialled
+            link.index = self._resumption.index(channel, hello.incarnation, hello.offer, self._loop.time())
+        elif self._direct_polling is not None:
             link.poll_directly(self._direct_polling)
         peer = self._peer(hello.node_id)
         peer.incarnation = hello.incarnation
@@ -816,6 +834,7 @@ class TcpTransport:
             silent_ms = int(1000 * self._detector.check(peer, now, held_up))
             if silent_ms and peer.up:
                 log.warning("node %d has been silent for %d ms: closing its connections", peer.node_id, silent_ms)
+        self._resumption.review(now)
         self._watch_due = now + self._watch_interval
         self._loop.call_at(self._watch_due, self.turn.strand.run, self._watch)
 

@@ -11,11 +11,12 @@
 """
 
 import zlib
-from collections.abc import Sized
+from collections.abc import Callable, Sized
 from typing import Any, Final
 
 import msgpack
 
+from exdbsql.cluster.transport.frames import PART
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.memory.packers import Packers
 
@@ -33,6 +34,12 @@ SITE_MESSAGE_LIMIT: Final = 256 * 1024
 
 SITE_VALUES: Final = 2_000_000
 """The most values in the frames that one slice of its data completes. A list or a map counts as 8 more."""
+
+SITE_DECODED_BYTES: Final = 4 * SITE_FRAME_LIMIT
+"""The most work of decoding that the parts in such a slice may cause."""
+
+PART_COST: Final = 8 * 1024
+"""The bytes that each PART frame adds to the work of decoding."""
 
 COMPRESS_FROM: Final = 512
 """Bodies below so many bytes are never compressed: it would cost more than it saves."""
@@ -62,13 +69,23 @@ def encode_frame(frame: Frame, compression_level: int = 0) -> bytes:
     return len(body).to_bytes(4, "big") + body
 
 
-class FrameReader:
-    """Cuts a stream of bytes into frames; feed it whatever arrives."""
+def body_of(data: bytes) -> bytes:
+    """The uncompressed body of an encoded frame."""
+    return zlib.decompress(data[4:]) if data[0] << 24 & _COMPRESSED else data[4:]
 
-    __slots__ = ("_buffer", "_needed", "limit")
+
+class FrameReader:
+    """Cuts a stream of bytes into frames; feed it whatever arrives.
+
+    Attributes:
+        assemble: `Assembler.add` of resumption.py, if the connection accepts PART frames.
+    """
+
+    __slots__ = ("_buffer", "_needed", "assemble", "limit")
 
     def __init__(self, limit: int = HANDSHAKE_LIMIT) -> None:
         self.limit = limit
+        self.assemble: Callable[[Frame, int], bytes | None] | None = None
         self._buffer = bytearray()
         self._needed = 4  # bytes in the buffer before it is worth looking at again
 
@@ -99,7 +116,11 @@ class FrameReader:
             if stop > end:
                 self._needed = stop - start
                 break
-            frames.append(self._decode(data[start + 4 : stop], bool(word & _COMPRESSED)))
+            frame = self._decode(data[start + 4 : stop], bool(word & _COMPRESSED))
+            if frame[0] != PART:
+                frames.append(frame)
+            elif (body := self._take_part(frame)) is not None:
+                frames.append(self._decode(body, False))
             start = stop
         if start < end:
             self._buffer += data[start:]
@@ -109,6 +130,11 @@ class FrameReader:
     def pending(self) -> int:
         """Bytes of a frame that has begun and not ended."""
         return len(self._buffer)
+
+    def _take_part(self, part: Frame) -> bytes | None:
+        if self.assemble is None:
+            raise ProtocolError("this connection accepts no frames in parts")
+        return self.assemble(part, self.limit)
 
     def _decode(self, body: bytes, compressed: bool) -> Frame:
         if compressed:
@@ -129,7 +155,7 @@ class SiteReader(FrameReader):
     """Also bounds the work of decoding, because a few compressed bytes can hold millions of lists.
 
     Attributes:
-        cost: the bytes that the last `feed` has decoded, and 8 for each value.
+        cost: the bytes that the last `feed` has decoded, 8 for each value, and `PART_COST` for each part.
     """
 
     __slots__ = ("_values", "cost")
@@ -137,6 +163,12 @@ class SiteReader(FrameReader):
     def feed(self, data: bytes) -> list[Frame]:
         self.cost = self._values = 0
         return super().feed(data)
+
+    def _take_part(self, part: Frame) -> bytes | None:
+        self.cost += PART_COST
+        if self.cost > SITE_DECODED_BYTES:
+            raise ProtocolError(f"a confined site has sent more than {SITE_DECODED_BYTES >> 20} MB at once")
+        return super()._take_part(part)
 
     def _unpack(self, body: bytes) -> Any:
         self.cost += len(body)

@@ -30,6 +30,8 @@ if TYPE_CHECKING:
     from exdbsql.engine.txn.shared.state import EngineState
 
 COMPLETE_ORIGIN: Final = -1
+_HASH_FACTOR: Final = 0x9E3779B97F4A7C15
+_HASH_MASK: Final = (1 << 64) - 1
 
 
 def form_of(store: StoredTable, dictionary: Dictionary) -> str:
@@ -181,10 +183,21 @@ def _columns(blocks: Iterator[tuple[int, Block]]) -> Iterator[tuple[list[Key], l
         counters += order
         provenances += map(provenances_in(block).get, order, repeat(0))
         while len(keys) >= size:
-            yield keys[:size], origins[:size], counters[:size], provenances[:size]
-            del keys[:size], origins[:size], counters[:size], provenances[:size]
+            end = _piece_end(counters, size)
+            yield keys[:end], origins[:end], counters[:end], provenances[:end]
+            del keys[:end], origins[:end], counters[:end], provenances[:end]
     if keys:
         yield keys, origins, counters, provenances
+
+
+def _piece_end(counters: list[int], size: int) -> int:
+    """End a piece at the counter with the least hash in its last quarter.
+
+    A repeated shipment thus has the same pieces, even if earlier rows have left it. That lets its transfer resume.
+    """
+    first = size - size // 4
+    hashes = [counter * counter * _HASH_FACTOR & _HASH_MASK for counter in counters[first - 1 : size]]
+    return first + hashes.index(min(hashes))
 
 
 def altered_table(table: str, source: int) -> ConflictError:
