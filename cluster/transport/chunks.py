@@ -17,7 +17,7 @@ MAX_BYTES: Final = 16 * 1024
 """The bounds of the other chunks. Their mean size is 1.3 kB."""
 
 _FACTOR: Final = 0x9E3779B97F4A7C15F39CC0605CEDC835
-_BOUNDARY: Final = re.compile(rb"\xa5[\x00-\x03]")
+_BOUNDARY: Final = re.compile(rb"\xa5[\x00-\x3f]")
 
 
 def chunks(data: bytes) -> Iterator[bytes]:
