@@ -1,11 +1,14 @@
 """Measures a hub with sites: idle cost, exchanges at two sizes of history, and a site that collects and evicts.
 
-Each node is a durable process on loopback. The memory figures need Linux.
+Each node is a durable process on loopback. The memory figures need Linux, and the daily traffic also its `ss`.
 """
 
 import argparse
 import multiprocessing
 import os
+import re
+import subprocess
+import sys
 import tempfile
 import threading
 import time
@@ -20,6 +23,9 @@ from report import header, report, row
 
 import exdbsql
 from exdbsql.daemon.ports import reserve_ports
+
+sys.path.append(str(Path(__file__).parent.parent / "examples"))
+from local_cluster import EXDBSQL, DeployedCluster
 
 COLUMNS = "(id bigint PRIMARY KEY, site integer, celsius double precision, note text)"
 SCHEMA = f"""
@@ -39,6 +45,9 @@ CHANGED = 100
 COMMITS = 300
 SITE_BYTES = 24 << 20
 """The `db_segment_size` of a site. It is small, so that the caches fill early."""
+SCHEDULED_TABLES = [f"table_{number}" for number in range(15)]
+HEADER_BYTES = 52
+"""The IPv4 and TCP headers of a packet, with timestamps."""
 PERIODS, ROUNDS = 5, 20
 """The collection is reported in periods, each of so many exchanges."""
 
@@ -152,6 +161,48 @@ def idle_costs(star: Star, seconds: float) -> Iterator[str]:
         yield row(online, f"{100 * cpu:.1f}", f"{traffic / online:.0f}" if online else "", f"{1000 * commit_s:.2f}")
 
 
+def daily_traffic(hubs: list[int], interval_s: float) -> Iterator[str]:
+    """An idle confined site scatters to each voter and gathers from it."""
+    title = f"Idle confined site with {len(SCHEDULED_TABLES)} tables and schedules of {interval_s:g} s, MB a day"
+    yield header("Voters", title)
+    for voters in hubs:
+        with ExitStack() as stack:
+            chain = stack.enter_context(confined_chain(voters, interval_s, stack))
+            with chain.connect(0) as hub:
+                for table in SCHEDULED_TABLES:
+                    hub.execute(f"CREATE DISTRIBUTED TABLE {table} (id integer PRIMARY KEY, owner text)")
+                    hub.execute(f"ALTER TABLE {table} ENABLE ROW LEVEL SECURITY")
+                    hub.execute(f"CREATE POLICY own ON {table} USING (owner = current_user)")
+                    hub.execute(f"INSERT INTO {table} VALUES (1, 'site_{voters}'), (2, 'another')")
+                    hub.execute(f"GRANT ALL ON {table} TO sites")
+            with chain.connect(voters) as site:
+                chain.wait_for(voters, lambda: bool(site.execute(f"TABLE {SCHEDULED_TABLES[-1]}").fetchall()))  # noqa: B023
+            time.sleep(4 * interval_s)
+            before = wire_bytes(chain.processes[voters].pid)
+            time.sleep(12 * interval_s)
+            per_second = (wire_bytes(chain.processes[voters].pid) - before) / (12 * interval_s)
+        yield row(voters, f"{per_second * 86_400 / 1e6:.1f}")
+
+
+def confined_chain(voters: int, interval_s: float, stack: ExitStack) -> DeployedCluster:
+    folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
+    ports = reserve_ports(2 * voters + 2, stack)
+    schedule = f'tables = {SCHEDULED_TABLES}\nnodes = {[*range(voters)]}\ninterval = "{interval_s:g}s"\n'
+    (folder / "schedules.toml").write_text(f"[[scatter]]\n{schedule}[[gather]]\n{schedule}")
+    options = f"--nodes={voters} --sites=site --confined --sql-port={ports[0]} --cluster-port={ports[voters + 1]}"
+    command = [EXDBSQL, "init", "chain", "--schedules=schedules.toml", *options.split()]
+    subprocess.run(command, cwd=folder, check=True, stdout=subprocess.DEVNULL)
+    return DeployedCluster(folder / "chain")
+
+
+def wire_bytes(pid: int) -> int:
+    """The traffic of a process's open connections in both directions, with TLS and the headers of packets."""
+    lines = subprocess.check_output(["ss", "-HOtinp"], text=True).splitlines()
+    own = "".join(line for line in lines if f"pid={pid}," in line)
+    payload = sum(map(int, re.findall(r"\bbytes_(?:sent|received):(\d+)", own)))
+    return payload + HEADER_BYTES * sum(map(int, re.findall(r"\bsegs_(?:in|out):(\d+)", own)))
+
+
 def exchange_costs(star: Star, history: int) -> Iterator[str]:
     yield header(f"SCATTER of {CHANGED} new rows, ms", *(f"After {rows:,} rows" for rows in (history, 10 * history)))
     share = history // len(star.sites)
@@ -181,6 +232,7 @@ def main() -> None:
     parser.add_argument("--history", type=int, default=10_000, help="the rows of each table at the smaller size")
     parser.add_argument("--collected", type=int, default=500_000, help="the rows that one site collects and evicts")
     parser.add_argument("--idle-seconds", type=float, default=10)
+    parser.add_argument("--voters", type=int, nargs="*", default=[1, 3], help="the hubs for the daily traffic")
     options = parser.parse_args()
     with ExitStack() as stack:
         star = Star(options.sites, stack)
@@ -190,6 +242,7 @@ def main() -> None:
             idle_costs(star, options.idle_seconds),
             exchange_costs(star, options.history),
             steady_sizes(star, options.collected),
+            daily_traffic(options.voters, options.idle_seconds),
         )
 
 

@@ -72,6 +72,9 @@ RELAYED_BUILDS: Final = 4
 LEVEL_5_FORMS: Final = 5
 """Definitions, values and records that a node of level 4 cannot read or applies differently."""
 
+QUIET_SITES: Final = 5
+"""Notices of changes for sites, and rare heartbeats for confined ones. Only the peer needs this level."""
+
 SUPPORTED_LEVEL: Final = 5
 """The highest level of this version. A level includes all lower ones."""
 

@@ -42,6 +42,7 @@ from exdbsql.replication.joining import packed_definitions
 from exdbsql.replication.logged_sequences import ReplicatedSequences
 from exdbsql.replication.replicator import Replication
 from exdbsql.replication.site_commands import SiteCommands
+from exdbsql.replication.table_versions import table_versions
 from exdbsql.schema.credentials.keyring import Keyring
 from exdbsql.schema.ddl.files import canonical
 from exdbsql.schema.errors import (
@@ -428,6 +429,7 @@ def join_cluster(
     node.watch_long_work(replication.log.expects_long, engine.commit_lock.locked, engine.supervisor)
     node.use_scheduler(engine.jobs)
     node.watch_storage(partial(storage_state, engine), partial(repairs_itself, engine), engine.disk.noted)
+    node.watch_tables(partial(table_versions, engine))
     if staged is not None:
         staged.load_own_rows(engine)
     detached = bool(params.mode_mask & ModeMask.START_DETACHED)

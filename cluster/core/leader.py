@@ -47,6 +47,7 @@ from exdbsql.cluster.core.messages import Heartbeat, HeartbeatReply, SnapshotChu
 from exdbsql.cluster.core.phases import LEADER
 from exdbsql.cluster.core.progress import LARGE_IN_FLIGHT, PROBE, REPLICATE, RESEND_BYTES, SNAPSHOT, Progress, Transfer
 from exdbsql.cluster.core.quorum import committed_index
+from exdbsql.cluster.core.sites import QUIET_BEATS
 from exdbsql.schema.errors import Error
 from exdbsql.schema.sqlstate import DATA_CORRUPTED
 
@@ -76,7 +77,7 @@ class Leader:
         self.backlog = Backlog(core.config)
         self.batching = Batching(core)
         self.heartbeat_at = 0
-        self._site_heartbeat_at = self._site_batch_at = 0
+        self._site_heartbeat_at = self._quiet_heartbeat_at = self._site_batch_at = 0
         self._is_site_batch = False
         """Whether this turn sends the sites what they lack."""
         self.handing_to: int | None = None
@@ -239,11 +240,16 @@ class Leader:
         self.heartbeat_at = c.now + c.config.heartbeat_ms
         beat = Heartbeat(c.cluster, c.term)
         includes_sites = c.now >= self._site_heartbeat_at
+        if includes_quiet := includes_sites and c.now >= self._quiet_heartbeat_at:
+            self._quiet_heartbeat_at = c.now + QUIET_BEATS * c.config.site_heartbeat_ms
         if includes_sites:
             self._site_heartbeat_at = c.now + c.config.site_heartbeat_ms
             c.sites.end_slow_snapshots()
         for node_id, p in self.progress.items():
-            if node_id in c.present and (includes_sites or node_id not in c.sites.ids or p.state == PROBE):
+            if node_id not in c.present:
+                continue
+            is_due = includes_quiet or node_id not in c.sites.ids or p.state == PROBE
+            if is_due or (includes_sites and (p.recovering or p.owes_answer() or not c.sites.is_quiet(node_id))):
                 c.send(node_id, beat)
 
     # ---- answers ----

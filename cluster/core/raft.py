@@ -82,7 +82,7 @@ from exdbsql.cluster.core.recovery import Recovery
 from exdbsql.cluster.core.repair import Repair
 from exdbsql.cluster.core.round_trips import RoundTrips
 from exdbsql.cluster.core.settings import ReplicaConfig
-from exdbsql.cluster.core.sites import LEADER_TIMEOUT_BEATS, Sites
+from exdbsql.cluster.core.sites import Sites
 from exdbsql.cluster.core.spool import Spool
 from exdbsql.cluster.core.watermarks import RollbackDetector
 from exdbsql.schema.errors import ClusterStoppedError
@@ -443,7 +443,7 @@ class Core:
     def reset_deadline(self) -> None:
         self.deadline = self.now + self.config.election_ms + self._below(self.config.election_ms)
         if self.id in self.sites.ids:
-            self.deadline = self.now + LEADER_TIMEOUT_BEATS * self.config.site_heartbeat_ms
+            self.deadline = self.now + self.sites.leader_timeout_ms()
 
     def _below(self, bound: int) -> int:
         """What ``random.randrange(bound)`` gives, without its detours: each message of a leader asks for one."""

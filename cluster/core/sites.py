@@ -2,7 +2,8 @@
 
 A site is in no quorum, so these rules affect only timing and traffic:
 
-1. The leader sends it few heartbeats, and it waits longer for them.
+1. The leader sends it few heartbeats, and it waits longer for them. A confined site holds no locks that could expire,
+   so it gets even fewer while it lacks nothing.
 2. It receives entries in batches, unless it waits for them.
 3. It asks for no read lease, because commits wait for the holder of one.
 4. Data in flight is resent after a reconnection, and otherwise only after a long time. The transport loses nothing
@@ -24,6 +25,9 @@ if TYPE_CHECKING:
 
 LEADER_TIMEOUT_BEATS: Final = 5
 """A site has no leader after so many heartbeat intervals of silence."""
+
+QUIET_BEATS: Final = 15
+"""Such a confined site gets one of so many heartbeats, and can miss one of those."""
 
 DOUBT_BEATS: Final = 2
 """After so many, a site must confirm its advisory locks. The leader begins to revoke them half an interval later."""
@@ -54,12 +58,21 @@ class Sites:
         self.ids: frozenset[int] = frozenset()
         self.confined: frozenset[int] = frozenset()
         self._starts: dict[int, Budget] = {}
+        self._know_quiet: set[int] = set()
         self._announced = {core.id} if core.config.hub_only else set()
 
     def note(self, node_id: int, is_connected_site: bool) -> None:
         """Record a change of a connection."""
         (self._announced.add if is_connected_site else self._announced.discard)(node_id)
         self.refresh()
+
+    def note_level(self, node_id: int, *, knows_quiet: bool) -> None:
+        """Record whether a peer's version has the rare heartbeats of rule 1."""
+        (self._know_quiet.add if knows_quiet else self._know_quiet.discard)(node_id)
+
+    def is_quiet(self, node_id: int | None) -> bool:
+        """Whether heartbeats between this node and that one can be rare."""
+        return node_id is not None and node_id in self._know_quiet and self.is_gated(node_id)
 
     def refresh(self) -> None:
         """Follow the ranks of the configuration."""
@@ -114,6 +127,11 @@ class Sites:
         return any(not m.rank and m.node_id != c.id for m in c.configuration.members)
 
     # ---- on a site ----
+
+    def leader_timeout_ms(self) -> int:
+        """The silence after which this site has no leader."""
+        beats = LEADER_TIMEOUT_BEATS + 2 * QUIET_BEATS * self.is_quiet(self.core.leader)
+        return beats * self.core.config.site_heartbeat_ms
 
     def misses_leader(self) -> bool:
         """Whether this node is a site that its leader may soon count as `silent`."""

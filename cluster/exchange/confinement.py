@@ -28,6 +28,7 @@ from exdbsql.schema.types.decoded_size import is_larger
 
 REQUESTS: Final = frozenset(
     {frames.ASK_VECTORS, frames.CONFIRM, frames.WANT, frames.SHIPMENT, frames.SHIPPED, frames.CANCEL, frames.KEYS}
+    | {frames.WATCH}
 )
 REPLIES: Final = frames.TO_ORIGIN | {frames.SHIPMENT, frames.SHIPPED, frames.KEYS}
 
@@ -67,6 +68,8 @@ class Confinement:
 
     def admits(self, site: int, step: int, name: str, takes_part: bool) -> bool:
         """Apply rule 1. A reply that it refuses may only be late, so it is no error."""
+        if step == frames.CHANGED:
+            return True
         if name.startswith(SURVEY):
             return step in (frames.ASK_VECTORS, frames.VECTORS)
         return step in REQUESTS if name.startswith(f"{site}-") else takes_part and step in REPLIES

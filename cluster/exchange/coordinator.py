@@ -22,6 +22,9 @@ A gather has one target, the requesting node, which decides locally. It queries 
 changes that neither it nor earlier sources had, so no row is shipped twice. It drops rows that another source has
 superseded, then prepares and applies the rest atomically. Conflicting rows from two sources abort the gather.
 
+An operation fails with its connection. When it is repeated, the transport sends only the bytes that have not arrived
+(cluster/transport/resumption.py).
+
 An eviction (evict.py) and a sweep of tombstones (sweep.py) ask other nodes what they have, and change only this node.
 
 A durable target syncs prepared rows before it acknowledges them. After a crash it prepares them again and reads the
@@ -33,7 +36,7 @@ Sending, preparing and applying are tasks (tasks.py). A small exchange completes
 verdicts and failures arrive between their steps. A task that applies a verdict is never cancelled.
 """
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from functools import partial
 from hashlib import blake2b
 from zlib import crc32
@@ -43,6 +46,7 @@ from exdbsql.cluster.exchange.confinement import Confinement
 from exdbsql.cluster.exchange.evict import Evict, check_receivers
 from exdbsql.cluster.exchange.gather import Gather, GatherQuarantined
 from exdbsql.cluster.exchange.host import ExchangeHost
+from exdbsql.cluster.exchange.idle_runs import IdleHost, IdleRuns
 from exdbsql.cluster.exchange.operations import Done, Operation
 from exdbsql.cluster.exchange.participant import TIMEOUT_CHECKS, Participant
 from exdbsql.cluster.exchange.peer_vectors import PeerVectors
@@ -69,12 +73,20 @@ SWEPT_NODES = 25
 class ExchangeCoordinator:
     """Runs one node's side of all exchanges, as origin and as participant."""
 
-    def __init__(self, node_id: int, incarnation: int, store: DistributedTables, host: ExchangeHost) -> None:
+    def __init__(
+        self,
+        node_id: int,
+        incarnation: int,
+        store: DistributedTables,
+        host: ExchangeHost,
+        idle_host: IdleHost | None = None,
+    ) -> None:
         self.node_id = node_id
         self._secret = incarnation
         self._store = store
         self._host = Confinement(node_id, store, host)
         self.peers = PeerVectors(store, self._host)
+        self._idle_runs = IdleRuns(self._host, idle_host)
         self.tasks = tasks.Tasks(host.run_tasks)
         self._count = 0
         self._own: dict[str, Operation] = {}
@@ -110,6 +122,19 @@ class ExchangeCoordinator:
     ) -> None:
         """Begin to pull; `done` gets the report or the error, once."""
         self._begin(Gather, tables, nodes, done, keep, filters)
+
+    def is_idle(
+        self,
+        command: str,
+        tables: Sequence[str] | None,
+        nodes: Sequence[int] | None,
+        keep: str | None = None,
+        filters: Mapping[str, str] | None = None,
+    ) -> bool:
+        """Whether a schedule may skip a "scatter" or "gather". Any thread may call. Raises as ``vectors`` does."""
+        vectors = self._store.vectors(list(self._store.distributed_tables() if tables is None else tables))
+        request = _request(Scatter if command == "scatter" else Gather, vectors, keep, filters)
+        return bool(nodes) and all(self._idle_runs.result(node, request, vectors) for node in nodes or ())
 
     def evict(self, conditions: Mapping[str, Condition | None], nodes: Sequence[int], done: Done) -> None:
         """Begin to remove the matching rows that all `nodes` have; `done` gets the report or the error, once."""
@@ -153,6 +178,8 @@ class ExchangeCoordinator:
             name, self.node_id, others, vectors, self._store, self._host, self.tasks, done, self._ended, keep, filters
         )
         self._own[name] = operation
+        if kind in (Scatter, Gather) and len(others) == 1:
+            operation.run = self._idle_runs.begin(name, others[0], _request(kind, names, keep, filters), vectors)
         self._guarded(operation, operation.start)
 
     def _name_of(self, number: int, tables: Sequence[str]) -> str:
@@ -171,6 +198,8 @@ class ExchangeCoordinator:
             self._orphans.add(operation.name)
         elif isinstance(result, ExchangeReport) and result.travelled:
             self.peers.partners.update(operation.nodes)
+        elif isinstance(result, ExchangeReport) and operation.run is not None and operation.was_idle():
+            self._idle_runs.keep(operation.run, True)
         operation.asker(result)
 
     def cancel(self, done: Done, reason: Error) -> None:
@@ -201,9 +230,8 @@ class ExchangeCoordinator:
         tables = [table for table in self._store.distributed_tables() if self._store.has_tombstones(table)]
         sweeping = any(isinstance(operation, Sweep) for operation in self._own.values())
         if tables and not sweeping and (members := self._host.members()):
-            self._begin(
-                Sweep, tables, sorted(members.intersection(self._host.connected())), lambda _: None, runs_alone=True
-            )
+            nodes = sorted(members.intersection(self._host.connected()))
+            self._begin(partial(Sweep, self._idle_runs), tables, nodes, lambda _: None, runs_alone=True)
 
     def _others(
         self, nodes: Sequence[int] | None, outcome: str = "nothing was shipped to or from any node"
@@ -241,7 +269,11 @@ class ExchangeCoordinator:
                 return
             self._host.check_size(frame)
             self._host.note(sender, frame)
-        if step in frames.TO_ORIGIN:
+        if step == frames.WATCH:
+            self._idle_runs.watch(sender)
+        elif step == frames.CHANGED:
+            self._idle_runs.changed(sender)
+        elif step in frames.TO_ORIGIN:
             if step == frames.VECTORS and fields:
                 self.peers.learn(sender, frames.vectors_from_wire(fields[0]), *fields[2:3])
             self.peers.answered(sender, name)
@@ -261,6 +293,7 @@ class ExchangeCoordinator:
             if node_id in operation.nodes:
                 self._guarded(operation, partial(operation.lost, node_id))
         self._participant.origin_lost(node_id)
+        self._idle_runs.peer_lost(node_id)
         self.settle_orphans()
 
     def settle_orphans(self) -> None:
@@ -274,6 +307,7 @@ class ExchangeCoordinator:
             self._next_sweep = self._turns + len(self._host.connected()) // SWEPT_NODES * SWEEP_EVERY
             self.sweep()
         self._participant.tick()
+        self._idle_runs.tick()
         for site, name in self._host.tick():
             if (operation := self._own.get(name)) is None:
                 self._participant.expire(site, name)
@@ -318,6 +352,10 @@ class ExchangeCoordinator:
     def _guarded(self, operation: Operation, work: Callable[[], None]) -> None:
         with operation.guard():
             work()
+
+
+def _request(kind: object, tables: Iterable[str], keep: str | None, filters: Mapping[str, str] | None) -> Hashable:
+    return kind, frozenset(tables), keep, frozenset((filters or {}).items())
 
 
 def _listed(nodes: Iterable[int]) -> str:

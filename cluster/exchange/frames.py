@@ -22,6 +22,8 @@ LOST         anyone  nothing: what the origin and this node told each other may 
 PROGRESS     anyone  phase, rows done, total
 ASK_KEYS     source  table: a voter asks a confined site which rows it stores
 KEYS         target  as SHIPMENT, without rows
+WATCH        origin  nothing: asks for one CHANGED (idle_runs.py). Only a peer of level 5 gets it.
+CHANGED      anyone  nothing, and no operation: the sender's data has changed since the WATCH
 ============ ======= ===========================================================================================
 
 A SHIPMENT with changes ends with true, and has them by column: keys, rows, origins (only the first if all are equal)
@@ -71,6 +73,8 @@ PROGRESS: Final = 11
 CONFIRM: Final = 12
 ASK_KEYS: Final = 13
 KEYS: Final = 14
+WATCH: Final = 15
+CHANGED: Final = 16
 
 TO_ORIGIN: Final = frozenset({VECTORS, PREPARED, FAILED, FINISHED, LOST, PROGRESS})
 

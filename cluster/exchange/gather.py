@@ -47,6 +47,15 @@ class Gather(Operation):
         found = self._store.progress(self.name) or Progress(Phase.APPLYING if self._committed else Phase.MERGING)
         return found._replace(total=found.total or sum(reader.count for _, reader in self._shipped))
 
+    def was_idle(self) -> bool:
+        """A confined site gets no bookmark, or a new one each time, if the passing of time can change its rows."""
+        ((source, reader),) = self._shipped
+        for table, theirs in reader.vectors.items() if self._store.is_confined(self.node_id) else ():
+            bookmark = theirs.bookmarks.get(source)
+            if bookmark is None or bookmark != Knowledge.of(self._vectors[table]).bookmarks.get(source):
+                return False
+        return not reader.count
+
     def received(self, sender: int, step: int, fields: Sequence[Any]) -> None:
         if not self._left or sender != self._left[0]:
             raise ProtocolError(f"unexpected exchange step {step}")

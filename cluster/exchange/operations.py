@@ -6,6 +6,7 @@ from contextlib import closing, contextmanager
 from typing import Any, Protocol
 
 from exdbsql.cluster.exchange import frames, tasks
+from exdbsql.cluster.exchange.idle_runs import Run
 from exdbsql.cluster.information import ExchangeReport
 from exdbsql.cluster.state_machine import DistributedTables, Vector
 from exdbsql.cluster.transport.wire import Frame
@@ -48,6 +49,7 @@ class Operation(ABC):
         nodes: the other nodes that take part.
         asker: who waits for it.
         ended: the result was told.
+        run: how a scatter or gather began, if it has one peer and may become idle.
         silent_for: how many looks ago something was heard of it.
     """
 
@@ -71,6 +73,7 @@ class Operation(ABC):
         self.nodes = list(nodes)
         self.asker = asker
         self.ended = False
+        self.run: Run | None = None
         self.silent_for = 0
         self._vectors = vectors
         self._store = store
@@ -92,6 +95,10 @@ class Operation(ABC):
     def progress(self) -> Progress:
         """How far the operation is. Any thread may call."""
         return Progress(Phase.TRANSFERRING)
+
+    def was_idle(self) -> bool:
+        """After a success, whether nothing was shipped, and a repetition needs a change of data to differ."""
+        return False
 
     @contextmanager
     def guard(self) -> Iterator[None]:

@@ -63,6 +63,10 @@ class Scatter(Operation):
         """The progress of the slowest target."""
         return min((self._progress[target] for target in list(self._targets)), default=super().progress())
 
+    def was_idle(self) -> bool:
+        """The rows for a confined site also depend on its policies."""
+        return not (self._progress or self._store.is_confined(self.nodes[0]))
+
     def _ship(self, target: int, known: Mapping[str, Vector]) -> None:
         """Begin to send. A large shipment waits for all vectors, so that targets which lack the same can share it."""
         own = self._store.vectors(list(self._vectors))

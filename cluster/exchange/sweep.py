@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from exdbsql.cluster.exchange import frames
+from exdbsql.cluster.exchange.idle_runs import IdleRuns, Run
 from exdbsql.cluster.exchange.operations import Operation
 from exdbsql.schema.distribution.shipment import Inventory
 from exdbsql.schema.errors import Error, ProtocolError
@@ -16,14 +17,21 @@ from exdbsql.schema.threads.steps import Steps
 class Sweep(Operation):
     """Asks the members, and continues without those that fail to answer."""
 
-    def __init__(self, *arguments: Any) -> None:
+    def __init__(self, idle_runs: IdleRuns, *arguments: Any) -> None:
         super().__init__(*arguments)
+        self._idle_runs = idle_runs
+        self._runs: dict[int, Run | None] = {}
         self._asked: set[int] = set()
         self._answers: dict[int, dict[str, Inventory]] = {}
 
     def start(self) -> None:
         request = frames.frame(frames.ASK_VECTORS, self.name, list(self._vectors), True)
-        self._asked = {node for node in self.nodes if self._host.send_bulk(node, request)}
+        for node in self.nodes:
+            if (answer := self._idle_runs.result(node, Sweep, self._vectors)) is not None:
+                self._answers[node] = answer  # It is as good as a reply that has taken long.
+            else:
+                self._runs[node] = self._idle_runs.begin(self.name, node, Sweep, self._vectors)
+        self._asked = {node for node in self._runs if self._host.send_bulk(node, request)}
         if not self._asked:
             self._run(self._forget())
 
@@ -32,6 +40,7 @@ class Sweep(Operation):
             raise ProtocolError(f"unexpected exchange step {step}")
         if step == frames.VECTORS:
             self._answers[sender] = frames.inventories_from_wire(fields)
+            self._idle_runs.keep(self._runs.get(sender), self._answers[sender])
         self._stop_waiting({sender})
 
     def lost(self, node_id: int) -> None:

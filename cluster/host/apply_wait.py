@@ -31,10 +31,12 @@ class ApplyWait:
     """One node's pending applied-index requests. Used only in the listener thread.
 
     `first` is drawn at random for each incarnation of a node: the number before that of its first question, below
-    2**62.
+    2**62. A node that `remembers` does not ask for a position that a peer has confirmed on its present connection.
     """
 
-    def __init__(self, host: ApplyWaitHost, first: int) -> None:
+    def __init__(self, host: ApplyWaitHost, first: int, *, remembers: bool = False) -> None:
+        self._remembers = remembers
+        self._confirmed: dict[int, int] = {}
         self._host = host
         self._count = first
         self._waiting: dict[int, tuple[set[int], int, Callable[[object], None]]] = {}  # nodes asked, position, settle
@@ -44,6 +46,7 @@ class ApplyWait:
         """`settle` is called with None when these other nodes have applied what this one has by now."""
         self._count += 1
         position = self._host.applied()
+        members = [node_id for node_id in members if self._confirmed.get(node_id) != position]
         asked = {node_id for node_id in members if self._ask(node_id, self._count, position)}
         if asked:
             self._waiting[self._count] = (asked, position, settle)
@@ -64,6 +67,8 @@ class ApplyWait:
         if not all(type(field) is int for field in frame[1:]) or len(frame) != (3 if frame[0] == ASK_APPLIED else 2):
             raise ProtocolError("malformed applied-index frame")
         if frame[0] == APPLIED:
+            if self._remembers and frame[1] in self._waiting:
+                self._confirmed[sender] = self._waiting[frame[1]][1]
             self._answered(sender, frame[1])
         elif len(self._asked) >= MANY:
             raise ProtocolError("too many pending applied-index requests")
@@ -89,6 +94,7 @@ class ApplyWait:
     def peer_lost(self, node_id: int) -> None:
         """Forget a disconnected node."""
         self.give_up(node_id)
+        self._confirmed.pop(node_id, None)
         for key in [key for key in self._asked if key[0] == node_id]:
             del self._asked[key]
 

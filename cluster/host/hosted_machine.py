@@ -28,6 +28,7 @@ class HostedMachine(CountedMachine):
         has_little_memory: whether the log must stay short.
         storage_state: tells whether the files of the state are healthy, full or damaged.
         repairs_itself: tells whether the damaged files are being replaced without a snapshot.
+        table_versions: returns a value that changes with the rows or the knowledge of any table, also a node-local one.
         on_storage_error: receives the errors of temporary files, which the node outlasts.
     """
 
@@ -35,6 +36,7 @@ class HostedMachine(CountedMachine):
     storage_state: Callable[[], str] = staticmethod(lambda: HEALTHY)
     repairs_itself: Callable[[], bool] = staticmethod(lambda: False)
     on_storage_error: Callable[[OSError], object] = bool
+    table_versions: Callable[[], object] = staticmethod(lambda: None)
     is_brief: Callable[[bytes], bool] = staticmethod(lambda command: True)
     is_locked: Callable[[], bool] = staticmethod(lambda: False)
     diverged: Callable[[], None] = staticmethod(lambda: None)

@@ -26,6 +26,9 @@ RESOLUTION_S: Final = 0.5
 SITE_REPORT_S: Final = 1.0
 """The least interval between the reports to a site."""
 
+SUCCESS_S: Final = 60.0
+"""A site does not report only to advance its last success by less than this, because its link may be metered."""
+
 MAX_HISTORY: Final = 1000
 
 
@@ -123,7 +126,7 @@ class MemberProgress:
             member = self._members[node_id]
             report = self.own_reports.get(node_id)
             news = [report.to_wire(time())] if report and report != member.reported else []
-            is_due = news or member.sent != (commit, applied)
+            is_due = (news and _is_urgent(report, member.reported)) or member.sent != (commit, applied)
             if is_due and self._send(node_id, [PROGRESS, VERSION, commit, applied, *news]):
                 member.sent, member.reported = (commit, applied), report
         self.known = {one: self._progress(one, head, now, one in present) for one in self._members}
@@ -151,6 +154,12 @@ class MemberProgress:
             if age >= RESOLUTION_S or not is_present:
                 return Progress(version, member.applied, head - member.applied, round(age, 1))
         return Progress(version, member.applied, 0, 0.0)
+
+
+def _is_urgent(report: SiteReport | None, sent: SiteReport | None) -> bool:
+    if report is None or sent is None or report._replace(last_success=sent.last_success) != sent:
+        return True
+    return not 0 <= (report.last_success or 0) - (sent.last_success or 0) < SUCCESS_S
 
 
 def _read_foreign(wire: object) -> dict[int, int]:

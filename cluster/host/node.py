@@ -253,6 +253,10 @@ class ClusterNode:
         self._machine.storage_state, self._machine.repairs_itself = storage_state, repairs_itself
         self._machine.on_storage_error = on_error
 
+    def watch_tables(self, versions: Callable[[], object]) -> None:
+        """Set `HostedMachine.table_versions`."""
+        self._machine.table_versions = versions
+
     @property
     def is_listening(self) -> bool:
         """Whether `listen()` runs."""

@@ -21,7 +21,7 @@ from exdbsql.cluster.core.message_codec import from_wire
 from exdbsql.cluster.core.node_ids import IdRequest
 from exdbsql.cluster.core.phases import HALTED, RECOVERING
 from exdbsql.cluster.exchange.coordinator import ExchangeCoordinator
-from exdbsql.cluster.features import HEALTH_REPORTS, MemberLevels
+from exdbsql.cluster.features import HEALTH_REPORTS, QUIET_SITES, MemberLevels
 from exdbsql.cluster.host.admission import PeerAdmission
 from exdbsql.cluster.host.apply_wait import ApplyWait
 from exdbsql.cluster.host.current_reads import LEASE_MS, clock_s
@@ -194,9 +194,9 @@ class Runtime:
         self.silences: dict[int, float] = {}
         self._why_no_leader = ""
         self.proposals = Proposals(self.replica)
-        self.coordinator = ExchangeCoordinator(self.node_id, secrets.randbits(63), store, self)
+        self.coordinator = ExchangeCoordinator(self.node_id, secrets.randbits(63), store, self, self)
         self._exchange_jobs = ExchangeJobs(self.coordinator, machine)
-        self.apply_wait = ApplyWait(self, secrets.randbits(62))
+        self.apply_wait = ApplyWait(self, secrets.randbits(62), remembers=params.hub_only)
         self.peer_calls = PeerCalls(self.send_control, self.send_bulk)
         bounds = params.window or ClusterWindow()
         self._disk_writer = None if disk is None else DiskWriter(disk, self.replica)
@@ -299,6 +299,7 @@ class Runtime:
             fallback_secret=params.fallback_secret,
             secret_required=params.secret_required,
             hub_only=self.replica.config.hub_only,
+            confined=params.confined,
             folder=self._disk_folder,
         )
         try:
@@ -642,6 +643,7 @@ class Runtime:
         assert self._transport is not None
         self.follow_admissions()
         reports_health = not self.levels.lacking(HEALTH_REPORTS, [node_id])
+        self.replica.core.sites.note_level(node_id, knows_quiet=not self.levels.lacking(QUIET_SITES, [node_id]))
         self.replica.peer_connected(node_id, incarnation, self._transport.is_site(node_id), reports_health)
         self.departure.tell(node_id)
         self.progress.peer_up(node_id)
@@ -761,6 +763,15 @@ class Runtime:
         """Whether an exchange should pause sending."""
         transport = self._transport
         return transport is not None and transport.unsent_bytes(node_id, _lane(transport, operation)) > CONGESTED_BYTES
+
+    def can_watch(self, node_id: int) -> bool:
+        """See `IdleHost`."""
+        sites = self.replica.core.sites.ids
+        return (node_id in sites or self.node_id in sites) and not self.levels.lacking(QUIET_SITES, [node_id])
+
+    def data_version(self) -> object:
+        """See `IdleHost`."""
+        return self.applied(), self._machine.table_versions()
 
     def run_tasks(self) -> None:
         """Run the tasks of the exchange coordinator in the event loop."""

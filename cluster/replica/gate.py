@@ -11,6 +11,7 @@ Each node limits each site, here and in the transport and the leader:
   values. Data that the site has not read: 64 MiB on a connection. Beyond these, the connections close.
 - Snapshots, FENCE and RECOVERY entries: 16 together, then one in 10 s.
 - A snapshot starts again after 5 minutes, plus 1 s for each 4 kB acknowledged. A full backlog drops these sites first.
+- The data that it keeps of interrupted transfers: see cluster/transport/resumption.py.
 - Recorded verdicts: its last 64 on its own exchanges, and 64 on those of others.
 
 After a failed TLS connection, a site waits a random time, which grows up to 32 times `connectInterval`.

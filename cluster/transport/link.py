@@ -141,7 +141,7 @@ class Link(asyncio.Protocol):
         incarnation: the incarnation at the other end.
         channel: "control" or "bulk", "" until the handshake has told.
         last_heard: `time.monotonic()`, which is the event loop's time, in s, at which something last arrived.
-        last_pinged: the time of the last ping.
+        last_pinged: the time of the last ping in either direction.
         last_pong: number of the newest ping that was answered.
         is_near: whether a ping has been answered within `NEAR_S`.
         deciding: the handshake waits for the answer of a third process.
@@ -320,6 +320,7 @@ class Link(asyncio.Protocol):
                 if self._is_deaf:
                     continue
                 if kind == PING and self.was_admitted:
+                    self.last_pinged = self.last_heard
                     self.send([PONG, *frame[1:2]])
                 elif kind == PONG and self.was_admitted:
                     if len(frame) > 1 and type(frame[1]) is int:

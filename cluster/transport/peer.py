@@ -16,6 +16,7 @@ class Peer:
         wanted: the owner wants to be connected to it; else it is only dialled back while it is there itself.
         is_site: it has announced ``hub_only``, so it is not dialled.
         is_one_way: it or this node is a site, which opens all connections.
+        is_quiet: it or this node is a confined site, which may be silent for longer.
         may_be_site: it is dialled rarely until it has connected to this node.
         has_dialled: set when it has connected to this node.
         addr: its address in the member list, or "".
@@ -44,6 +45,7 @@ class Peer:
     wanted: bool = False
     is_site: bool = False
     is_one_way: bool = False
+    is_quiet: bool = False
     may_be_site: bool = False
     has_dialled: asyncio.Event = field(default_factory=asyncio.Event)
     outgoing: dict[str, Link] = field(default_factory=dict)

@@ -37,10 +37,10 @@ HISTORY_BYTES: Final = 256 << 20
 
 TOTAL_BYTES: Final = 1 << 30
 DISK_SHARE: Final = 8
-"""All histories of a node have at most that size, and this fraction of its free disk space. The oldest ones go first.
+"""All histories of a node have at most that size, and this fraction of its free disk space. The oldest ones go first."""
 
-All its indexes cover at most `TOTAL_BYTES` too. They take a tenth of that in memory.
-"""
+TOTAL_CHUNKS: Final = 1_000_000
+"""The same for the entries of all its indexes. Each takes about 130 bytes of memory."""
 
 KEPT_S: Final = 3600.0
 """A history or index is dropped when it has not grown for so long."""
@@ -58,6 +58,10 @@ class _Stream:
         self.id, self.size, self.is_open = stream_id, 0, True
         self.seen = 0, now  # the size at the last review, and since when
 
+    def weight(self) -> int:
+        """What it counts towards the limit for all streams of its kind."""
+        return self.size
+
     def clear(self) -> None:
         self.size, self.is_open = 0, False
 
@@ -69,6 +73,9 @@ class Index(_Stream):
         super().__init__(stream_id, now)
         self._offsets: dict[bytes, int] = {}
         self._offered = 0
+
+    def weight(self) -> int:
+        return len(self._offsets)
 
     def clear(self) -> None:
         super().clear()
@@ -156,7 +163,7 @@ class Assembler:
         match part[1:]:
             case [bytes(new)] if 0 < len(new) <= MAX_BYTES:
                 self._body += new
-                if self._history.writer is self:
+                if self._history.writer is self and self._history.is_open:
                     self._resumption.make_room(len(new))
                     self._history.append(new)
             case [int(offset), int(length)] if length <= MAX_BYTES and (kept := self._history.read(offset, length)):
@@ -224,7 +231,7 @@ class Resumption:
                     stream.seen = stream.size, now
                 elif now > stream.seen[1] + KEPT_S:
                     _drop(streams, channel)
-        _shrink(self._indexes, TOTAL_BYTES)
+        _shrink(self._indexes, TOTAL_CHUNKS)
 
     def close(self) -> None:
         """Free the files."""
@@ -237,10 +244,10 @@ def _drop(streams: dict[Hashable, History] | dict[Hashable, Index], channel: Has
 
 
 def _shrink(streams: dict[Hashable, History] | dict[Hashable, Index], limit: int) -> int:
-    """Drop the oldest streams until the rest have at most `limit` bytes, and return their size."""
-    total = sum(one.size for one in streams.values())
+    """Drop the oldest streams until the rest weigh at most `limit`, and return their weight."""
+    total = sum(one.weight() for one in streams.values())
     for channel, stream in list(streams.items()):
-        if total > limit and (stream.size or limit < 0):
-            total -= stream.size
+        if total > limit and (stream.weight() or limit < 0):
+            total -= stream.weight()
             _drop(streams, channel)
     return total

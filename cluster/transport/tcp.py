@@ -175,6 +175,7 @@ class TcpTransport:
         fallback_secret: str | None = None,
         secret_required: bool = True,
         hub_only: bool = False,
+        confined: bool = False,
         folder: Path | None = None,
     ) -> None:
         """`strand`: runs all calls of `owner` and `acceptor` that change their state.
@@ -187,7 +188,7 @@ class TcpTransport:
         self._listen = listen or addr
         self._configured = configured
         self._secret = secret
-        self._hub_only = hub_only
+        self._hub_only, self._confined = hub_only, confined
         self._detector = FailureDetector(parameters)
         self._resumption = Resumption(folder)
         self._requires_secret = secret is not None and secret_required
@@ -775,6 +776,7 @@ class TcpTransport:
         peer.incarnation = hello.incarnation
         peer.cluster_id = hello.cluster_id if hello.running and not self._acceptor.own_hello(CONTROL).cluster_id else 0
         peer.is_site, peer.is_one_way = hello.hub_only, hello.hub_only or self._hub_only
+        peer.is_quiet = self._confined or link.site is not None
         if peer.is_site and link.channel in peer.incoming:  # the site has given up its earlier connections
             peer.drop_links()
             self._mark_down(peer)

@@ -117,7 +117,7 @@ class FrameReader:
                 self._needed = stop - start
                 break
             frame = self._decode(data[start + 4 : stop], bool(word & _COMPRESSED))
-            if frame[0] != PART:
+            if frame[0] != PART or self.assemble is None:
                 frames.append(frame)
             elif (body := self._take_part(frame)) is not None:
                 frames.append(self._decode(body, False))
@@ -132,8 +132,7 @@ class FrameReader:
         return len(self._buffer)
 
     def _take_part(self, part: Frame) -> bytes | None:
-        if self.assemble is None:
-            raise ProtocolError("this connection accepts no frames in parts")
+        assert self.assemble is not None
         return self.assemble(part, self.limit)
 
     def _decode(self, body: bytes, compressed: bool) -> Frame:

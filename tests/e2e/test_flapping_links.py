@@ -8,9 +8,9 @@ from contextlib import contextmanager
 from itertools import count
 
 import pytest
+from flapping_link import relay
 
 import exdbsql
-from flapping_link import relay
 from local_cluster import EXDBSQL, DeployedCluster
 from loopback import free_ports
 
@@ -18,7 +18,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 
 HUB, SITE, LIMIT = 0, 1, 600_000
 NOISE = "(SELECT string_agg(md5(random()::text || g || h), '') FROM generate_series(1, {}) h)"
-SCHEDULES = '[[scatter]]\ntables = ["photo"]\nnodes = [0]\ninterval = "1s"\n'
+SCHEDULES = "".join(f'[[{kind}]]\ntables = ["photo"]\nnodes = [0]\ninterval = "1s"\n' for kind in ("scatter", "gather"))
 
 
 class Chain(DeployedCluster):

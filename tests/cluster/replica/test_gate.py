@@ -40,7 +40,7 @@ FRAMES = table(
         BOTH: "CONSENSUS EXCHANGE PROGRESS ASK_APPLIED APPLIED",
         # The transport handles the second line itself: pings at any time, and the rest only in a handshake.
         NEITHER: """STOP GIL_CONTENTION REACH LOCKS PEER_CALL PEER_REPLY
-            PING PONG HELLO WELCOME REFUSED AUTH DISCOVER MEMBERS""",
+            PING PONG PART HELLO WELCOME REFUSED AUTH DISCOVER MEMBERS""",
     }
 )
 ENTRIES = table({True: "verdict read_mark fence", False: "noop command config recovery meeting revoke"})

@@ -27,6 +27,7 @@ from exdbsim.engine_machine import EngineMachine
 from exdbsim.evictions import CascadeWorld, EvictionWorld
 from exdbsim.exchange_world import ExchangeWorld
 from exdbsim.explorer import Wanderings
+from exdbsim.flapping import Flapping
 from exdbsim.histories import Histories, PlacedHistories
 from exdbsim.interrupted_exchanges import InterruptedExchanges
 from exdbsim.lock_world import LockWorld
@@ -123,6 +124,7 @@ KINDS: dict[str, Callable[[int, bool], Life]] = {
     "column-chain": lambda seed, trace: ColumnChain(seed),
     "evictions": lambda seed, trace: EvictionWorld(seed),
     "cascades": lambda seed, trace: CascadeWorld(seed),
+    "flapping": lambda seed, trace: Flapping(seed),
     "chain": lambda seed, trace: Chain(seed),
     "chain-deletes": lambda seed, trace: ChainDeletes(seed),
     "aborts": lambda seed, trace: SiteAborts(seed),

@@ -1,0 +1,67 @@
+"""Transfers resume over links that are reset, and idle sites send little."""
+
+import pytest
+
+from exdbsim.checks import Violation
+from exdbsim.confined_star import ConfinedStar
+from exdbsim.flapping import Flapping, FlappingNetwork
+from exdbsim.runs import counts_of, run_seed
+from exdbsql.cluster.exchange.idle_runs import IdleRuns
+from exdbsql.cluster.transport import resumption
+from exdbsql.cluster.transport.resumption import Assembler, Index
+from exdbsql.engine.distributed import shipments
+
+
+@pytest.mark.parametrize(
+    "seeds",
+    [range(1), pytest.param(range(1, 3), marks=pytest.mark.slow), pytest.param(range(3, 40), marks=pytest.mark.soak)],
+)
+def test_transfers_resume(seeds):
+    counts = counts_of("flapping", seeds)
+    assert counts["resets"] and counts["idle"]
+
+
+def appends_late(self, part, limit, add=Assembler.add):
+    self._history.writer = self
+    return add(self, part, limit)
+
+
+def keeps_lost_chunks(self, size):
+    self.size = self._offered = size
+
+
+def ignores_vectors(self, node_id, request, vectors, result=IdleRuns.result):
+    run, _ = self._idle.get(node_id, {}).get(request, (None, None))
+    return run and result(self, node_id, request, run.vectors)
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize(
+    ("bug", "says"),
+    [
+        ((Index, "split", lambda self, data, level: data), "progress"),
+        ((Index, "rewind", keeps_lost_chunks), "refuses"),
+        ((Assembler, "add", appends_late), "refuses"),
+        ((resumption, "crc32", lambda body: 0), "has changed"),
+        ((shipments, "_piece_end", lambda counters, size: size), "progress"),
+        ((IdleRuns, "result", ignores_vectors), "idle"),
+        ((IdleRuns, "peer_lost", lambda self, node_id: None), "idle"),
+        ((FlappingNetwork, "data_version", lambda self, node: self.definitions), "idle"),
+    ],
+)
+def test_a_broken_rule_is_found(monkeypatch, bug, says):
+    monkeypatch.setattr(*bug)
+    with pytest.raises(Violation, match=says):
+        [Flapping(seed).run() for seed in range(12)]
+
+
+class QuietStar(ConfinedStar):
+    def equip(self, node):
+        super().equip(node)
+        for peer in self.nodes:
+            node.replica.core.sites.note_level(peer.id, knows_quiet=True)
+
+
+@pytest.mark.parametrize("seeds", [range(2), pytest.param(range(2, 60), marks=pytest.mark.soak)])
+def test_confined_sites_converge_with_rare_heartbeats(seeds):
+    assert all(run_seed(seed, kind=QuietStar).counts["invented"] for seed in seeds)
