@@ -176,7 +176,7 @@ def daily_traffic(hubs: list[int], interval_s: float) -> Iterator[str]:
                     hub.execute(f"INSERT INTO {table} VALUES (1, 'site_{voters}'), (2, 'another')")
                     hub.execute(f"GRANT ALL ON {table} TO sites")
             with chain.connect(voters) as site:
-                chain.wait_for(voters, lambda: bool(site.execute(f"TABLE {SCHEDULED_TABLES[-1]}").fetchall()))  # noqa: B023
+                chain.wait_for(voters, lambda: bool(site.execute(f"TABLE {SCHEDULED_TABLES[-1]}").fetchall()))
             time.sleep(4 * interval_s)
             before = wire_bytes(chain.processes[voters].pid)
             time.sleep(12 * interval_s)

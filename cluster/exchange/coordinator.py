@@ -198,8 +198,8 @@ class ExchangeCoordinator:
             self._orphans.add(operation.name)
         elif isinstance(result, ExchangeReport) and result.travelled:
             self.peers.partners.update(operation.nodes)
-        elif isinstance(result, ExchangeReport) and operation.run is not None and operation.was_idle():
-            self._idle_runs.keep(operation.run, True)
+        elif isinstance(result, ExchangeReport) and operation.run is not None:
+            self._idle_runs.keep(operation.run, operation.idle_result())
         operation.asker(result)
 
     def cancel(self, done: Done, reason: Error) -> None:

@@ -47,14 +47,12 @@ class Gather(Operation):
         found = self._store.progress(self.name) or Progress(Phase.APPLYING if self._committed else Phase.MERGING)
         return found._replace(total=found.total or sum(reader.count for _, reader in self._shipped))
 
-    def was_idle(self) -> bool:
+    def idle_result(self) -> object:
         """A confined site gets no bookmark, or a new one each time, if the passing of time can change its rows."""
         ((source, reader),) = self._shipped
-        for table, theirs in reader.vectors.items() if self._store.is_confined(self.node_id) else ():
-            bookmark = theirs.bookmarks.get(source)
-            if bookmark is None or bookmark != Knowledge.of(self._vectors[table]).bookmarks.get(source):
-                return False
-        return not reader.count
+        vectors = reader.vectors.values() if self._store.is_confined(self.node_id) else ()
+        bookmarks = [one.bookmarks.get(source) for one in vectors]
+        return None if reader.count or None in bookmarks else (True, bookmarks)
 
     def received(self, sender: int, step: int, fields: Sequence[Any]) -> None:
         if not self._left or sender != self._left[0]:

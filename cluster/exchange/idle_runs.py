@@ -1,8 +1,8 @@
 """Spares a site's link the periodic operations that would have the same result as the last time.
 
 1. On such a link, WATCH precedes an operation. The peer notes the version of its data, and sends CHANGED once that differs.
-2. An operation is *idle* if it has shipped nothing, and its peer has neither sent CHANGED nor lost its connection since
-   it began. With the same request and the same vectors of its origin, it would have the same result again.
+2. An operation is *idle* if it has shipped nothing and had the same result as its last run, and if its peer has neither
+   sent CHANGED nor lost its connection since it began. With the same vectors of its origin, it would repeat that result.
 3. A schedule skips an idle exchange, and a sweep reuses an idle answer. A statement always asks, because a CHANGED may
    be on its way.
 """
@@ -15,8 +15,11 @@ from exdbsql.cluster.exchange import frames
 from exdbsql.cluster.exchange.replies import ReplyHost
 from exdbsql.cluster.state_machine import Vector
 
-IDLE_TICKS: Final = 9000
-"""An idle operation is repeated after 15 minutes nevertheless. That reveals faults of the peer that change no data."""
+IDLE_TICKS: Final = 36_000
+"""An idle operation is repeated after an hour nevertheless. That reveals faults of the peer that change no data."""
+
+MAX_REQUESTS: Final = 100
+"""The requests that are remembered for each peer. A filter that reads the time makes a new one for each run."""
 
 
 class IdleHost(Protocol):
@@ -30,13 +33,14 @@ class IdleHost(Protocol):
 
 
 class Run(NamedTuple):
-    """An operation with one peer, as it began. `notices` counts those of the peer."""
+    """An operation with one peer, as it began. `notices` counts those of the peer. `earlier` is the last result."""
 
     node_id: int
     request: Hashable
     vectors: Mapping[str, Vector]
     notices: int
     tick: int
+    earlier: object
 
 
 class IdleRuns:
@@ -46,7 +50,7 @@ class IdleRuns:
         self._sender, self._host = sender, host
         self._ticks = 0
         self._notices = Counter[int]()
-        self._idle: dict[int, dict[Hashable, tuple[Run, object]]] = {}
+        self._last_runs: dict[int, dict[Hashable, tuple[Run, object]]] = {}
         self._watchers: set[int] = set()
         self._watched_version: object = None
 
@@ -56,26 +60,24 @@ class IdleRuns:
         """Call this before an operation's first frame. Return None if the operation cannot become idle."""
         if self._host is None or not self._host.can_watch(node_id):
             return None
-        self._idle[node_id] = {
-            other: kept
-            for other, kept in self._idle.get(node_id, {}).items()
-            if other != request and self._lasts(kept[0])
-        }
+        runs = self._last_runs.setdefault(node_id, {})
+        _, earlier = runs.pop(request, (None, None))
+        if len(runs) >= MAX_REQUESTS:
+            del runs[next(iter(runs))]
         self._sender.send_bulk(node_id, frames.frame(frames.WATCH, name))
-        return Run(node_id, request, vectors, self._notices[node_id], self._ticks)
+        return Run(node_id, request, vectors, self._notices[node_id], self._ticks, earlier)
 
     def keep(self, run: Run | None, result: object) -> None:
         """Record the result of an operation that has shipped nothing."""
         if run is not None:
-            self._idle[run.node_id][run.request] = run, result
+            self._last_runs[run.node_id][run.request] = run, result
 
     def result(self, node_id: int, request: Hashable, vectors: Mapping[str, Vector]) -> Any:
         """The result of an idle operation, or None. Any thread may call."""
-        run, result = self._idle.get(node_id, {}).get(request, (None, None))
-        return result if run is not None and self._lasts(run) and run.vectors == vectors else None
-
-    def _lasts(self, run: Run) -> bool:
-        return run.notices == self._notices[run.node_id] and self._ticks < run.tick + IDLE_TICKS
+        run, result = self._last_runs.get(node_id, {}).get(request, (None, None))
+        if run is None or run.notices != self._notices[node_id] or self._ticks >= run.tick + IDLE_TICKS:
+            return None
+        return result if (run.earlier, run.vectors) == (result, vectors) else None
 
     def changed(self, node_id: int) -> None:
         """Handle a CHANGED frame."""

@@ -96,9 +96,9 @@ class Operation(ABC):
         """How far the operation is. Any thread may call."""
         return Progress(Phase.TRANSFERRING)
 
-    def was_idle(self) -> bool:
-        """After a success, whether nothing was shipped, and a repetition needs a change of data to differ."""
-        return False
+    def idle_result(self) -> object:
+        """After a success with one peer, the result for idle_runs.py, or None if a repetition may ship rows."""
+        return None
 
     @contextmanager
     def guard(self) -> Iterator[None]:

@@ -63,9 +63,9 @@ class Scatter(Operation):
         """The progress of the slowest target."""
         return min((self._progress[target] for target in list(self._targets)), default=super().progress())
 
-    def was_idle(self) -> bool:
+    def idle_result(self) -> object:
         """The rows for a confined site also depend on its policies."""
-        return not (self._progress or self._store.is_confined(self.nodes[0]))
+        return None if self._progress or self._store.is_confined(self.nodes[0]) else True
 
     def _ship(self, target: int, known: Mapping[str, Vector]) -> None:
         """Begin to send. A large shipment waits for all vectors, so that targets which lack the same can share it."""

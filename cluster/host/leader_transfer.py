@@ -8,6 +8,7 @@ prevent flapping, the leader must be delayed for :data:`WINDOWS` consecutive win
 delayed, and a node transfers at most once in :data:`REST_S`. A large commit or a migration delays the nodes in turn, so
 it causes no transfer. A node that is busy with one could also miss the time to reclaim its advisory locks.
 A served node only reports. It has no application threads, so its delay comes from a checkpoint or a busy machine.
+A site never leads, so it neither sends nor gets reports.
 
 **Reachability.** If the link between the leader and one of two followers fails, that follower has a quorum of
 connections but can neither commit nor win an election. With the third node as leader, all can commit.
@@ -151,7 +152,7 @@ class ContentionTransfer:
         submitted, self._submitted = self._submitted, runtime.ready_loop.submitted
         if submitted != self._submitted or not runtime.proposals.is_idle or not self.contention.sample():
             return
-        for node_id in runtime.connected():
+        for node_id in () if runtime.params.hub_only else set(runtime.connected()) - runtime.status.sites:
             runtime.send_control(node_id, [GIL_CONTENTION, self.contention.percent])
         status, is_served = runtime.status, runtime.ready_loop.strand.fibers is not None
         if not is_served and self.contention.percent >= LATE:

@@ -768,8 +768,8 @@ class TcpTransport:
         if link.site is not None:
             link.reader.limit = SITE_FRAME_LIMIT if hello.channel == SITE_CHANNELS[1] else SITE_MESSAGE_LIMIT
         if hello.channel != CONTROL:
-            channel = hello.node_id, hello.channel, link.dialled
-            link.index = self._resumption.index(channel, hello.incarnation, hello.offer, self._loop.time())
+            way = hello.node_id, hello.channel, link.dialled
+            link.index = self._resumption.index(way, hello.incarnation, hello.offer, self._loop.time())
         elif self._direct_polling is not None:
             link.poll_directly(self._direct_polling)
         peer = self._peer(hello.node_id)

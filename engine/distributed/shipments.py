@@ -191,12 +191,12 @@ def _columns(blocks: Iterator[tuple[int, Block]]) -> Iterator[tuple[list[Key], l
 
 
 def _piece_end(counters: list[int], size: int) -> int:
-    """End a piece at the counter with the least hash in its last quarter.
+    """End a piece in its last quarter, at a counter that is a multiple of `size` or else has the least hash.
 
     A repeated shipment thus has the same pieces, even if earlier rows have left it. That lets its transfer resume.
     """
     first = size - size // 4
-    hashes = [counter * counter * _HASH_FACTOR & _HASH_MASK for counter in counters[first - 1 : size]]
+    hashes = [at % size and at * at * _HASH_FACTOR & _HASH_MASK for at in counters[first - 1 : size]]
     return first + hashes.index(min(hashes))
 
 

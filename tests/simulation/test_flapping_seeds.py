@@ -31,7 +31,7 @@ def keeps_lost_chunks(self, size):
 
 
 def ignores_vectors(self, node_id, request, vectors, result=IdleRuns.result):
-    run, _ = self._idle.get(node_id, {}).get(request, (None, None))
+    run, _ = self._last_runs.get(node_id, {}).get(request, (None, None))
     return run and result(self, node_id, request, run.vectors)
 
 

@@ -17,7 +17,7 @@ from exdbsql.replication.table_versions import table_versions
 @pytest.fixture
 def net():
     table = "CREATE DISTRIBUTED TABLE t (id int PRIMARY KEY, due timestamptz)"
-    with closing(ConfinedNetwork(table, "GRANT ALL ON t TO sites")) as net:
+    with closing(ConfinedNetwork(table, table.replace(" t ", " empty "), "GRANT ALL ON t, empty TO sites")) as net:
         for host in net.hosts.values():
             host.coordinator._idle_runs._host = SimpleNamespace(
                 can_watch=lambda peer: True, data_version=lambda host=host: table_versions(host.engine)
@@ -38,7 +38,7 @@ def idle_commands(net, **options):
 
 
 def exchange(net):
-    for _ in range(2):
+    for _ in range(3):
         net.scatter(1, 0)
         net.gather(1, 0)
         pass_time(net)
@@ -84,7 +84,7 @@ def test_a_sweep_asks_a_site_again_only_after_a_change(net):
 
     exchange(net)
     net.run(0, "DELETE FROM t WHERE id = 1")
-    assert [questions(), questions(), net.hosts[0].engine.exchange.tombstones("t")] == [1, 0, 1]
+    assert [questions(), questions(), questions(), net.hosts[0].engine.exchange.tombstones("t")] == [1, 1, 0, 1]
     net.gather(1, 0)
     assert [questions(), net.hosts[0].engine.exchange.tombstones("t")] == [1, 0]
 
