@@ -185,10 +185,10 @@ class ExchangeCoordinator:
     def _name_of(self, number: int, tables: Sequence[str]) -> str:
         """A confined site can abort any operation whose name it knows, so it must not be able to guess one.
 
-        The part before the dot selects the connection, and is the same for each attempt.
+        The part after the dot selects the connection, and is the same for each attempt.
         """
         secret = blake2b(b"%d %d" % (self._secret, number), digest_size=12).hexdigest()
-        return f"{self.node_id}-{crc32(repr(tables).encode()) % 256:02x}.{secret}"
+        return f"{self.node_id}-{secret}.{crc32(repr(tables).encode()) % 256:02x}"
 
     def _ended(self, operation: Operation, result: ExchangeReport | Exception) -> None:
         """An own operation has its result."""

@@ -812,7 +812,7 @@ def _may_found_by_mistake(params: ClusterParams) -> bool:
 
 def _lane(transport: TcpTransport, operation: str) -> int:
     """The attempts of an exchange share a connection, so that each can resume the last."""
-    return 1 + crc32(operation.partition(".")[0].encode()) % max(1, transport.pool - 1)
+    return 1 + crc32(operation.rpartition(".")[2].encode()) % max(1, transport.pool - 1)
 
 
 def _refused(reason: str, text: str) -> ClusterError:

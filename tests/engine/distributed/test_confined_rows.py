@@ -352,10 +352,11 @@ def test_a_site_confirms_no_eviction(chain):
 
 
 STEPS = {
-    **dict.fromkeys(["ASK_VECTORS", "CONFIRM", "WANT", "CANCEL"], "own"),
+    **dict.fromkeys(["ASK_VECTORS", "CONFIRM", "WANT", "CANCEL", "WATCH"], "own"),
     **dict.fromkeys(["VECTORS", "PREPARED", "FAILED", "FINISHED", "LOST", "PROGRESS"], "asked"),
     **dict.fromkeys(["SHIPMENT", "SHIPPED", "KEYS"], "own asked"),
     "ASK_KEYS": "",
+    "CHANGED": "own asked foreign",
 }
 
 

@@ -59,7 +59,7 @@ class Connections:
         world = self._world
         if node.id not in world.coordinators or to not in world.coordinators or (node.id, to) not in world.linked:
             return False
-        way = node.id, to, crc32(str(frame[2]).encode()) % LANES
+        way = node.id, to, crc32(str(frame[2]).partition(".")[0].encode()) % LANES
         link = self._links.setdefault(way, Link(way))
         if world.faults and world.rng.random() < self._loss:
             self._lose(link)

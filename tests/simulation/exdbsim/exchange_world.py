@@ -266,7 +266,8 @@ class ExchangeWorld(World):
         some = only
         if self.faults and only is None:
             some = self.rng.sample(others, self.rng.randrange(1, len(others) + 1))
-        name, cluster = coordinator._name_of(coordinator._count + 1), node.replica.core.cluster
+        name = coordinator._name_of(coordinator._count + 1, list(coordinator._store.distributed_tables()))
+        cluster = node.replica.core.cluster
 
         def ended(result: ExchangeReport | Exception) -> None:
             self.say(f"{node.id} · {name} {kind} ended: {result!r}")

@@ -148,6 +148,11 @@ class Flapping(Scenario):
         self.net.reset(node or CONFINED)
         self.exchange(node, "gather")
 
+    def write_after_idling(self, node):
+        self.exchange(node, "scatter")
+        self.insert(node or CONFINED, 1)
+        self.exchange(node, "scatter")
+
     def attempt(self, site, kind):
         """Return the report, or None after a failure."""
         self.trace.append(f"{site} {kind}")
@@ -202,7 +207,7 @@ class Flapping(Scenario):
     @patch.object(pieces, "PIECE_ROWS", 32)
     def run(self):
         actions = {self.insert: 8, self.insert_wide: 1, self.hide: 2, self.switch_shop: 3, self.alter: 1}
-        actions |= {self.exchange: 15, self.lose_notice: 2}
+        actions |= {self.exchange: 12, self.lose_notice: 2, self.write_after_idling: 2}
         with closing(self._open()):
             for action in self.rng.choices(list(actions), list(actions.values()), k=25):
                 self.now += 1
