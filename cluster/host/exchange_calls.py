@@ -59,6 +59,7 @@ class ExchangeCalls:
         keep: str | None = None,
         wait: Wait | None = None,
         filters: Mapping[str, str] | None = None,
+        may_skip: bool = False,
     ) -> ExchangeReport:
         """Ship the changes that the receivers lack, all or nothing.
 
@@ -69,6 +70,7 @@ class ExchangeCalls:
             keep: "source" or "target": whose row stays where both sides changed it; None: refuse.
             wait: cancels this call, from another thread.
             filters: the stored text of a row filter, by table.
+            may_skip: send nothing if the exchange is known to be idle (cluster/exchange/idle_runs.py).
 
         Raises:
             ConflictError, IntegrityError: a row cannot be taken; names table, key and node.
@@ -77,6 +79,8 @@ class ExchangeCalls:
         """
         if keep not in (None, "source", "target"):
             raise wrong("keep", f"{keep!r} is not a valid side", '"source" or "target"')
+        if may_skip and self._listener.runtime.coordinator.is_idle(command, tables, nodes, keep, filters):
+            return ExchangeReport()
 
         def start(coordinator: ExchangeCoordinator, request: Request) -> None:
             begin = coordinator.scatter if command == "scatter" else coordinator.gather

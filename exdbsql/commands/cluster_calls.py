@@ -55,13 +55,13 @@ class SessionWait(Wait):
 class NodeCalls:
     """The :class:`~exdbsql.common.interface.ClusterCalls` of one session."""
 
-    __slots__ = ("_database", "_is_statement", "_session", "_waiting")
+    __slots__ = ("_database", "_is_statement", "_session", "_waiting", "is_scheduled")
 
     def __init__(self, database: CommandDatabase, session: CommandSession) -> None:
         self._database = database
         self._session = session
         self._waiting: set[Wait] = set()  # tasks of one loop may have several calls of a connection under way
-        self._is_statement = False
+        self._is_statement = self.is_scheduled = False
 
     def for_statement(self) -> NodeCalls:
         """Return a copy whose waits also end when the running SQL statement times out.
@@ -279,7 +279,9 @@ class NodeCalls:
             if filters := chosen.filters():
                 self._prepare_partial_replica("a row filter")
             keep = _kept_side(on_conflict)
-            report = self.node.exchange.ship(call, chosen.names, nodes, keep=keep, wait=wait, filters=filters)
+            report = self.node.exchange.ship(
+                call, chosen.names, nodes, keep=keep, wait=wait, filters=filters, may_skip=self.is_scheduled
+            )
         for (table, node), count in report.replaced.items():
             self._session.notice(f"WARNING: {replaced_warning(table, node, count)}")
             if node != self.node.node_id:  # the receiver has logged it

@@ -309,6 +309,7 @@ class ExchangeSchedule(NodeSchedule):
 
     def _call(self, session: Session, tables: list[str] | None, where: Where, nodes: Nodes) -> int:
         calls = session.cluster
+        calls.is_scheduled = True
         if self._command == "evict":
             return sum(calls.evict(tables or (), nodes, where, self._cascade).evicted.values())
         call = calls.scatter if self._command == "scatter" else calls.gather

@@ -4,6 +4,7 @@ import os
 import re
 import subprocess
 import threading
+import time
 from contextlib import contextmanager
 from itertools import count
 
@@ -93,6 +94,18 @@ def chain(request, tmp_path_factory):
             )
         chain.is_confined, chain.link.limit = request.param == "confined", LIMIT
         yield chain
+
+
+def test_idle_schedules_send_nothing_until_a_row_changes(chain):
+    def is_quiet():
+        before = chain.link.carried
+        time.sleep(2.5)
+        return chain.link.carried - before < 400  # One run of both schedules takes more.
+
+    for writer, reader, key in ((HUB, SITE, -1_000_001), (SITE, HUB, -1_000_002)):
+        chain.wait_for(SITE, is_quiet, 300)
+        chain.run(writer, f"INSERT INTO photo VALUES ({key}, 'site_1', '')")
+        chain.until(reader, f"SELECT id FROM photo WHERE id = {key}", [(key,)])
 
 
 def test_a_schedule_ships_a_backlog_while_both_sides_write(chain):
