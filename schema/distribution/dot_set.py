@@ -1,8 +1,9 @@
 """Sets of dots, as ranges of counters. A dot is (origin, counter), and names one change of a DISTRIBUTED row."""
 
-from bisect import bisect_left
-from collections.abc import Callable, Collection, Iterable, Mapping
+from bisect import bisect_left, bisect_right
+from collections.abc import Callable, Collection, Container, Iterable, Mapping
 from dataclasses import field
+from itertools import pairwise
 from operator import and_, gt, or_
 from typing import Final, TypeAlias
 
@@ -37,6 +38,11 @@ class DotSet:
             edges.setdefault(origin, set()).symmetric_difference_update((counter - 1, counter))
         return DotSet({origin: tuple(sorted(found)) for origin, found in edges.items()})
 
+    @staticmethod
+    def edges_of(counters: Collection[int]) -> set[int]:
+        """Return the edges of the ranges of some counters."""
+        return {counter - 1 for counter in counters}.symmetric_difference(counters)
+
     def __bool__(self) -> bool:
         return bool(self.edges)
 
@@ -65,10 +71,16 @@ class DotSet:
         if not dots:
             return True
         (origin, low), (last_origin, high) = min(dots)[:2], max(dots)[:2]
+        return (origin == last_origin and self.includes_range(origin, low, high)) or all(map(self.__contains__, dots))
+
+    def includes_range(self, origin: int, first: int, last: int) -> bool:
+        """Whether the set has all counters from `first` to `last`."""
         edges = self.edges.get(origin, ())
-        if origin == last_origin and bisect_left(edges, low) == bisect_left(edges, high):
-            return (origin, low) in self
-        return all(map(self.__contains__, dots))
+        return bisect_left(edges, first) == bisect_left(edges, last) and (origin, first) in self
+
+    def of_origins(self, origins: Container[int]) -> "DotSet":
+        """Return the dots of some origins."""
+        return DotSet({origin: edges for origin, edges in self.edges.items() if origin in origins})
 
     def limited(self, count: int) -> "DotSet":
         """Return a subset with at most `count` ranges for each origin: the first one and the last ones."""
@@ -101,9 +113,20 @@ def _differing(left: Mapping[int, object], right: Mapping[int, object]) -> list[
 def _combined(left: Edges, right: Edges, includes: Callable[[bool, bool], bool]) -> Edges:
     if not left or not right:
         return (left or right) if includes(bool(left), bool(right)) else ()
+    is_left_short = len(left) <= len(right)
+    short, long = (left, right) if is_left_short else (right, left)
     result: list[int] = []
-    for edge in sorted({*left, *right}):
-        is_inside = includes(bisect_left(left, edge + 1) % 2 == 1, bisect_left(right, edge + 1) % 2 == 1)
-        if is_inside != (len(result) % 2 == 1):
-            result.append(edge)
+    # Between two edges of the short side, the result is constant or has the edges of the long side.
+    for number, (low, high) in enumerate(pairwise((min(left[0], right[0]), *short, max(left[-1], right[-1]) + 1))):
+        if low < high:
+            is_inside, start = number % 2 == 1, bisect_right(long, low)
+            outside, inside = (
+                (includes(is_inside, False), includes(is_inside, True))
+                if is_left_short
+                else (includes(False, is_inside), includes(True, is_inside))
+            )
+            if (inside if start % 2 else outside) != len(result) % 2:
+                result.append(low)
+            if inside != outside:
+                result += long[start : bisect_left(long, high, start)]
     return tuple(result)
