@@ -39,6 +39,7 @@ class SystemRelation:
         live: like `rows`, but the function also takes the transaction, and runs at each execution.
         of_large_objects: like `live`, for the rows that large objects add to `rows`.
         session: the method that returns the rows at each execution, as a path from the session's `SettingFunctions`.
+        is_streamed: whether a scan computes the rows of `session` one by one, because they can be many.
         empty: why no object of this kind can exist.
         lists: whether `rows` is applied to the user's objects, to the system relations, or to both.
         keys: the columns that allow a lookup, the most selective first (:mod:`exdbsql.engine.query.catalog.readers`).
@@ -55,6 +56,7 @@ class SystemRelation:
     live: str = ""
     of_large_objects: str = ""
     session: str = ""
+    is_streamed: bool = False
     empty: str = ""
     lists: Literal["user", "system", "all"] = "user"
     keys: str = ""

@@ -6,7 +6,7 @@ source. After any DDL, a plan gets new readers and a new source of the user's ob
 """
 
 import re
-from collections.abc import Callable, Container
+from collections.abc import Callable, Container, Iterable
 from functools import cache
 from typing import Any, Final, NamedTuple
 
@@ -138,9 +138,10 @@ class CatalogReader:
         relation, source = self._relation, self._source if oid is None else self._source.about(oid)
         return [(*row, relation.oid) for row in row_function(relation.of_large_objects)(source, transaction)]
 
-    def of_session(self, settings: Any) -> _Rows:
+    def of_session(self, settings: Any) -> Iterable[tuple[Any, ...]]:
         """All rows of a relation that the session computes."""
-        return [(*row, self._relation.oid) for row in session_rows(self._relation, settings)]
+        rows = ((*row, self._relation.oid) for row in session_rows(self._relation, settings))
+        return yielding(rows) if self._relation.is_streamed else list(rows)
 
     def among(self, transaction: Any, column: int, *values: Any) -> _Rows:
         """The rows that have one of the values in a key column."""

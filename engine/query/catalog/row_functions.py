@@ -34,12 +34,12 @@ def live_rows(relation: SystemRelation, source: CatalogSource, transaction: Any)
     return _completed(relation, row_function(relation.live)(source, transaction))
 
 
-def session_rows(relation: SystemRelation, settings: Any, *arguments: object) -> Tuples:
+def session_rows(relation: SystemRelation, settings: Any, *arguments: object) -> Iterator[tuple[Any, ...]]:
     """The rows of a relation that has `session`. The method's values are converted to the types of the columns."""
     if settings is None or settings.activity is None:
         raise NotSupportedError("session information is not available in this context")
     rows = attrgetter(relation.session)(settings)(*arguments)
-    return [tuple(one.type.coerce(row.get(one.name)) for one in relation.attributes) for row in rows]
+    return (tuple(one.type.coerce(row.get(one.name)) for one in relation.attributes) for row in rows)
 
 
 def named_rows(name: str, source: CatalogSource) -> Iterator[dict[str, Any]]:

@@ -21,7 +21,7 @@ def _function(name: str, *args: SqlType) -> Function:
     def rows(transaction: Any, *values: object) -> Tuples:
         settings = transaction and transaction.given_values.settings
         if view.session:
-            return session_rows(view, settings, *values)
+            return list(session_rows(view, settings, *values))
         names = settings.activity.names if settings and settings.activity else Names(Dictionary())
         return [row[:-1] for row in CatalogReader(BoundSource(names), view)(transaction)]
 

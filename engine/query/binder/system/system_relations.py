@@ -1,6 +1,6 @@
 """Binds system relations and sequences in FROM."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Final
 
 from exdbsql.engine.query.catalog.readers import CatalogReader
@@ -28,7 +28,7 @@ from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BIGINT, OID
 from exdbsql.schema.versioning.overrides import overridable
 
-_Reader = Callable[[Any], list[tuple[Any, ...]]]
+_Reader = Callable[[Any], Iterable[tuple[Any, ...]]]
 _OF_DEFINITIONS: Final = "system_rows(txn)"
 
 
