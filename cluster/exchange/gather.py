@@ -173,7 +173,7 @@ class Gather(Operation):
         if self._prepared:
             self._prepared = False
             self._tasks.start(self._store.finish(self.name, False))
-        elif self._left and self._announced:
+        elif self._left and (self._announced or self._store.is_confined(self.node_id)):  # A voter may await its keys.
             self._host.send_bulk(self._left[0], frames.frame(frames.CANCEL, self.name))
 
 

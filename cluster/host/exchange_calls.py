@@ -111,7 +111,7 @@ class ExchangeCalls:
         check: Callable[[], None],
         wait: Wait,
     ) -> ExchangeReport:
-        """Retry or discard the quarantined changes that meet their table's condition. `check` is that of `evict`."""
+        """Retry, accept or discard the entries that meet their table's condition. `check` is that of `evict`."""
 
         def start(coordinator: ExchangeCoordinator, request: Request) -> None:
             coordinator.resolve_quarantined(conditions, senders, request.settle, keep)

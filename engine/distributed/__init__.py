@@ -20,7 +20,8 @@ The rules:
    "newest_column", each other column takes its latest value (:mod:`.column_merge`).
 5. The merged rows must satisfy the receiver's constraints (:mod:`.exchange_checks`).
 6. A change that breaks rule 5 fails the exchange, or is set aside (:mod:`.rejections`, :mod:`.quarantine`). It does not
-   count as received in either case, so the sender keeps it and ships it again.
+   count as received in either case, so the sender keeps it and ships it again, unless there are many (:mod:`.parking`).
+   Statements retry, accept or discard it (:mod:`.quarantine_selection`, :mod:`.acceptance`).
 7. An exchange is atomic (R11). :mod:`.exchange` prepares it and reserves its keys, and :mod:`.exchange_log` makes it
    durable. Its rows become visible in one step, however many they are (:mod:`.installation`).
 8. A delete leaves a tombstone until the other members no longer need it (:mod:`.tombstones`). Otherwise one of them

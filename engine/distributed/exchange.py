@@ -9,8 +9,9 @@ outcome (R11, atomic exchange). All three run in steps, and release the commit l
 
 from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, nullcontext, suppress
+from dataclasses import replace
 from functools import partial
-from itertools import groupby
+from itertools import groupby, starmap
 from operator import attrgetter
 from shutil import disk_usage
 from tempfile import gettempdir
@@ -18,7 +19,8 @@ from typing import TYPE_CHECKING, Final, TypeVar, cast
 
 from exdbsql.engine.ddl.index_problems import review_table
 from exdbsql.engine.disk.spilled_map import SpilledMap
-from exdbsql.engine.distributed import quarantine, shipments, tombstones
+from exdbsql.engine.distributed import dependents, quarantine, shipments, tombstones
+from exdbsql.engine.distributed.acceptance import OwnerRights, make_own
 from exdbsql.engine.distributed.eviction import Counts, Eviction, LockFreeRows, Receipts
 from exdbsql.engine.distributed.exchange_checks import ExchangeValidation
 from exdbsql.engine.distributed.exchange_log import ExchangeLog
@@ -26,13 +28,18 @@ from exdbsql.engine.distributed.filter_cache import FilterCache
 from exdbsql.engine.distributed.installation import Installation, overflowing_tables
 from exdbsql.engine.distributed.merge_target import Conflicts
 from exdbsql.engine.distributed.missed_changes import report_missed, report_overruled, report_replaced
+from exdbsql.engine.distributed.parking import Parking, with_parked, without_parked
 from exdbsql.engine.distributed.pieces import piece_rows
 from exdbsql.engine.distributed.prepared_exchange import Incoming, PreparedExchange
+from exdbsql.engine.distributed.quarantine_selection import Selection
+from exdbsql.engine.distributed.quotas import Quotas
 from exdbsql.engine.distributed.rejections import Rejections, report_quarantined
+from exdbsql.engine.distributed.resolution import ACCEPT, KEEP_SOURCE
 from exdbsql.engine.distributed.row_merge import RowMerge
 from exdbsql.engine.distributed.sites.deliveries import Delivery
 from exdbsql.engine.distributed.sites.rights import SiteRights
 from exdbsql.engine.distributed.sites.submissions import Submission
+from exdbsql.engine.distributed.sites.wrong_clock import retract_some
 from exdbsql.engine.distributed.tombstones import Clearances
 from exdbsql.engine.log.redo import take_in
 from exdbsql.engine.mvcc.dots.conflict_log import DISCARD, ResolvedConflict
@@ -83,6 +90,7 @@ class Exchange:
         self.log = ExchangeLog(database, self._pending, self._drop)
         self._installation: Installation | None = None
         self._clearances: dict[int, Clearances] = {}
+        self._parking = Parking(database)
 
     def distributed_tables(self) -> dict[str, int]:
         """The ids of all DISTRIBUTED tables by name, in order of creation."""
@@ -99,13 +107,19 @@ class Exchange:
             return late + shipments.count_lacking(store.distributed, Knowledge.of(vector), row_filter)
 
     def vectors(self, tables: Sequence[str]) -> dict[str, Knowledge]:
-        """The knowledge of each table.
+        """The knowledge of each table, as a request for its changes has it.
 
         Raises:
             ProgrammingError: 42P01 a table is unknown; 42809 it is not DISTRIBUTED.
         """
         with self._database.commit_lock:
-            return {name: self._dots(name)[1].knowledge for name in tables}
+            return {name: self._request(*self._dots(name)) for name in tables}
+
+    def _request(self, store: StoredTable, dots: Dots) -> Knowledge:
+        parked, limits = self._parking.parked(store, dots), self.site_rights.clocks.limits(store)
+        if (parked or limits) and self._database.features.has_level_5():
+            return replace(with_parked(dots.knowledge, parked), limits=limits)
+        return dots.knowledge
 
     def read_changes(self, wanted: Mapping[str, Mapping[int, int]], filters: Mapping[str, str] | None = None) -> Pieces:
         """Yield the changes that each table's vector does not cover, from one snapshot. None means: ask again later.
@@ -115,7 +129,7 @@ class Exchange:
         """
         while True:
             with self._database.commit_lock:
-                if not self._cost_of_waiting():
+                if not (self._cost_of_waiting() or any(starmap(self._retract_some, wanted.items()))):
                     selections = [
                         self._select(name, known, (filters or {}).get(name)) for name, known in wanted.items()
                     ]
@@ -131,7 +145,17 @@ class Exchange:
     def _select(self, table: str, vector: Mapping[int, int], text: str | None) -> shipments.Selection:
         store, dots = self._dots(table)
         row_filter = None if text is None else self.compile_filter(store, text)
-        return shipments.select(self._database, store, dots, Knowledge.of(vector), text, row_filter)
+        target = Knowledge.of(vector)
+        selection = shipments.select(self._database, store, dots, without_parked(target), text, row_filter)
+        if not target.parked:
+            return selection
+        own = replace(Knowledge.of(selection.empty.vector), parked=target.parked)
+        return replace(selection, empty=replace(selection.empty, vector=own))
+
+    def _retract_some(self, table: str, vector: Mapping[int, int]) -> bool:
+        """Take a step of sites/wrong_clock.py, or return False. A pending exchange may hold the wrong times too."""
+        (store, dots), hub = self._dots(table), Knowledge.of(vector)
+        return bool(hub.limits) and not self.incoming_to(store) and retract_some(self._database, store, dots, hub)
 
     def is_confined(self, node_id: int) -> bool:
         """Whether a node is or was a confined site."""
@@ -231,7 +255,7 @@ class Exchange:
         """
         has_quarantine = any(one.on_error == "quarantine" for one in self._database.dictionary.tables.values())
         sites = self._absent_sites(*(source for source, _ in shipped))
-        rejections = Rejections(len(shipped) if has_quarantine or sites else 0, sites=sites)
+        rejections = Rejections(Quotas.of(self._database) if has_quarantine or sites else None, sites=sites)
         return (yield from self._prepare(operation, shipped, keep, rejections))
 
     def _absent_sites(self, *sources: int) -> Collection[int]:
@@ -247,25 +271,23 @@ class Exchange:
         keep: str | None,
     ) -> Steps[Counts]:
         """Like `prepare`, for quarantined changes. See ``DistributedTables.prepare_quarantined``."""
-        with self._database.commit_lock:
-            chosen = {
-                name: quarantine.Selection(self._database, *self._dots(name), condition, senders, keep == DISCARD)
-                for name, condition in conditions.items()
-            }
-            shipped = [shipment for one in chosen.values() for shipment in one.shipments()]
+        database = self._database
+        with database.commit_lock:
+            chosen = {name: Selection(database, *self._dots(name), keep) for name in conditions}
 
         def steps() -> Steps[Counts]:
-            rejections = Rejections(len(shipped), in_any_table=True, is_retry=True, sites=self._absent_sites())
+            for name, one in chosen.items():
+                yield from self._locked(one.select(conditions[name], senders))
+            shipped = [shipment for one in chosen.values() for shipment in one.shipments()]
+            rejections = Rejections(Quotas.of(database), in_any_table=True, is_retry=True, sites=self._absent_sites())
             yield from self._prepare(operation, shipped, keep, rejections)
-            left = self.quarantined(operation)
-            with self._database.commit_lock:
-                for name, one in chosen.items():
-                    left.setdefault(name, 0)
-                    if keep == DISCARD and not one.store.dropped:
-                        one.forget_others(self._pending[operation].incoming_for(one.store))
-                    else:
-                        left[name] += len(one.others)
-            return {name: len(one.merged) + len(one.others) - left[name] for name, one in chosen.items()}, left
+            left = dict.fromkeys(chosen, 0) | self.quarantined(operation)
+            for name, one in chosen.items():
+                if keep == DISCARD:
+                    yield from self._locked(one.dismiss_others(self._pending[operation]))
+                else:
+                    left[name] += one.others
+            return {name: one.count - left[name] for name, one in chosen.items()}, left
 
         return steps()
 
@@ -279,7 +301,7 @@ class Exchange:
         self, operation: str, shipped: Shipped, keep: str | None, rejections: Rejections
     ) -> Steps[list[dict[str, int]]]:
         pending = self._begin(operation, shipped, rejections)
-        if rejections.sources:
+        if rejections.quotas:
             shipped = [
                 (source, quarantine.Recording(pieces, pending) if isinstance(pieces, Iterator) else pieces)
                 for source, pieces in shipped
@@ -322,6 +344,7 @@ class Exchange:
         submissions: list[Submission],
     ) -> Steps[list[dict[str, int]]]:
         taken: list[dict[str, int]] = []
+        rights = OwnerRights(self._database) if keep == ACCEPT else self.site_rights
         for source, tables in shipped:
             counts: dict[str, int] = {}
             for table, shipment in groupby(tables, attrgetter("table")):
@@ -329,9 +352,7 @@ class Exchange:
                 pending.watch([store])
                 submission = None
                 if keep != DISCARD and (site := self.site_rights.admission(source)):
-                    submissions.append(
-                        submission := Submission(self._database, self.site_rights, site, pending, store, dots)
-                    )
+                    submissions.append(submission := Submission(self._database, rights, site, pending, store, dots))
                 merge = RowMerge(
                     self._database,
                     self,
@@ -339,12 +360,15 @@ class Exchange:
                     pending.incoming_for(store),
                     dots,
                     source,
-                    keep,
+                    KEEP_SOURCE if keep == ACCEPT else keep,
                     conflicts,
                     submission,
+                    rights,
                 )
                 counts[table] = yield from merge.run(shipment, shipments.form_of(store, self._database.dictionary))
             taken.append(counts)
+        for incoming in pending.live() if keep == ACCEPT else ():
+            yield from make_own(incoming)
         return taken
 
     def _check(self, pending: PreparedExchange, conflicts: Conflicts) -> Steps[None]:
@@ -353,10 +377,12 @@ class Exchange:
         if conflicts.reserved is not None:
             raise conflicts.reserved
         for incoming in pending.live():
-            quarantine.leave_gaps(incoming, pending.rejections)
-        yield from quarantine.reject_cascades(pending, self._database.links)
+            yield from quarantine.leave_gaps(incoming)
+        yield from dependents.reject_cascades(pending, self._database.links)
         yield from ExchangeValidation(pending, self._database.links).steps()
-        yield from quarantine.reject_dependents(pending, self._database.links)
+        yield from dependents.reject_dependents(pending, self._database.links)
+        if not pending.rejections:
+            quarantine.check_quotas(self._database, pending, self._pending.values())
         self._review_indexes(pending)
 
     def incoming_to(self, store: StoredTable) -> list[Incoming]:
@@ -412,8 +438,8 @@ class Exchange:
                 for losers in one.conflicts.losers():
                     self.save_losers(one.store.name, losers)
                     yield len(losers)
-            if any(one.conflicts.quarantine):  # new or changed entries
-                report_quarantined(one.store.name, node_of(self._database.origin), one.quarantined)
+            if one.quarantined and one.conflicts.quarantine.listed():  # new or changed entries
+                report_quarantined(one.store.name, node_of(self._database.origin), one.quarantined, one.aside.causes)
             if one.evicted_unheard:
                 report_missed(one.store.name, one.evicted_unheard - one.gained.received)
         was_kept = pending.is_kept
@@ -441,6 +467,7 @@ class Exchange:
     def _commit(self, operation: str, pending: PreparedExchange) -> Steps[Installation | None]:
         """Publish a small exchange, or log the commit of a large one and begin its installation."""
         database = self._database
+        self._parking.note(pending)
         if not pending.is_large:
             self._publish(pending)
             self._review_indexes(pending)

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from exdbsql.engine.distributed.exchange_checks import ExchangeValidation
 from exdbsql.engine.distributed.installation import Installation, overflowing_tables
-from exdbsql.engine.distributed.pieces import cost_of
+from exdbsql.engine.distributed.pieces import cost_of, piece_rows
 from exdbsql.engine.distributed.prepared_exchange import SETTLED_HERE, Incoming, PreparedExchange, piece_from_wire
 from exdbsql.engine.distributed.spilled_changes import Piece
 from exdbsql.engine.log.redo import shipped_record, staged_record
@@ -56,7 +56,7 @@ class ExchangeLog:
                 self.has_logged_pieces = True
                 redo.staged(operation, number, piece)
                 pending.advance(len(piece[2]))
-                yield cost_of(piece[2])
+                yield cost_of(piece[2]) or piece_rows()
                 if self._log_state(pending) != begun:
                     break
             else:
@@ -110,7 +110,8 @@ class ExchangeLog:
             for table_id, keys, rows, dots, gained, floor, _, *conflicts in tables:
                 incoming = self._restore(pending, table_id, piece_from_wire(keys, rows, dots))
                 incoming.gained, incoming.floor = Knowledge.from_wire(gained), dict(floor)
-                incoming.conflicts = ConflictLog(*conflicts)
+                parts, incoming.conflicts = incoming.conflicts.quarantine, ConflictLog(*conflicts)
+                incoming.conflicts.quarantine.take_staged(parts)
                 incoming.replaced = sum(one.rule in (REINSERT, EVICTED) for one in incoming.conflicts)
             for one in pending.live():
                 for store in (one.store, *(link.parent for link in database.links.outgoing.get(one.store, ()))):
@@ -125,7 +126,8 @@ class ExchangeLog:
         self.has_logged_pieces = True
         if number == 0 or operation not in self.staged:
             self.staged[operation] = PreparedExchange()
-        self._restore(self.staged[operation], piece[0], Piece(*piece[1:]))
+        incoming = self._restore(self.staged[operation], piece[0], Piece(*piece[1:4]))
+        incoming.conflicts.quarantine.add_part(chain(*piece[4:]))
 
     def _restore(self, pending: PreparedExchange, table_id: int, piece: Piece) -> Incoming:
         incoming = pending.incoming_for(self._database.tables_by_id[table_id])

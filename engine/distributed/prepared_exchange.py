@@ -5,6 +5,7 @@ large exchange precede that record in pieces (`staged_pieces`). Many rows for a 
 """
 
 import itertools
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from copy import copy
 from dataclasses import field, replace
@@ -20,7 +21,7 @@ from exdbsql.engine.mvcc.base.reservations import Reservations
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
 from exdbsql.engine.mvcc.dots.dot_aliases import DotAliases
-from exdbsql.engine.mvcc.dots.version_vectors import KeyDots
+from exdbsql.engine.mvcc.dots.version_vectors import KeyDots, node_of
 from exdbsql.engine.mvcc.staged_batch import Target, is_ingested, stage
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.altering.rebuilds import RowChange, key_change, loses_key, moved_writes
@@ -45,6 +46,34 @@ _OVERHEAD_BYTES: Final = 400
 
 
 @lazy_dataclass()
+class Aside:
+    """How an exchange affects the quarantine of one table.
+
+    Attributes:
+        withheld: by origin, the counters of the changes that it has rejected. Their entries may exist already.
+        causes: counts these by the row on which they depend.
+        filters: the filters of a confined site under which they came.
+        parked: the dots that its sources have omitted (parking.py).
+        retracted: the dots that their own author has replaced (sites/wrong_clock.py).
+        relieved: the senders that have an entry less, and no other in its place.
+        cleared: names some of the rows of those entries, as `causes` does.
+    """
+
+    withheld: dict[int, set[int]] = field(default_factory=dict)
+    causes: Counter[str] = field(default_factory=Counter)
+    filters: set[str] = field(default_factory=set)
+    parked: DotSet = NO_DOTS
+    retracted: DotSet = NO_DOTS
+    relieved: set[int] = field(default_factory=set)
+    cleared: set[str] = field(default_factory=set)
+
+    def note_source(self, source: int, theirs: Knowledge) -> None:
+        """Take note of the knowledge of a shipment."""
+        self.parked |= theirs.parked
+        self.retracted |= DotSet({one: (at, 1 << 64) for one, at in theirs.limits.items() if node_of(one) == source})
+
+
+@lazy_dataclass()
 class Incoming:
     """The pending changes to one table.
 
@@ -58,6 +87,7 @@ class Incoming:
         conflicts: the losing rows.
         replaced: the number of rows that inserts after an eviction replace without a conflict.
         quarantined: the number of changes that are set aside. A restart forgets it.
+        aside: what else the exchange knows of the quarantine. A restart forgets it.
         evicted_unheard: see missed_changes.py. A restart forgets it.
         repeated: see due_changes.py. A restart forgets it, so these changes come once more.
         senders: the sources so far. A restart forgets them.
@@ -76,6 +106,7 @@ class Incoming:
     conflicts: ConflictLog = field(default_factory=ConflictLog)
     replaced: int = 0
     quarantined: int = 0
+    aside: Aside = field(default_factory=Aside)
     evicted_unheard: DotSet = NO_DOTS
     repeated: dict[str, DotSet] = field(default_factory=dict)
     senders: set[int] = field(default_factory=set)
@@ -191,11 +222,24 @@ class Incoming:
         dots = [(key, *dot) for key, _, dot in changes if dot is not None]
         vanished = [key for key, _, dot in changes if dot is None]
         vectors = [self.gained.to_wire(), list(self.floor.items())]
-        return [self.store.definition.id, keys, rows, dots, *vectors, vanished, *self.conflicts.to_wire()]
+        return [
+            self.store.definition.id,
+            keys,
+            rows,
+            dots,
+            *vectors,
+            vanished,
+            *self.conflicts.to_wire(is_staged=not with_rows),
+        ]
 
     def staged_pieces(self) -> Iterator[list[Any]]:
-        """Encode the rows as pieces: table id, keys, rows, and dots, with None for a vanished key."""
-        return ([self.store.definition.id, *piece] for piece in self.pieces())
+        """Encode the rows as pieces: table id, keys, rows, and dots, with None for a vanished key.
+
+        A part of the quarantine follows empty lists of these.
+        """
+        table_id, parts = self.store.definition.id, self.conflicts.quarantine.parts()
+        rows = ([table_id, *piece] for piece in self.pieces())
+        return itertools.chain(rows, ([table_id, (), (), (), part] for part in parts))
 
 
 def numbered(dot: Dot, new_dots: Iterator[Dot]) -> Dot:

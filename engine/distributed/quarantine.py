@@ -1,34 +1,35 @@
-"""Keeps rejected rows out of an exchange, and resolves them later (R10 h in docs/internals/consensus.md).
+"""Keeps rejected rows out of an exchange (R10 h in docs/internals/consensus.md).
 
 If the checks of an exchange reject keys, it is merged again without their changes. That can reject the rows that depend
-on them. The last attempt passes all checks, as any other exchange does. All functions need the commit lock.
+on them (:mod:`.dependents`). The last attempt passes all checks, as any other exchange does.
+
+The dots of the entries are gaps in the table's knowledge. Too many gaps are joined, so they also cover changes that the
+node has received. The knowledge therefore keeps the *judged* dots: each of those without an entry is received. Such a
+change is not merged again, and its gap closes when the entries around it are gone.
+
+All functions and steps need the commit lock.
 """
 
-from collections import Counter, defaultdict
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from functools import cache, cached_property
+from typing import TYPE_CHECKING
 
 from exdbsql.engine.distributed.causality import Causality
-from exdbsql.engine.distributed.prepared_exchange import SETTLED_HERE, Incoming, PreparedExchange
-from exdbsql.engine.distributed.rejections import MAX_BYTES, MAX_ROWS, Rejections, reason_of
+from exdbsql.engine.distributed.dependents import causes_of
+from exdbsql.engine.distributed.pieces import cost_of, pieces
+from exdbsql.engine.distributed.prepared_exchange import Incoming, PreparedExchange
+from exdbsql.engine.distributed.rejections import Cause, Reason
 from exdbsql.engine.distributed.resolution import column_names
-from exdbsql.engine.distributed.rows_in_use import KeyLists
-from exdbsql.engine.distributed.shipments import form_of
-from exdbsql.engine.mvcc.base.versions import Key, Row
-from exdbsql.engine.mvcc.dots.conflict_log import DISCARD, ResolvedConflict
-from exdbsql.engine.mvcc.dots.quarantine import QuarantinedChange
-from exdbsql.engine.mvcc.dots.version_vectors import Dots, node_of
+from exdbsql.engine.mvcc.base.versions import Key
+from exdbsql.engine.mvcc.dots.quarantine import SMALL_ROWS, Quarantine
+from exdbsql.engine.mvcc.dots.quarantine_blocks import QuarantinedChange
+from exdbsql.engine.mvcc.dots.version_vectors import Dots
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn.integrity.constraints import key_text
-from exdbsql.engine.txn.integrity.foreign_keys import ForeignKeyGraph, Reference
-from exdbsql.schema.distribution.dot_set import NO_DOTS, DotSet
-from exdbsql.schema.distribution.hybrid_clock import latest_plausible
-from exdbsql.schema.distribution.knowledge import Knowledge, is_site_filter
-from exdbsql.schema.distribution.shipment import EXCLUDED, Change, Condition, ScratchMap, TableShipment
-from exdbsql.schema.errors import Error, IntegrityError
-from exdbsql.schema.model.objects.table import ONLY_CHECKS
-from exdbsql.schema.sqlstate import FOREIGN_KEY_VIOLATION
+from exdbsql.schema.distribution.dot_set import NO_DOTS, Dot, DotSet, Edges
+from exdbsql.schema.distribution.knowledge import MAX_RANGES, Knowledge, is_site_filter
+from exdbsql.schema.distribution.shipment import EXCLUDED, Change, ScratchMap, TableShipment
 from exdbsql.schema.threads.steps import Steps
 from exdbsql.schema.types.codec import pack, unpack_tuples
 
@@ -60,34 +61,106 @@ class Withholding:
     def __init__(
         self, database: "EngineState", pending: PreparedExchange, incoming: Incoming, dots: Dots, source: int
     ) -> None:
-        self._database, self._incoming, self._dots = database, incoming, dots
+        self._database, self._pending, self._incoming, self._dots = database, pending, incoming, dots
+        self._source, self._is_confined = source, source in database.dictionary.access.admissions
         store, rejections = incoming.store, pending.rejections
-        self._rejected = {**rejections.earlier.get(store, {}), **rejections.refused.get((source, store), {})}
-        self._differences = incoming.conflicts.quarantine.by_dot
-        self._waiting: dict[Key, list[QuarantinedChange]] = defaultdict(list)
-        for one in dots.conflicts.quarantine:
-            if one.sender == source or source not in database.dictionary.access.admissions:
-                self._waiting[one.key].append(one)
+        self._refused, self._earlier = rejections.refused.get((source, store), {}), rejections.earlier.get(store, {})
+        self._is_rejecting = bool(self._refused or self._earlier)
+        self._differences = incoming.conflicts.quarantine
+        self._differences.is_packed = database.features.has_level_5()
 
-    def remaining(self, changes: Sequence[Change], theirs: Causality, row_filter: str | None) -> Sequence[Change]:
-        """Return the changes to merge."""
-        if not (self._rejected or self._waiting):
+    def remaining(
+        self, changes: Sequence[Change], theirs: Causality, row_filter: str | None
+    ) -> Steps[Sequence[Change]]:
+        """Return the changes of a piece that are to be merged."""
+        stored, known = self._dots.conflicts.quarantine, self._dots.knowledge
+        if not (changes and (self._is_rejecting or stored or known.judged)):
             return changes
+        by_key, by_dot = defaultdict[Key, list[QuarantinedChange]](list), dict[Dot, QuarantinedChange]()
+        origins = {one[2] for one in changes}
+        keys, dots = (one[0] for one in changes), (one[2:] for one in changes)
+        for found in stored.search(keys, dots, lambda group: self._may_clear(group.sender) or group.origin in origins):
+            for one in found:
+                by_key[one.key].append(by_dot.setdefault(one.dot[:2], one))
+            yield len(found)
         # A confined site can get a row again that the policies had hidden.
-        received = NO_DOTS if is_site_filter(row_filter) else self._dots.knowledge.under(row_filter)
+        received = NO_DOTS if is_site_filter(row_filter) else known.under(row_filter)
+        understated, merged, rejected = known.judged - known.received, [], []
         for change in changes:
-            key, row, dot = change[0], change[1] or None, change[2:]
-            for one in self._waiting.get(key, ()):
-                if one.dot[:2] != dot[:2] and theirs.replaces(dot, row, one.dot, _written(one)):
-                    self._differences.setdefault(one.dot[:2], None)
-            if key in self._rejected and dot not in received:
-                self._differences[dot[:2]] = self._entry(change, theirs, row_filter, self._rejected[key])
-        return [change for change in changes if change[0] not in self._rejected] if self._rejected else changes
+            key, dot = change[0], change[2:]
+            former = by_dot.get(dot[:2])
+            if former is None and dot in understated:
+                continue
+            is_rejected = self._is_rejecting and (key in self._refused or key in self._earlier)
+            for one in by_key.get(key, ()):
+                is_later = one is not former and theirs.replaces(dot, change[1] or None, one.dot, one.written)
+                if is_later and self._may_clear(one.sender):
+                    self._remove(one, is_relief=not is_rejected)
+            if not is_rejected:
+                merged.append(change)
+                if former and row_filter in (None, former.row_filter) and self._may_clear(former.sender):
+                    self._remove(former, is_relief=True)
+            elif dot not in received and dot[1] not in self._incoming.aside.withheld.get(dot[0], ()):
+                rejected.append((change, former))
+        if rejected:
+            self._withhold(rejected, theirs, row_filter)
+            yield len(rejected)
+        return merged
 
-    def _entry(self, change: Change, theirs: Causality, row_filter: str | None, error: Error) -> QuarantinedChange:
+    def _may_clear(self, sender: int) -> bool:
+        """Whether the source can clear the entries of a sender."""
+        return sender == self._source or not self._is_confined
+
+    def _remove(self, entry: QuarantinedChange, *, is_relief: bool) -> None:
+        aside = self._incoming.aside
+        if entry.dot[1] not in aside.withheld.get(entry.dot[0], ()):
+            self._differences.remove(entry.dot)
+            if is_relief:
+                aside.relieved.add(entry.sender)
+                if not entry.cause and len(aside.cleared) < SMALL_ROWS:
+                    aside.cleared.add(Cause.of(self._incoming.store, entry.key, "").row)
+
+    def _withhold(
+        self, rejected: Sequence[tuple[Change, QuarantinedChange | None]], theirs: Causality, row_filter: str | None
+    ) -> None:
+        """Add the entries that are new or have changed. The others need not be logged again."""
+        incoming, entries = self._incoming, []
+        rows = {one[0]: one[1] for one, _ in rejected if one[1] and not self._reasons_with(one[0])[one[0]].cause}
+        for key, cause in causes_of(self._pending, self._database.links, incoming.store, rows).items():
+            self._reasons_with(key)[key] = self._reasons_with(key)[key]._replace(cause=cause)
+        for change, former in rejected:
+            incoming.aside.withheld.setdefault(change[2], set()).add(change[3])
+            self._differences.restore(change[2:])
+            if former and former.action == "dismissed":
+                continue
+            entry = self._entry(change, theirs, row_filter, former)
+            entries += [entry] * (entry != former)
+            incoming.quarantined += 1
+            if entry.cause:
+                incoming.aside.causes[entry.cause] += 1
+        if self._differences.is_packed:  # Many entries are logged in pieces.
+            self._pending.cost += cost_of([one.row for one in entries])
+        self._differences.add(entries)
+        if row_filter is not None and is_site_filter(row_filter):
+            incoming.aside.filters.add(row_filter)
+        rejections = self._pending.rejections
+        if entries and rejections.quotas and not rejections.is_retry:  # `check_quotas` would come too late for memory.
+            for message in rejections.quotas.exceeded(self._source, [Quarantine().after(self._differences)]):
+                raise rejections.overflow(message)
+
+    def _reasons_with(self, key: Key) -> dict[Key, Reason]:
+        return self._refused if key in self._refused else self._earlier
+
+    def _entry(
+        self, change: Change, theirs: Causality, row_filter: str | None, former: QuarantinedChange | None
+    ) -> QuarantinedChange:
         store, key, row, dot = self._incoming.store, change[0], change[1], change[2:]
-        mine, own_row = self._dots.get(key), store.newest(key)
-        former = self._dots.conflicts.quarantine.by_dot.get(dot[:2])
+        reason = self._reasons_with(key)[key]
+        cause = reason.cause.row if reason.cause else ""
+        if former and (self._pending.rejections.is_retry or (row_filter is not None and former.row_filter is None)):
+            return former._replace(sqlstate=reason.sqlstate, reason=reason.text, cause=cause)
+        mine = self._dots.get(key)
+        own_row = mine and store.newest(key)
         return QuarantinedChange(
             former.time_us if former else self._database.clock_us(),
             theirs.node_id,
@@ -97,179 +170,85 @@ class Withholding:
             dot,
             mine if mine and theirs.replaces(dot, row or None, mine, own_row) else None,
             row_filter,
-            _layout_of(self._database, store),
-            error.sqlstate,
-            reason_of(error),
-            *column_names(store.definition),
+            self._layout,
+            reason.sqlstate,
+            reason.text,
+            *self._columns,
+            cause,
         )
 
+    @cached_property
+    def _layout(self) -> str:
+        return layout_of(self._database, self._incoming.store)
 
-def reject_dependents(pending: PreparedExchange, links: ForeignKeyGraph) -> Steps[None]:
-    """Follow the references to primary keys from the rejected changes. Otherwise each level would take an attempt."""
-    rejections, children = pending.rejections, dict[Reference, KeyLists]()
-    due = [(store, key) for store, keys in rejections.found.items() for key in keys]
-
-    def reject(store: StoredTable, key: Key, error: Error) -> None:
-        if key not in rejections.found.get(store, ()):
-            rejections.add(store, key, error, depends=True)
-            due.append((store, key))
-
-    def is_followed(one: Reference) -> bool:
-        is_exact = one.key.is_valid and one.cast is None and one.parents.index is one.parent.primary
-        return is_exact and one.child in pending.incoming and one.parent in pending.incoming
-
-    for store, key in due:  # It grows meanwhile.
-        kept, lost = store.newest(key), pending.incoming[store].writes[key]
-        if kept is not None:
-            for one in filter(is_followed, links.outgoing.get(store, ())):
-                for parent in () if one.is_null(value := one.child_value(kept)) else one.parent_keys(value):
-                    if pending.incoming[one.parent].writes.get(parent, ()) is None:
-                        reject(one.parent, parent, one.remaining_child(value))
-        elif lost is not None:
-            for one in filter(is_followed, links.incoming.get(store, ())):
-                if one not in children:
-                    children[one] = KeyLists(one, pending.new_map)
-                    for keys, rows in pending.incoming[one.child].batches():
-                        children[one].add((child, row) for child, row in zip(keys, rows, strict=True) if row)
-                        yield len(keys)
-                for child in children[one].keys_of(value := one.parent_value(lost)):
-                    reject(one.child, child, one.missing_parent(value))
-        yield 1
+    @cached_property
+    def _columns(self) -> tuple[Sequence[str], Sequence[str], Sequence[str]]:
+        return column_names(self._incoming.store.definition)
 
 
-def reject_cascades(pending: PreparedExchange, links: ForeignKeyGraph) -> Steps[None]:
-    """Reject what ON DELETE has done on the author of a quarantined delete. It runs after `leave_gaps`."""
-    references = [one for store in pending.incoming for one in links.outgoing.get(store, ())]
-    parents = dict.fromkeys(store for one in references for store in one.parent_stores if pending.rejections.sources)
-    due = [(store, one.key, one) for store in parents for one in _entries(pending, store) if one.action == "delete"]
-    detached = dict[Reference, KeyLists]()
-    for store, key, cause in due:  # It grows meanwhile.
-        for one in links.incoming.get(store, ()):
-            incoming = pending.incoming.get(one.child)
-            if incoming is None or one.key.on_delete in ONLY_CHECKS or (parent := store.newest(key)) is None:
-                continue
-            if one not in detached:
-                detached[one], read = KeyLists(one, pending.new_map), one.child_value
-                for keys, rows in incoming.batches():
-                    changes = zip(keys, map(one.child.newest, keys), rows, strict=True)
-                    detached[one].add(
-                        (at, old) for at, old, new in changes if old and not (new and read(new) == read(old))
-                    )
-                    yield len(keys)
-            children = list(detached[one].keys_of(one.parent_value(parent))) if cause.sender in incoming.senders else []
-            for child, dot in zip(children, incoming.dots_of(children), strict=True):
-                is_by_author = dot and (dot[:2] == SETTLED_HERE or node_of(dot[0]) == node_of(cause.dot[0]))
-                if is_by_author and child not in pending.rejections.found.get(one.child, ()):
-                    message = (
-                        f"the change follows the quarantined delete of {key_text(store, key)} of table {store.name}"
-                    )
-                    error = IntegrityError(message, sqlstate=FOREIGN_KEY_VIOLATION)
-                    pending.rejections.add(one.child, child, error, depends=True)
-                    due += [(one.child, child, cause)] if incoming.writes[child] is None else []
-        yield 1
-
-
-def _entries(pending: PreparedExchange, store: StoredTable) -> Iterable[QuarantinedChange]:
-    """The quarantine of a table after an exchange.
-
-    If the exchange lacks the table, omit the entries that a foreign key holds back. They may await these very cascades.
-    """
-    if store.distributed is None:
-        return ()
-    stored, incoming = store.distributed.conflicts.quarantine, pending.incoming.get(store)
-    if incoming is None or not (stored.by_dot or incoming.conflicts.quarantine.by_dot):
-        return [one for one in stored if one.sqlstate != FOREIGN_KEY_VIOLATION]
-    return stored.after(incoming.conflicts.quarantine, incoming.final_knowledge())
-
-
-def leave_gaps(incoming: Incoming, rejections: Rejections) -> None:
-    """After all sources, keep the withheld changes from counting as received. Raises OperationalError at the limit."""
-    differences, dots = incoming.conflicts.quarantine, incoming.store.distributed
-    if dots is None or not (entries := list(differences)):
-        return
-    withheld = DotSet.of(one.dot for one in entries)
-    incoming.gained, incoming.quarantined = incoming.gained.without(withheld), len(entries)
-    for text in {one.row_filter for one in entries}:
-        if text is not None and is_site_filter(text):
-            incoming.gained |= Knowledge(due={text: withheld})
-    incoming.repeated = {text: repeated - withheld for text, repeated in incoming.repeated.items()}
-    senders, rows, sizes = {one.sender for one in entries}, Counter[int](), Counter[int]()
-    for one in dots.conflicts.quarantine.after(differences, incoming.final_knowledge()):
-        if one.sender in senders:
-            rows[one.sender] += 1
-            sizes[one.sender] += len(pack(one.row or one.key))
-            if rows[one.sender] > MAX_ROWS or sizes[one.sender] > MAX_BYTES:
-                raise rejections.overflow_of(incoming.store)
-    for one in entries:  # Each exchange brings them again, and need not log them again.
-        if dots.conflicts.quarantine.by_dot.get(one.dot[:2]) == one:
-            del differences.by_dot[one.dot[:2]]
-
-
-class Selection:
-    """The entries of one table that a statement names.
-
-    Attributes:
-        merged: those that go through a merge.
-        others: those from before DDL has changed the columns, which no condition selects. For a statement that
-            `discards`, also those against which this node has no version to keep.
-    """
-
-    def __init__(
-        self,
-        database: "EngineState",
-        store: StoredTable,
-        dots: Dots,
-        condition: Condition | None,
-        senders: Collection[int] | None,
-        discards: bool,
-    ) -> None:
-        self._database, self.store, self._dots = database, store, dots
-        self._form, layout = form_of(store, database.dictionary), _layout_of(database, store)
-        entries = [one for one in dots.conflicts.quarantine if senders is None or one.sender in senders]
-        if condition is not None:
-            entries = [one for one in entries if one.layout == layout and one.row and condition(one.row)]
-        self.merged: list[QuarantinedChange] = []
-        self.others: list[QuarantinedChange] = []
-        is_whole = not (dots.knowledge.evicted or dots.knowledge.filtered)
-        for one in entries:
-            is_merged = one.layout == layout
-            if is_merged and discards:  # The absence of a row from a partial replica must not delete it elsewhere.
-                is_merged = one.action != "exclude" and bool(dots.get(one.key) or (is_whole and not one.row_filter))
-                if one.sender in database.dictionary.access.admissions:  # Its time must not move this node's clock.
-                    is_merged &= one.dot[1] <= latest_plausible(database.clock_us(), dots.highest)
-            (self.merged if is_merged else self.others).append(one)
-
-    def shipments(self) -> Iterator[tuple[int, list[TableShipment]]]:
-        """Yield `merged` as shipments of their senders, who have seen only the versions that they replace."""
-        groups: dict[tuple[int, str | None, int], list[QuarantinedChange]] = defaultdict(list)
-        repeats = Counter[Key]()  # A shipment has each key once.
-        for one in self.merged:
-            groups[one.sender, one.row_filter, repeats[one.key]].append(one)
-            repeats[one.key] += 1
-        for (sender, row_filter, _), entries in groups.items():
-            entries.sort(key=lambda one: one.dot[:2])
-            replaced = [one.replaces for one in entries if one.replaces and one.replaces == self._dots.get(one.key)]
-            seen = DotSet.of([*replaced, *(one.dot for one in entries)])
-            knowledge = Knowledge(seen.bound, DotSet.up_to(seen.bound) - seen, due=self._dots.knowledge.due)
-            changes: Any = [
-                (one.key, EXCLUDED if one.action == "exclude" else _written(one), *one.dot) for one in entries
-            ]
-            yield sender, [TableShipment(self.store.name, knowledge, changes, self._form, row_filter=row_filter)]
-
-    def forget_others(self, incoming: Incoming) -> None:
-        """Move `others` to the conflict log. They stay gaps, so their senders bring them again."""
-        now, node = self._database.clock_us(), node_of(self._database.origin)
-        for one in self.others:
-            incoming.conflicts.quarantine.by_dot[one.dot[:2]] = None
-            names = one.columns, one.key_columns, one.json_columns
-            kept = None if one.action == "write" else one.row
-            incoming.conflicts.add(ResolvedConflict(now, DISCARD, *names, _written(one), one.sender, kept, node))
-
-
-def _layout_of(database: "EngineState", store: StoredTable) -> str:
+def layout_of(database: "EngineState", store: StoredTable) -> str:
     """Unlike the form of a shipment, it outlasts renames and dropped constraints."""
     return f"{database.dictionary.layouts.of(store.definition).revisions[-1]} {store.definition.key_positions}"
 
 
-def _written(entry: QuarantinedChange) -> Row | None:
-    return entry.row if entry.action == "write" else None
+def leave_gaps(incoming: Incoming) -> Steps[None]:
+    """After all sources, remove the entries that they no longer have, and keep the others from counting as received."""
+    differences, aside, dots = incoming.conflicts.quarantine, incoming.aside, incoming.store.distributed
+    if dots is None:
+        return
+    stored, judged = dots.conflicts.quarantine, dots.knowledge.judged
+    if not (aside.withheld or differences or stored.dots.of_origins(incoming.gained.bound)):
+        return
+    final = incoming.final_knowledge()
+    shipped = cache(lambda text: (final.under(text) - aside.parked) | aside.retracted)
+    for block in stored.blocks:
+        sender, origin, row_filter, _ = block.group
+        if covered := block.counters_in(shipped(row_filter)):
+            if gone := set(covered).difference(aside.withheld.get(origin, ()), differences.removed.get(origin, ())):
+                differences.removed[origin] |= gone
+                aside.relieved.add(sender)
+            yield len(covered)
+    withheld = NO_DOTS
+    for origin, counters in aside.withheld.items():
+        withheld |= DotSet({origin: (yield from _last_edges(sorted(counters)))}).widened(MAX_RANGES)
+    left = stored.after(differences)
+    yield len(left.blocks)
+    gained = incoming.gained
+    if differences.is_packed:
+        judged |= (final.received | gained.received).of_origins(left.dots.edges.keys() | judged.edges.keys())
+    if withheld := withheld | (left.dots & aside.parked):
+        gained = gained.without(withheld)
+    if judged:
+        everything = DotSet.up_to(judged.bound)
+        healed = Knowledge(judged.bound, everything - (judged - left.dots), judged=judged)
+        gained = replace(gained | healed, bookmarks=gained.bookmarks, judged=judged)
+    for text in aside.filters:
+        gained |= Knowledge(due={text: withheld})
+    incoming.gained = gained
+    incoming.repeated = {text: repeated - withheld for text, repeated in incoming.repeated.items()}
+
+
+def _last_edges(counters: Sequence[int]) -> Steps[Edges]:
+    """Return ranges that include all of the ascending counters. The last `MAX_RANGES` are exact."""
+    edges = set[int]()
+    for some in pieces(reversed(counters)):
+        if len(edges) > 2 * MAX_RANGES:
+            return tuple(sorted(edges ^ {counters[0] - 1, some[0]}))
+        edges ^= DotSet.edges_of(some)
+        yield len(some)
+    return tuple(sorted(edges))
+
+
+def check_quotas(database: "EngineState", pending: PreparedExchange, everyone: Iterable[PreparedExchange]) -> None:
+    """Raise OperationalError if the new entries of an exchange exceed a quota. `everyone` has the pending exchanges."""
+    rejections = pending.rejections
+    senders = {block.group.sender for one in pending.live() for block in one.conflicts.quarantine.blocks}
+    if not senders or rejections.is_retry or rejections.quotas is None:
+        return
+    tables = {store: dots.conflicts.quarantine for store in database.stores() if (dots := store.distributed)}
+    tables |= {one.store: tables[one.store].after(one.conflicts.quarantine) for one in pending.live()}
+    others = [one for other in everyone if other is not pending for one in other.live()]
+    quarantines = [*tables.values(), *(Quarantine().after(one.conflicts.quarantine) for one in others)]
+    for sender in senders:
+        for message in rejections.quotas.exceeded(sender, quarantines):
+            raise rejections.overflow(message)

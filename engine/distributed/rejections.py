@@ -1,34 +1,70 @@
 """Decides whether a row that fails a check aborts its exchange, or goes to the quarantine (:mod:`.quarantine`)."""
 
 import logging
+import sys
+from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import field, replace
-from typing import Final
+from typing import Final, NamedTuple
 
+from exdbsql.engine.distributed.quotas import Quotas
 from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.dots.column_times import ColumnTimes
 from exdbsql.engine.mvcc.dots.pn_counters import PnCounter
+from exdbsql.engine.mvcc.dots.quarantine import SMALL_ROWS
 from exdbsql.engine.mvcc.dots.version_vectors import node_of
 from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.engine.txn.integrity.constraints import key_text
 from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.errors import Error, OperationalError
 from exdbsql.schema.lexer.stored_names import without_prefixes
 from exdbsql.schema.sqlstate import PROGRAM_LIMIT_EXCEEDED
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
-MAX_ROWS: Final = 1000
-MAX_BYTES: Final = 4 << 20
-"""The limits for one table and one sender. Each row can split a range of dots, so they are fewer than `MAX_RANGES`."""
+log = logging.getLogger("exdbsql.cluster")
 
 _REASON_LENGTH: Final = 1000
+_SHORT_LENGTH: Final = 200
+"""The length of the texts that an exchange keeps for each of many rows."""
+
+
+class Cause(NamedTuple):
+    """A rejected row on which others depend, and the reason for its own rejection."""
+
+    row: str
+    reason: str
+
+    @staticmethod
+    def of(store: StoredTable, key: Key, reason: str) -> "Cause":
+        """Name a row."""
+        return Cause(f"{key_text(store, key):.{_SHORT_LENGTH}} of table {without_prefixes(store.name)}", reason)
+
+
+class Reason(NamedTuple):
+    """What an entry needs of an error. Many errors would take too much memory."""
+
+    sqlstate: str
+    message: str
+    detail: str
+    cause: Cause | None = None
+
+    @staticmethod
+    def of(error: Error, length: int = _REASON_LENGTH) -> "Reason":
+        """Return the reason of an error."""
+        return Reason(error.sqlstate, sys.intern(error.message[:length]), (error.detail or "")[:length])
+
+    @property
+    def text(self) -> str:
+        """The message and the detail."""
+        return ": ".join(filter(None, (self.message, self.detail)))[:_REASON_LENGTH]
 
 
 @lazy_dataclass()
 class Rejections:
-    """The rejected keys of one attempt at an exchange, with their errors.
+    """The rejected keys of one attempt at an exchange, with their reasons.
 
     Attributes:
-        sources: the number of senders, or 0 if the exchange cannot be repeated.
+        quotas: None if the exchange cannot be repeated, and so cannot set rows aside.
         in_any_table: whether tables without a quarantine take part, because only omitted changes can cause an error.
         earlier: the keys that this attempt omits.
         found: the keys that it has rejected.
@@ -38,17 +74,19 @@ class Rejections:
         has_new_refusals: whether this attempt has added to those. It then ends before the constraints are checked.
         is_retry: whether the changes come from the quarantine.
         sites: the confined sites, if their rows must not abort this exchange (rule 12 of row_merge.py).
+        count: the rejected keys of all attempts.
     """
 
-    sources: int = 0
+    quotas: Quotas | None = None
     in_any_table: bool = False
-    earlier: Mapping[StoredTable, Mapping[Key, Error]] = field(default_factory=dict)
-    found: dict[StoredTable, dict[Key, Error]] = field(default_factory=dict)
-    rivals: dict[StoredTable, dict[Key, Error]] = field(default_factory=dict)
-    refused: dict[tuple[int, StoredTable], dict[Key, Error]] = field(default_factory=dict)
+    earlier: Mapping[StoredTable, dict[Key, Reason]] = field(default_factory=dict)
+    found: dict[StoredTable, dict[Key, Reason]] = field(default_factory=dict)
+    rivals: dict[StoredTable, dict[Key, Reason]] = field(default_factory=dict)
+    refused: dict[tuple[int, StoredTable], dict[Key, Reason]] = field(default_factory=dict)
     has_new_refusals: bool = False
     is_retry: bool = False
     sites: Collection[int] = ()
+    count: int = 0
 
     def __bool__(self) -> bool:
         return bool(self.found or self.rivals or self.has_new_refusals)
@@ -65,15 +103,14 @@ class Rejections:
             PnCounter.of(dot).edit[1][0] if store.definition.counters else dot[0] for dot in dots if dot
         )
 
-    def omitted(self, store: StoredTable) -> list[Collection[Key]]:
+    def omitted(self, store: StoredTable) -> list[dict[Key, Reason]]:
         """The groups of a table's keys whose changes are set aside."""
-        return [self.earlier.get(store, ()), *(keys for (_, one), keys in self.refused.items() if one is store)]
+        return [self.earlier.get(store, {}), *(keys for (_, one), keys in self.refused.items() if one is store)]
 
     def has_entries(self, *stores: StoredTable) -> bool:
         """Whether this or an earlier exchange has set aside a change of these tables, from which an error may follow."""
         return any(
-            (one.distributed and one.distributed.conflicts.quarantine.by_dot) or any(self.omitted(one))
-            for one in stores
+            (one.distributed and one.distributed.conflicts.quarantine) or any(self.omitted(one)) for one in stores
         )
 
     def _has_quarantine(self, store: StoredTable) -> bool:
@@ -83,12 +120,11 @@ class Rejections:
         """Like `add`, for the changes of one sender."""
         if not errors:
             return
-        if not (self.sources and (depends or self._has_quarantine(store))):
+        if not (self.quotas and (depends or self._has_quarantine(store))):
             raise next(iter(errors.values()))
-        self.refused.setdefault((source, store), {}).update(errors)
         self.has_new_refusals = True
-        if len(self.refused[source, store]) > MAX_ROWS:
-            raise self.overflow_of(store)
+        for key, error in errors.items():
+            self.note(self.refused.setdefault((source, store), {}), key, self._reason(error))
 
     def add(self, store: StoredTable, key: Key, error: Error, *, depends: bool = False, is_rival: bool = False) -> None:
         """Reject the change of a key, or raise its error.
@@ -96,12 +132,24 @@ class Rejections:
         An error that `depends` on a rejected change, or on a change of one of `sites`, needs no parameter.
         An omitted key fails again if a complete shipment lacks it. There is no change to set aside then.
         """
-        if not (self.sources and (depends or self._has_quarantine(store))) or key in self.earlier.get(store, ()):
+        if not (self.quotas and (depends or self._has_quarantine(store))) or key in self.earlier.get(store, ()):
             raise error
-        errors = (self.rivals if is_rival else self.found).setdefault(store, {})
-        errors.setdefault(key, error)
-        if len(errors) > MAX_ROWS * self.sources:
-            raise self.overflow_of(store)
+        self.note((self.rivals if is_rival else self.found).setdefault(store, {}), key, self._reason(error))
+
+    def _reason(self, error: Error) -> Reason:
+        return Reason.of(error, _REASON_LENGTH if self.count < SMALL_ROWS else _SHORT_LENGTH)
+
+    def note(self, reasons: dict[Key, Reason], key: Key, reason: Reason) -> None:
+        """Add to the reasons of one table. Raises OperationalError if the exchange has rejected too many keys."""
+        if key not in reasons:
+            reasons[key] = reason
+            self.count += 1
+            if self.quotas and self.count > self.quotas.rows_at_once:
+                raise self.overflow(f"one exchange cannot quarantine more than {self.quotas.rows_at_once} rows")
+
+    def reason_for(self, store: StoredTable, key: Key) -> Reason | None:
+        """Return why this attempt omits the change of a key."""
+        return next((reasons[key] for reasons in self.omitted(store) if key in reasons), None)
 
     def for_next_attempt(self) -> "Rejections":
         """Return the rejections that omit the keys found so far."""
@@ -111,29 +159,28 @@ class Rejections:
             self,
             in_any_table=is_checked,
             earlier={**self.earlier, **united},
+            count=self.count - (sum(map(len, self.rivals.values())) if self.found else 0),
             found={},
             rivals={},
             has_new_refusals=False,
         )
 
-    def overflow_of(self, store: StoredTable) -> OperationalError:
-        """Return the error of an exchange that would exceed a limit."""
-        first = next(
-            error
-            for some in (self.refused or self.earlier or self.found or self.rivals).values()
-            for error in some.values()
-        )
+    def overflow(self, message: str) -> OperationalError:
+        """Log and return the error for an exceeded quota. A confined site does not get its detail."""
+        refused = [(store, reasons) for (_, store), reasons in self.refused.items()]
+        groups = [*refused, *self.earlier.items(), *self.found.items(), *self.rivals.items()]
+        causes = Counter(one.cause for _, reasons in groups for one in reasons.values() if one.cause)
+        first = (Cause.of(store, key, one.text) for store, reasons in groups for key, one in reasons.items())
+        cause = causes.most_common(1)[0][0] if causes else next(first)
+        message += f"; {'most rejected rows depend on' if causes else 'the first rejected row is'} {cause.row}"
+        log.warning("%s: %s", message, cause.reason)
         return OperationalError(
-            f"the quarantine of table {store.name} cannot hold more than {MAX_ROWS} rows or {MAX_BYTES >> 20} MB of one node",
+            message,
             sqlstate=PROGRAM_LIMIT_EXCEEDED,
-            detail=f"The first row was rejected with this error: {reason_of(first)}",
-            hint="Correct that row on either node. The other rows may depend on it.",
+            detail=f"That row was rejected with this error: {cause.reason}",
+            hint="Correct that row on either node, or resolve other entries of exdb_quarantine."
+            + ("" if self.quotas and self.quotas.has_level_5 else " ALTER CLUSTER UPGRADE raises the limit."),
         )
-
-
-def reason_of(error: Error) -> str:
-    """Return the message and the detail of an error, with a bounded length."""
-    return ": ".join(filter(None, (error.message, error.detail)))[:_REASON_LENGTH]
 
 
 def quarantine_warning(table: str, node: int, count: int) -> str:
@@ -144,6 +191,7 @@ def quarantine_warning(table: str, node: int, count: int) -> str:
     )
 
 
-def report_quarantined(table: str, node: int, count: int) -> None:
-    """Log `quarantine_warning`."""
-    logging.getLogger("exdbsql.cluster").warning("%s", quarantine_warning(table, node, count))
+def report_quarantined(table: str, node: int, count: int, causes: Counter[str]) -> None:
+    """Log `quarantine_warning`, with the row on which most of these depend."""
+    named = "".join(f"; {rows} of them depend on {row}" for row, rows in causes.most_common(1))
+    log.warning("%s%s", quarantine_warning(table, node, count), named)

@@ -30,6 +30,7 @@ from exdbsql.schema.types.sql_types import JSON
 
 KEEP_SOURCE: Final = "source"
 KEEP_TARGET: Final = "target"
+ACCEPT: Final = "accept"
 
 
 class Version(NamedTuple):

@@ -20,6 +20,7 @@ Rows from a source S are merged at a target T by these rules (R10, version-vecto
 10. Versions of a row are combined under "newest_column" (column_merge.py), and if it has counters (counter_merge.py).
 11. A confined site's changes pass sites/submissions.py first, and lose against a row that its role may not change.
     The site itself leaves conflicts between other nodes to the hub, and gives the hub's winner no new dot.
+    Its own winner keeps its dot until the hub has it. A new dot would survive the hub's discard of the former one.
 12. Each voter judges a site's change alone, so it can clash with another voter's rows. Between trusted nodes, a
     conflict or violation in which one row has a site as its author therefore goes to the quarantine, in any table.
 
@@ -90,7 +91,6 @@ class Exchanges(Protocol):
     """What a merge uses of ``distributed.Exchange``."""
 
     compile_filter: Callable[[StoredTable, str], RowFilter]
-    site_rights: SiteRights
 
     def incoming_to(self, store: StoredTable) -> list[Incoming]: ...
 
@@ -109,8 +109,9 @@ class RowMerge:
         keep: str | None,
         conflicts: Conflicts,
         submission: Submission | None,
+        rights: SiteRights,
     ) -> None:
-        self._submission = submission
+        self._submission, self._rights = submission, rights
         self._database = database
         self._exchanges = exchanges
         self._pending = pending
@@ -148,7 +149,7 @@ class RowMerge:
             if sent.form != form:
                 raise shipments.altered_table(self._store.name, self._source)
             piece = submission.screened(sent, self._exchanges.incoming_to(self._store)) if submission else sent
-            if number == 0:
+            if number == 0 or self._pending.rejections.is_retry:  # Each piece of a retry has its own knowledge.
                 self._begin(piece)
             changes = piece.changes
             if changes and changes[0][2] == shipments.COMPLETE_ORIGIN:
@@ -165,8 +166,9 @@ class RowMerge:
             count = self._pending.advance(len(changes))
             self._gain_single_dots(changes)
             size = _COUNTER_STEP_ROWS if self._counting else _DISK_STEP_ROWS if self._store.is_on_disk else count + 1
-            for at in range(0, count or 1, size):
-                some = self._withholding.remaining(changes[at : at + size], self._theirs, self._filter)
+            changes = yield from self._withholding.remaining(changes, self._theirs, self._filter)
+            for at in range(0, len(changes) or 1, size):
+                some = changes[at : at + size]
                 if self._keep == DISCARD:
                     yield self._overrule(some, DISCARD)
                     continue
@@ -192,6 +194,7 @@ class RowMerge:
         self._check_overlap()
         theirs = self._theirs.knowledge
         self._incoming.senders.add(self._source)
+        self._incoming.aside.note_source(self._source, theirs)
         if self._filter is None and theirs.is_partial:
             doubtful = doubtful_dots(theirs, node_of(self._database.origin), self._target.knowledge())
             self._vouched = theirs.held - doubtful
@@ -535,7 +538,13 @@ class RowMerge:
         """Add the resolution of a conflict to `taken`, or report it. `blind` is one of the two dots, for rule 7."""
         incoming = self._incoming
         ours, aliases = self._target.version_of(key, mine), self._target.aliases_of(key, mine)
+        is_unsent = self._is_unsent(ours)
+        is_spared = is_unsent and theirs.row is None and self._rights.forbids(self._store, self._keep, theirs, ours)
+        if is_spared and self._ours().has_seen(theirs.dot, ours.row):
+            return  # The hub repeats a tombstone whenever the site lists its key.
         if (winner := self._protected(ours, theirs)) is not None:
+            if is_unsent and winner is ours:
+                return
             incoming.settled += mine != SETTLED_HERE
             incoming.needs_timestamps = True
             taken.append((key, winner.row, SETTLED_HERE))
@@ -562,7 +571,7 @@ class RowMerge:
         else:
             self._report(key, mine, theirs.dot, is_blind_write=bool(blind or continued))
             return
-        if (blind and winner is later) or (is_delivered and winner is theirs):
+        if (blind and winner is later) or (is_delivered and winner is theirs) or (is_unsent and loser is theirs):
             if winner is theirs:
                 taken.append((key, *theirs))
                 self._count += 1
@@ -584,6 +593,11 @@ class RowMerge:
         elif winner is theirs:
             taken.append((key, *theirs))
 
+    def _is_unsent(self, ours: Version) -> bool:
+        """Whether a version is a change of this confined site that the source has not received."""
+        is_own = is_site_filter(self._filter) and is_written_on(node_of(self._database.origin), ours.dot)
+        return is_own and ours.dot not in self._theirs.knowledge.received
+
     def _report(self, key: Key, mine: Dot, theirs: Dot, *, is_blind_write: bool) -> None:
         """Abort the exchange for a conflict, or apply rule 12."""
         rejections = self._pending.rejections
@@ -595,7 +609,7 @@ class RowMerge:
 
     def _protected(self, ours: Version, theirs: Version) -> Version | None:
         """Return the one of two concurrent versions that wins by rule 11, and log the other."""
-        forbids = partial(self._exchanges.site_rights.forbids, self._store, self._keep)
+        forbids = partial(self._rights.forbids, self._store, self._keep)
         if (is_ours := forbids(theirs, ours)) == forbids(ours, theirs):
             if not (is_ours and (self._newest_wins or self._columns)) or node_of(ours.dot[0]) == node_of(theirs.dot[0]):
                 return None

@@ -164,7 +164,9 @@ def _blocks_in_gaps(dots: Dots, wanted: DotSet) -> Iterator[tuple[int, Block]]:
         return iter(())
     low = dots.vector | {origin: edges[0] for origin, edges in wanted.edges.items()}
     return (
-        (origin, part_of(block, (counter for counter in block if (origin, counter) in wanted)))
+        (origin, block)
+        if block and wanted.includes_range(origin, min(block), max(block))
+        else (origin, part_of(block, (counter for counter in block if (origin, counter) in wanted)))
         for origin, block in dots.storage.blocks_between(low, wanted.bound)
     )
 

@@ -8,6 +8,7 @@
     ["saved", table id, state]                                       a table on disk, in place of its rows
     ["saved dots", table id, state]                                  dots on disk, in place of "dots"
     ["dots", table id, [[key, origin, counter], ...]]                of DISTRIBUTED tables, any number
+    ["quarantine", table id, part]                                   of DISTRIBUTED tables, any number (level 5)
     ["vector", table id, knowledge, floor, conflicts...]             of DISTRIBUTED tables
     ["sequences", [[id, next value], ...]]
     ["history", run, log index, serial]                              the place in the history of commits, if it is on
@@ -22,6 +23,7 @@ A table is encoded in small steps, without a copy of its rows.
 """
 
 from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping
+from dataclasses import replace
 from itertools import islice
 from typing import TYPE_CHECKING, Any, Final
 
@@ -31,6 +33,7 @@ from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
 from exdbsql.engine.mvcc.dots.dot_blocks import Block, dots_in
 from exdbsql.engine.mvcc.dots.dot_moves import open_dots, saved_dots, space_of_dots
+from exdbsql.engine.mvcc.dots.quarantine import Quarantine
 from exdbsql.engine.mvcc.places import open_saved, saved_rows
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.query.dictionary import new_dictionary
@@ -38,6 +41,7 @@ from exdbsql.engine.txn.certifying.write_set import key_from_wire
 from exdbsql.engine.txn.exported_rows import exported_rows
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
+from exdbsql.schema.distribution.dot_set import NO_DOTS
 from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.errors import OperationalError, ProtocolError
 from exdbsql.schema.model.objects.system_tables import SLOTS
@@ -59,7 +63,7 @@ BYTES: Final = 1 << 20
 ALL: Final = frozenset(TableKind)
 OWN: Final = frozenset({TableKind.LOCAL, TableKind.DISTRIBUTED})
 
-_Numbered = tuple[StoredTable, Iterable[tuple[int, Block]], Knowledge, dict[int, int], list[Any]]
+_Numbered = tuple[StoredTable, Iterable[tuple[int, Block]], Knowledge, dict[int, int], list[Any], Quarantine]
 
 _CHUNK_COST: Final = 4000
 """In units of one integer column. It is about half a millisecond."""
@@ -93,7 +97,8 @@ def image(
             () if saved is not None and space_of_dots(dots) is not None else dots.blocks_unknown_to({}),
             dots.knowledge,
             dict(dots.floor),
-            dots.conflicts.to_wire(),
+            dots.conflicts.to_wire(is_staged=True),
+            dots.conflicts.quarantine,
         )
         for store in stores
         if (dots := store.distributed) is not None
@@ -130,11 +135,12 @@ def _chunks(
         for chunk, rows in _all_rows(transaction, stores, by_column):
             sent += rows
             yield chunk
-        for store, blocks, knowledge, floor, conflicts in numbered:
+        for store, blocks, knowledge, floor, conflicts, quarantine in numbered:
             table_id = store.definition.id
             keyed = ((key, *dot) for origin, block in blocks for key, dot in dots_in(origin, block, block))
             while some := list(islice(keyed, ROWS)):
                 yield pack(["dots", table_id, some])
+            yield from (pack(["quarantine", table_id, part]) for part in quarantine.parts())
             yield pack(["vector", table_id, knowledge.to_wire(), list(floor.items()), *conflicts])
         if sequences:
             yield pack(["sequences", sequences])
@@ -255,8 +261,16 @@ def _load_dots(database: "Database", table_id: int, keyed: Any) -> None:
 def _load_vector(database: "Database", table_id: int, knowledge: Any, floor: Any, *conflicts: Any) -> None:
     dots = database.tables_by_id[table_id].distributed
     assert dots is not None
-    dots.knowledge, dots.floor = Knowledge.from_wire(knowledge), dict(floor)
-    dots.conflicts = ConflictLog(*conflicts)
+    known, log = Knowledge.from_wire(knowledge), ConflictLog(*conflicts)
+    if not log.quarantine.take_staged(dots.conflicts.quarantine):  # The lost entries must not count as received.
+        known = replace(known, judged=NO_DOTS)
+    dots.knowledge, dots.floor, dots.conflicts = known, dict(floor), log
+
+
+def _load_quarantine(database: "Database", table_id: int, part: Any) -> None:
+    dots = database.tables_by_id[table_id].distributed
+    assert dots is not None
+    dots.conflicts.quarantine.add_part(part)
 
 
 def _load_sequences(database: "Database", upcoming: Any) -> None:
@@ -268,6 +282,7 @@ _LOADERS: Final[Mapping[str, Callable[..., None]]] = {
     "saved": _load_saved,
     "saved dots": _load_saved_dots,
     "dots": _load_dots,
+    "quarantine": _load_quarantine,
     "vector": _load_vector,
     "sequences": _load_sequences,
     "history": lambda database, *place: database.history.replay_place(*place),

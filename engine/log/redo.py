@@ -12,7 +12,7 @@ logged as its result (:mod:`exdbsql.engine.txn.altering.resolved_ddl`). Each rec
     ["sequence", id, next value]
     ["tombstones", position, table id, vector]                  removal of the covered tombstones
     ["shipped", position, operation, source, tables]            a prepared exchange
-    ["staged", position, operation, number, piece]              rows of the next "shipped" record of a large exchange
+    ["staged", position, operation, number, piece]              rows or quarantined changes of the next "shipped" record
     ["installed", position, operation, first dots]              the commit and end of a large exchange
     ["settled", position, operation]                            the end of a prepared exchange
     ["history", position, run, log index, serial]               a place in the history of commits (level 4)

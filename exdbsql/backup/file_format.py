@@ -8,8 +8,8 @@ Integers are big-endian::
 
 The first frame has section -2 and holds ``[description, start-up schema, dictionary, sequences]``. The description is
 an encoded map of the fields of `BackupInfo`. Section -1 holds the replicated rows, and section N the rows of node N.
-Their frames are the chunks "rows", "dots" and "vector" of :mod:`exdbsql.engine.durability.image`, with the value
-encoding of :mod:`exdbsql.schema.types.codec`. A key with a dot and without a row is a tombstone.
+Their frames are the chunks "rows", "dots", "quarantine" and "vector" of :mod:`exdbsql.engine.durability.image`, with
+the value encoding of :mod:`exdbsql.schema.types.codec`. A key with a dot and without a row is a tombstone.
 """
 
 import hashlib

@@ -297,9 +297,11 @@ class NodeCalls:
     def resolve_quarantined(
         self, tables: Sequence[str] | None, senders: Sequence[int] | None, keep: str | None, where: Where
     ) -> ExchangeReport:
-        """Retry the matching quarantined changes, or discard them if `keep` is "discard"."""
+        """Retry the matching quarantined changes, unless `keep` is "accept" or "discard"."""
         with self._exchanging("quarantine") as wait:
             chosen = ExchangeTables(self._session, tables, where)
+            if keep == "accept":
+                chosen.require_owner()
             chosen.require("SELECT", "INSERT", "UPDATE", "DELETE")
             predicates = chosen.predicates()
             self._session.renew()  # the constants of the conditions may have taken a snapshot

@@ -16,7 +16,7 @@ from exdbsql.schema.distribution.shipment import RowChoice
 from exdbsql.schema.errors import ConflictError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.names.search_path import Names
-from exdbsql.schema.model.objects.access import denied
+from exdbsql.schema.model.objects.access import ObjectKey, denied
 from exdbsql.schema.model.objects.table import Table, TableKind
 from exdbsql.schema.model.partitioning.partition_tree import subtree_of
 from exdbsql.schema.model.row_security import has_row_privilege, require_unrestricted
@@ -91,6 +91,12 @@ class ExchangeTables:
                 self._session.require_privilege(self._dictionary.table(name), privilege)
         for name in (*self._partitioned, *self.names):
             require_unrestricted(self._dictionary, name, self._session.settings.current_user, "exchanging rows")
+
+    def require_owner(self) -> None:
+        """Raise 42501 unless the role owns all tables."""
+        for name in self.names:
+            key = ObjectKey("table", self._dictionary.table(name).name)
+            self._dictionary.access.require_owner(self._session.settings.current_user, key)
 
     def require_deliverable(self) -> None:
         """On a confined site, raise 42501 for a table of which the hub would send nothing."""

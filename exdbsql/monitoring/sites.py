@@ -83,7 +83,7 @@ def _error(exchanges: Sequence[ExchangeStatus]) -> str:
 
 def _quarantined(engine: Engine) -> Counter[int]:
     tables = filter(None, [store.distributed for store in list(engine.tables.values())])
-    return Counter(one.sender for dots in tables for one in dots.conflicts.quarantine)
+    return sum((dots.conflicts.quarantine.counts() for dots in tables), Counter())
 
 
 def _backlog(engine: Engine, node: "ClusterNode", peer: int) -> int:

@@ -240,8 +240,7 @@ def _tables(database: MonitoredDatabase, user: str) -> Iterator[TableStatus]:
             move = database.engine.placement.moves.get(store)
             moved = None if move is None else min(move.done, store.count())
             resolved = None if store.distributed is None else store.distributed.conflicts.total
-            held = () if store.distributed is None else store.distributed.conflicts.quarantine
-            senders = dict(Counter(one.sender for one in held))
+            senders = {} if store.distributed is None else dict(store.distributed.conflicts.quarantine.counts())
             yield TableStatus(
                 *identity, *figures, place, _disk_bytes(store), moved, policy, resolved, *rules, senders, counters
             )

@@ -29,6 +29,8 @@ SITE_FILTER: Final = "site "
 """Begins the text of a filter that also has the policies of a confined site. Every row that the site stores passes those."""
 WITHDRAWN: Final = "withdrawn"
 """The key in `Knowledge.due` for a confined site's own versions that the hub has hidden. They can return."""
+_JUDGED, _PARKED, _LIMITS = "judged", "parked", "limits"
+"""These fields are encoded among the sets of `Knowledge.due`. They need feature level 5."""
 
 
 def site_filter(text: str | None) -> str:
@@ -77,6 +79,11 @@ class Knowledge(Mapping[int, int]):
         evicted: a received row that this vector covers may be absent although nobody has deleted it.
         bookmarks: by the ID of the sender. A shipment has only the one that its receiver is to keep.
         due: by a row filter, "" or WITHDRAWN, the dots that must come again (engine/distributed/due_changes.py).
+        judged: for origins with gaps, the dots that the node has received or holds in its quarantine. Unlike `gaps`, it
+            stays exact when the entries are scattered (engine/distributed/quarantine.py). No other node uses it.
+        parked: in a request, the dots to omit (engine/distributed/parking.py). The shipment repeats this set.
+        limits: by origin, the counter beyond which a voter refuses the times of a site, in its request, or beyond which
+            the site has retracted them (engine/distributed/sites/wrong_clock.py).
     """
 
     bound: Mapping[int, int] = field(default_factory=dict)
@@ -85,6 +92,9 @@ class Knowledge(Mapping[int, int]):
     evicted: Mapping[int, int] = field(default_factory=dict)
     bookmarks: Mapping[int, Bookmark] = field(default_factory=dict)
     due: Mapping[str, DotSet] = field(default_factory=dict)
+    judged: DotSet = NO_DOTS
+    parked: DotSet = NO_DOTS
+    limits: Mapping[int, int] = field(default_factory=dict)
 
     @staticmethod
     def of(vector: Mapping[int, int]) -> "Knowledge":
@@ -105,12 +115,24 @@ class Knowledge(Mapping[int, int]):
         return isinstance(other, Mapping) and self._fields() == Knowledge.of(other)._fields()
 
     def _fields(self) -> tuple[object, ...]:
-        return self.bound, self.gaps, self.filtered, self.evicted, self.bookmarks, self.due
+        return self.bound, self.gaps, self.filtered, self.evicted, self.bookmarks, self._named_sets()
+
+    def _named_sets(self) -> dict[str, DotSet]:
+        more = {_JUDGED: self.judged, _PARKED: self.parked, _LIMITS: DotSet.up_to(self.limits)}
+        return {**self.due, **{name: dots for name, dots in more.items() if dots}}
 
     @property
     def is_partial(self) -> bool:
         """Whether a version vector cannot express it."""
-        return bool(self.gaps.edges or self.filtered or self.evicted or self.due or self.bookmarks)
+        return bool(
+            self.gaps.edges
+            or self.filtered
+            or self.evicted
+            or self.due
+            or self.bookmarks
+            or self.parked.edges
+            or self.limits
+        )
 
     @property
     def is_fragmented(self) -> bool:
@@ -185,21 +207,24 @@ class Knowledge(Mapping[int, int]):
 
     def __or__(self, other: "Knowledge") -> "Knowledge":
         bound, evicted = merged(self.bound, other.bound), merged(self.evicted, other.evicted)
+        limits = {origin: max(at, other.bound.get(origin, 0)) for origin, at in self.limits.items()}
         if not (self.gaps or other.gaps or self.due or other.due):
-            return Knowledge(bound, evicted=evicted)
+            return Knowledge(bound, evicted=evicted, parked=self.parked, limits=limits)
         received = (self.received | other.received).limited(MAX_RANGES)
         filtered = {text: dots.limited(MAX_RANGES) for text, dots in _united(self.filtered, other.filtered, received)}
         held = received - DotSet.up_to(evicted)
         due = {text: dots.widened(MAX_RANGES) for text, dots in _united(self.due, other.due, held)}
         gaps = DotSet.up_to(bound) - received
-        return Knowledge(bound, gaps, filtered, evicted, {**self.bookmarks, **other.bookmarks} if gaps else {}, due)
+        marks = {**self.bookmarks, **other.bookmarks} if gaps else {}
+        judged = (self.judged | other.judged).of_origins(gaps.edges).limited(MAX_RANGES)
+        return Knowledge(bound, gaps, filtered, evicted, marks, due, judged, self.parked, limits)
 
     def to_wire(self) -> Any:
         """Encode a version vector as a list of pairs, and partial knowledge as bytes."""
         bound = list(self.bound.items())
         if not self.is_partial:
             return bound
-        filtered, due = _sets_to_wire(self.filtered), _sets_to_wire(self.due)
+        filtered, due = _sets_to_wire(self.filtered), _sets_to_wire(self._named_sets())
         bookmarks = [(node, epoch, list(vector.items())) for node, (epoch, vector) in self.bookmarks.items()]
         gaps, evicted = list(self.gaps.edges.items()), list(self.evicted.items())
         return msgpack.packb([bound, gaps, filtered, evicted, due, *bookmarks])
@@ -211,7 +236,10 @@ class Knowledge(Mapping[int, int]):
             return Knowledge(_vector(wire))
         bound, gaps, filtered, evicted, due, *marks = msgpack.unpackb(wire)
         bookmarks = {int(node): Bookmark(epoch, _vector(vector)) for node, epoch, vector in marks}
-        return Knowledge(_vector(bound), _dot_set(gaps), _sets(filtered), _vector(evicted), bookmarks, _sets(due))
+        sets = _sets(due)
+        judged, parked, limits = (sets.pop(name, NO_DOTS) for name in (_JUDGED, _PARKED, _LIMITS))
+        exceptions = _dot_set(gaps), _sets(filtered), _vector(evicted), bookmarks
+        return Knowledge(_vector(bound), *exceptions, sets, judged, parked, limits.bound)
 
 
 def _least_useful(filters: Iterable[str]) -> str:

@@ -235,10 +235,11 @@ DEALLOCATE {name | ALL}""",
     CASCADE also evicts the rows that reference it""",
     ),
     "QUARANTINE": (
-        "retry or discard the changes that exchanges have set aside on this node",
+        "retry, accept or discard the changes that exchanges have set aside on this node",
         """QUARANTINE RETRY {table [WHERE (condition)], ... | ALL} [FROM id, ...] [ON CONFLICT KEEP {SOURCE | TARGET}]
-QUARANTINE DISCARD {table [WHERE (condition)], ... | ALL} [FROM id, ...]
-    exdb_quarantine lists them; the next exchange to its sender undoes a discarded change there""",
+QUARANTINE {ACCEPT | DISCARD} {table [WHERE (condition)], ... | ALL} [FROM id, ...]
+    exdb_quarantine lists them; the next exchange to its sender undoes a discarded change there
+    ACCEPT applies them as changes of the table's owner, without the grants and policies of their site""",
     ),
     "ALTER CLUSTER": (
         "leave, join or stop the cluster, change its members or its leader, or force recovery",

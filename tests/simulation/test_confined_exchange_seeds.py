@@ -6,7 +6,7 @@ from exdbsim.chain import Chain
 from exdbsim.chain_deletes import ChainDeletes
 from exdbsim.checks import Violation
 from exdbsim.runs import counts_of
-from exdbsql.engine.distributed import counter_merge, quarantine
+from exdbsql.engine.distributed import counter_merge, dependents
 from exdbsql.engine.distributed.rejections import Rejections
 from exdbsql.engine.distributed.sites import submissions
 from exdbsql.engine.distributed.sites.deliveries import Delivery
@@ -54,7 +54,7 @@ def trusting_relays(self, winning_deletes=Submission._winning_deletes):
 @pytest.mark.parametrize(
     "bug",
     [
-        (quarantine, "reject_cascades", lambda pending, links: ()),
+        (dependents, "reject_cascades", lambda pending, links: ()),
         (submissions, "covers_all", lambda known, foreign: True),
         (Submission, "_winning_deletes", trusting_relays),
         (counter_merge, "_cleared", lambda sent, known: known.deleted()),

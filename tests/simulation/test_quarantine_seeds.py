@@ -27,7 +27,7 @@ def test_nodes_with_quarantines_converge(seeds):
     "bug",
     [
         (Knowledge, "without", lambda self, dots: self),
-        (Quarantine, "to_bytes", lambda self: b""),
+        (Quarantine, "to_wire", lambda self, **options: b""),
         (RowMerge, "_overrule", lambda self, changes, rule: 0),
     ],
 )

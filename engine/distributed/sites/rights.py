@@ -8,6 +8,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from exdbsql.engine.distributed.resolution import Version
+from exdbsql.engine.distributed.sites.wrong_clock import RefusedTimes
 from exdbsql.engine.mvcc.base.expression_errors import with_known_errors
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots.version_vectors import is_resolution, node_of
@@ -106,9 +107,14 @@ class Right:
 
 
 class SiteRights:
-    """Compiles and caches the rights of all sites. Except for `admission` and `view`, it needs the commit lock."""
+    """Compiles and caches the rights of all sites. Except for `admission` and `view`, it needs the commit lock.
+
+    Attributes:
+        clocks: the times that this voter has refused.
+    """
 
     def __init__(self, database: "EngineState") -> None:
+        self.clocks = RefusedTimes()
         self._database = database
         self._dictionary: Dictionary | None = None
         self._rights: dict[tuple[int, str, str, bool], Right] = {}

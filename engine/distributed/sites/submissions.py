@@ -87,7 +87,8 @@ class Submission:
         self._rights, self._site, self._pending, self._store, self._dots = rights, site, pending, store, dots
         self._dictionary = database.dictionary
         others = (counter for origin, counter in dots.vector.items() if node_of(origin) != site.node_id)
-        self._latest = latest_plausible(database.clock_us(), max(others, default=0))
+        now, highest = database.clock_us(), max(others, default=0)
+        self._latest, self._present = latest_plausible(now, highest), max(now, highest, FIRST_TIMESTAMP)
         self._claimed: Knowledge | None = None
         self._last: dict[int, int] = {}  # by origin, the last counter so far
         self._postponed: list[tuple[Right, ScratchMap]] = []
@@ -110,6 +111,8 @@ class Submission:
         """Return a piece with only the site's own new changes. `pending` has all unfinished exchanges of the table."""
         if piece.row_filter is not None:
             raise NotSupportedError("a row filter cannot select the rows that a confined site sends")
+        if self._pending.rejections.is_retry:  # Each piece has its own knowledge and order.
+            self._claimed, self._last = None, {}
         if self._claimed is None:
             self._claimed = self._accepted(Knowledge.of(piece.vector))
         changes, known = columns_of(piece.changes), self._dots.knowledge
@@ -127,6 +130,10 @@ class Submission:
         return replace(piece, vector=self._claimed, changes=changes)
 
     def _accepted(self, claimed: Knowledge) -> Knowledge:
+        site, bound = self._site.node_id, claimed.bound
+        limits = {one: self._latest for one, at in bound.items() if at > self._latest and self._is_own(one)}
+        if limits:  # `limited` would otherwise move the hub's clock by the whole tolerance.
+            self._latest = self._present
         own = {origin: self._latest for origin in (*claimed.bound, *self._dots.vector) if self._is_own(origin)}
         if len(own) > MAX_ORIGINS and not self._site.relays:
             raise OperationalError(
@@ -134,6 +141,8 @@ class Submission:
                 sqlstate=PROGRAM_LIMIT_EXCEEDED,
                 hint="Replace the site with one that has a new node ID.",
             )
+        if not self._pending.rejections.is_retry:
+            self._rights.clocks.note(self._store, site, {one: at for one, at in limits.items() if node_of(one) == site})
         filtered = {text if is_site_filter(text) else site_filter(text): one for text, one in claimed.filtered.items()}
         return replace(
             claimed, filtered=filtered, due={text: due & DotSet.up_to(own) for text, due in claimed.due.items()}
@@ -431,5 +440,5 @@ def _from_the_future() -> Error:
     return DataError(
         "the time of a change is ahead of the hub's clock",
         sqlstate=DATETIME_FIELD_OVERFLOW,
-        hint="Correct the site's clock. The hub accepts the change when its own clock has reached that time.",
+        hint="Correct the site's clock, and repeat the exchange.",
     )

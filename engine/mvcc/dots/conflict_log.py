@@ -113,7 +113,7 @@ class ConflictLog:
         total: int = 0,
         entries: Sequence[bytes] = (),
         aliases: bytes = b"",
-        quarantine: bytes = b"",
+        quarantine: Sequence[Any] = b"",
         displaced: Sequence[bytes] = (),
     ) -> None:
         self.aliases, self.quarantine = DotAliases(aliases), Quarantine(quarantine)
@@ -156,11 +156,12 @@ class ConflictLog:
         if self._losers.extend(other._losers):
             self.total += other.total
 
-    def to_wire(self) -> list[Any]:
+    def to_wire(self, *, is_staged: bool = False) -> list[Any]:
         """Return the constructor's arguments, as the last fields of a record. An empty log has none."""
         entries, aliases = self._entries(), self.aliases.to_wire()
-        if (displaced := self._displaced.blocks()) or self.quarantine.by_dot:
-            return [self.total, entries, *(aliases or [b""]), self.quarantine.to_bytes(), *filter(None, [displaced])]
+        if (displaced := self._displaced.blocks()) or self.quarantine:
+            quarantine = self.quarantine.to_wire(is_staged=is_staged)
+            return [self.total, entries, *(aliases or [b""]), quarantine, *filter(None, [displaced])]
         return [self.total, entries, *aliases] if self.total or entries or aliases else []
 
 

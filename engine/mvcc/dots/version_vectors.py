@@ -192,13 +192,18 @@ class Dots:
 
     @property
     def knowledge(self) -> Knowledge:
-        """What this node has received. Setting it never lowers `vector`."""
+        """What this node has received. Setting it lowers `vector` only to the `limits` of the new value."""
         bound = dict(self.vector)
         return replace(self._knowledge, bound=bound) if self._knowledge.is_partial else Knowledge(bound)
 
     @knowledge.setter
     def knowledge(self, knowledge: Knowledge) -> None:
         self.advance(knowledge.bound)
+        if limits := knowledge.limits:
+            self.vector = {origin: min(at, limits.get(origin, at)) for origin, at in self.vector.items()}
+            self.highest = max(self.vector.values())
+        if self._knowledge.judged and self._knowledge.is_fragmented and not knowledge.is_fragmented:
+            self.epoch = os.urandom(8)  # Sites have judged earlier deliveries by knowledge that understated.
         self._knowledge = knowledge
 
     def advance(self, vector: Mapping[int, int]) -> None:

@@ -3,8 +3,8 @@
     SCATTER [TABLE] {table, … | ALL} TO   {ALL | [NODE] 1, …} [ON CONFLICT KEEP {SOURCE | TARGET}]
     GATHER  [TABLE] {table, … | ALL} FROM {ALL | [NODE] 1, …} [ON CONFLICT KEEP {SOURCE | TARGET}]
     EVICT   [TABLE] table, … RECEIVED BY [NODE] 1, … [CASCADE]
-    QUARANTINE RETRY   [TABLE] {table, … | ALL} [FROM [NODE] 1, …] [ON CONFLICT KEEP {SOURCE | TARGET}]
-    QUARANTINE DISCARD [TABLE] {table, … | ALL} [FROM [NODE] 1, …]
+    QUARANTINE RETRY [TABLE] {table, … | ALL} [FROM [NODE] 1, …] [ON CONFLICT KEEP {SOURCE | TARGET}]
+    QUARANTINE {ACCEPT | DISCARD} [TABLE] {table, … | ALL} [FROM [NODE] 1, …]
 
 A table is ``name [WHERE condition]``. The condition belongs to that table alone. After the last of several tables it
 could be read as belonging to all, so it needs parentheses there, unless every table has one.
@@ -66,7 +66,7 @@ class Evict(Control):
 
 @lazy_dataclass(frozen=True)
 class Quarantine(Control):
-    """QUARANTINE; None means all. `keep` is "discard", or that of an `Exchange` for a retry."""
+    """QUARANTINE; None means all. `keep` is "accept", "discard", or that of an `Exchange` for a retry."""
 
     tables: tuple[str, ...] | None
     nodes: tuple[int, ...] | None
@@ -100,7 +100,7 @@ def read_evict(reader: UtilityReader) -> Evict:
 
 def read_quarantine(reader: UtilityReader) -> Quarantine:
     """Read what follows QUARANTINE."""
-    action = reader.expect_one_of("retry", "discard")
+    action = reader.expect_one_of("retry", "accept", "discard")
     reader.accept_one_of("table", "tables")
     tables, where = (None, Conditions()) if reader.accept("all") else _tables(reader)
     nodes = _nodes(reader) if reader.accept("from") and not reader.accept("all") else None

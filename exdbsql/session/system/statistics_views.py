@@ -260,6 +260,7 @@ def _quarantine_rows(engine: Engine, database: str, user: str) -> Iterator[dict[
                 "row_data": document_of(one, one.row, one.columns),
                 "sqlstate": one.sqlstate,
                 "reason": one.reason,
+                "cause": one.cause or None,
             }
 
 

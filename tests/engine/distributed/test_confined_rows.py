@@ -866,12 +866,14 @@ def test_a_row_that_is_too_large_holds_back_only_itself(chain, options):
     with pytest.raises(Error, match=r"more than 2 MB: \(id\)=\(1\)"):
         net.scatter(1, 0)
     net.everywhere("ALTER TABLE u SET (on_error = quarantine)")
-    for keep in ("discard", None):
-        assert net.scatter(1, 0).quarantined == {("u", 0): 2, ("v", 0): 1}
+    assert net.scatter(1, 0).quarantined == {("u", 0): 2, ("v", 0): 1}
+    for keep, left in ((None, 2), ("accept", 2), ("discard", 0)):
         net.hosts[0].do("resolve_quarantined", {"u": None}, None, keep=keep)
         net.gather(1, 0)
+        net.scatter(1, 0)
         assert net.run(0, "SELECT id, n FROM u") == [(1, 1), (3, 2)]
-    assert net.run(0, "SELECT action, sqlstate FROM exdb_quarantine WHERE relname = 'u'") == [("exclude", "54000")] * 2
+        entries = net.run(0, "SELECT action, sqlstate FROM exdb_quarantine WHERE relname = 'u'")
+        assert entries == [("exclude", "54000")] * left
     net.evict(1, 0)
     net.run(1, "UPDATE u SET note = NULL")
     net.gather(0, 1)

@@ -4,7 +4,7 @@ import psycopg
 import pytest
 
 import exdbsql
-from exdbsql.engine.distributed import pieces
+from exdbsql.engine.distributed import pieces, quotas
 from exdbsql.engine.distributed.rejections import Rejections
 from exdbsql.engine.placement import settings
 
@@ -130,7 +130,8 @@ def test_an_exchange_renews_the_entries_of_an_altered_table(chain):
     ],
 )
 @pytest.mark.parametrize("chain", ["small"], indirect=True)
-def test_without_room_in_a_quarantine_the_exchange_fails(chain, change, sqlstate):
+def test_without_room_in_a_quarantine_the_exchange_fails(chain, change, sqlstate, monkeypatch):
+    monkeypatch.setattr(quotas, "SENDER_ROWS", 1000)
     _, hub, site = chain
     with pytest.raises(exdbsql.Error) as caught:
         run(site, f"{change}; INSERT INTO sale VALUES (30, 1); {SEND}")

@@ -207,5 +207,5 @@ BUGS = {
     ),
     "time-ties-are-not-broken": lambda: patch.object(resolution, "_time_order", lambda version: version.dot[1]),
     "value-ties-are-not-broken": lambda: patch.object(resolution, "pack", lambda row: b""),
-    "losers-are-not-logged": lambda: patch.object(ConflictLog, "to_wire", lambda log: []),
+    "losers-are-not-logged": lambda: patch.object(ConflictLog, "to_wire", lambda log, **options: []),
 }

@@ -51,6 +51,7 @@ from exdbsim.sick_world import SickWorld
 from exdbsim.site_aborts import SiteAborts
 from exdbsim.staged_exchanges import StagedDurableExchanges, StagedExchanges
 from exdbsim.star import Star
+from exdbsim.ways_out import WaysOut
 from exdbsim.with_batches import with_batches
 from exdbsim.with_health import with_health
 from exdbsim.world import Breaker, World
@@ -119,6 +120,7 @@ KINDS: dict[str, Callable[[int, bool], Life]] = {
     "partial": lambda seed, trace: PartialReplicas(seed),
     "newest": lambda seed, trace: NewestUnderFilters(seed),
     "quarantine": lambda seed, trace: Quarantining(seed),
+    "ways-out": lambda seed, trace: WaysOut(seed),
     "counters": lambda seed, trace: Counting(seed),
     "column-merges": lambda seed, trace: ColumnMerging(seed),
     "column-chain": lambda seed, trace: ColumnChain(seed),

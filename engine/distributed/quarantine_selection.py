@@ -1,0 +1,140 @@
+"""Selects the entries that a QUARANTINE statement names, and turns them into shipments.
+
+DISCARD undoes a change with a new dot for this node's row, or for its absence. If that could destroy a row elsewhere,
+it *dismisses* the entry instead: the change stays a gap, but is not listed again. All steps need the commit lock.
+"""
+
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any
+
+from exdbsql.engine.distributed.pieces import piece_rows
+from exdbsql.engine.distributed.prepared_exchange import PreparedExchange
+from exdbsql.engine.distributed.quarantine import layout_of
+from exdbsql.engine.distributed.resolution import ACCEPT, column_names
+from exdbsql.engine.distributed.shipments import form_of
+from exdbsql.engine.mvcc.base.versions import Row
+from exdbsql.engine.mvcc.dots.conflict_log import DISCARD, ResolvedConflict
+from exdbsql.engine.mvcc.dots.quarantine_blocks import BLOCK_BYTES, EntryBlock, QuarantinedChange, hash_of
+from exdbsql.engine.mvcc.dots.version_vectors import Dots, node_of
+from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.schema.distribution.dot_set import DotSet
+from exdbsql.schema.distribution.hybrid_clock import latest_plausible
+from exdbsql.schema.distribution.knowledge import Knowledge
+from exdbsql.schema.distribution.shipment import EXCLUDED, Condition, TableShipment
+from exdbsql.schema.errors import Error
+from exdbsql.schema.threads.steps import Steps
+from exdbsql.schema.types.codec import is_identical
+
+if TYPE_CHECKING:
+    from exdbsql.engine.txn.shared.state import EngineState
+
+
+class Selection:
+    """The entries of one table that a statement names.
+
+    Attributes:
+        count: their number.
+        others: the number of those that go through no merge. They are from before DDL has changed the columns, or
+            DISCARD cannot undo them.
+    """
+
+    def __init__(self, database: "EngineState", store: StoredTable, dots: Dots, keep: str | None) -> None:
+        self._database, self._store, self._dots, self._keep = database, store, dots, keep
+        self._form, self._layout = form_of(store, database.dictionary), layout_of(database, store)
+        self._merged = defaultdict[tuple[int, str | None, int], list[EntryBlock]](list)
+        self._others: list[EntryBlock] = []
+        self.count = self.others = 0
+
+    def select(self, condition: Condition | None, senders: Collection[int] | None) -> Steps[None]:
+        """Find the entries. No condition selects one from before DDL."""
+        repeats = Counter[int]()  # A shipment has each key once.
+        for block in self._dots.conflicts.quarantine.listed():
+            sender, _, row_filter, _ = block.group
+            if senders is not None and sender not in senders:
+                continue
+            chosen = defaultdict[int, list[int]](list)  # counters by repeat, which is 0 for the others
+            is_whole = not (row_filter or (known := self._dots.knowledge).evicted or known.filtered)
+            for one in block.entries():
+                if condition is None or (one.layout == self._layout and one.row and condition(one.row)):
+                    is_merged = self._can_undo(one, is_whole) if self._keep == DISCARD else one.layout == self._layout
+                    repeats[key := hash_of(one.key)] += is_merged
+                    chosen[is_merged and repeats[key]].append(one.dot[1])
+            for repeat, counters in chosen.items():
+                (self._merged[sender, row_filter, repeat] if repeat else self._others).append(block.only(counters))
+                self.count += len(counters)
+            self.others += len(chosen[0])
+            yield block.rows
+
+    def _can_undo(self, entry: QuarantinedChange, is_whole: bool) -> bool:
+        if entry.action == "exclude" or not (entry.layout == self._layout or self._has_present_key(entry)):
+            return False
+        is_ahead = entry.dot[1] > latest_plausible(self._database.clock_us(), self._dots.highest)
+        if is_ahead and entry.sender in self._database.dictionary.access.admissions:
+            return False  # Its time must not move this node's clock.
+        return is_whole or bool(self._dots.get(entry.key))  # A partial replica may lack a row that exists elsewhere.
+
+    def _has_present_key(self, entry: QuarantinedChange) -> bool:
+        """Whether DDL has left the meaning of an entry's key."""
+        table = self._store.definition
+        if tuple(entry.key_columns) != tuple(column_names(table)[1]):
+            return False
+        parts = entry.key if len(table.key_positions) > 1 else (entry.key,)
+        with suppress(Error):
+            return all(
+                is_identical((table.columns[at].type.coerce(part),), (part,))
+                for at, part in zip(table.key_positions, parts, strict=False)
+            )
+        return False
+
+    def shipments(self) -> Iterator[tuple[int, Iterable[TableShipment]]]:
+        """Yield the entries as shipments of their senders. Each can be read repeatedly, under the commit lock."""
+        for (sender, row_filter, _), blocks in self._merged.items():
+            yield sender, _Pieces(self, blocks, row_filter)
+
+    def piece(self, blocks: Sequence[EntryBlock], row_filter: str | None) -> TableShipment:
+        """Return the entries of some blocks. Their sender has seen only the versions that they replace."""
+        entries = sorted((one for block in blocks for one in block.entries()), key=lambda one: one.dot[:2])
+        replaced = [one.replaces for one in entries if one.replaces and one.replaces == self._dots.get(one.key)]
+        if self._keep == ACCEPT:  # A site may claim to have seen a hidden row. The merge must log it as a loser.
+            replaced = []
+        seen = DotSet.of([*replaced, *(one.dot for one in entries)])
+        knowledge = Knowledge(seen.bound, DotSet.up_to(seen.bound) - seen, due=self._dots.knowledge.due)
+        changes: Any = [(one.key, EXCLUDED if one.action == "exclude" else self._row(one), *one.dot) for one in entries]
+        return TableShipment(self._store.name, knowledge, changes, self._form, row_filter=row_filter)
+
+    def _row(self, entry: QuarantinedChange) -> Row | None:
+        """A discarded row from before DDL is only logged, with the columns that the table still has."""
+        if entry.layout == self._layout or entry.written is None:
+            return entry.written
+        return tuple(map(dict(zip(entry.columns, entry.written, strict=True)).get, self._store.definition.column_names))
+
+    def dismiss_others(self, pending: PreparedExchange) -> Steps[None]:
+        """Move the other entries to the conflict log. Before feature level 5, their senders bring them again."""
+        now, node = self._database.clock_us(), node_of(self._database.origin)
+        for block in self._others:
+            if self._store.dropped:
+                return
+            conflicts, entries = pending.incoming_for(self._store).conflicts, block.entries()
+            conflicts.quarantine.is_packed = self._database.features.has_level_5()
+            for one in entries:
+                names, kept = (one.columns, one.key_columns, one.json_columns), None if one.written else one.row
+                conflicts.add(ResolvedConflict(now, DISCARD, *names, one.written, one.sender, kept, node))
+                conflicts.quarantine.remove(one.dot)
+            if conflicts.quarantine.is_packed:
+                conflicts.quarantine.add(one._replace(action="dismissed", row=None, dot=one.dot[:2]) for one in entries)
+            yield len(entries)
+
+
+class _Pieces:
+    def __init__(self, selection: Selection, blocks: Sequence[EntryBlock], row_filter: str | None) -> None:
+        self._selection, self._blocks, self._filter = selection, blocks, row_filter
+
+    def __iter__(self) -> Iterator[TableShipment]:
+        start = rows = size = 0
+        for end, block in enumerate(self._blocks, 1):
+            rows, size = rows + block.rows, size + block.decoded_bytes
+            if 2 * rows >= piece_rows() or size >= 8 * BLOCK_BYTES or end == len(self._blocks):
+                yield self._selection.piece(self._blocks[start:end], self._filter)
+                start, rows, size = end, 0, 0

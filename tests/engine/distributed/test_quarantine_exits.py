@@ -1,0 +1,204 @@
+"""Each entry of a quarantine has a way out: DISCARD, ACCEPT, or the correction of a site's clock."""
+
+import pytest
+from confined_network import ConfinedNetwork
+
+from exdbsql.schema.errors import DataError
+
+YEAR_US = 365 * 86_400 * 10**6
+REASSIGN = "UPDATE job SET shop = 'site2' WHERE id = 1"
+
+
+@pytest.fixture
+def chain():
+    made = []
+
+    def make(options="on_conflict = newest", **more):
+        net = ConfinedNetwork(
+            "CREATE DISTRIBUTED TABLE job (id int PRIMARY KEY, shop text, tag text UNIQUE, note text, hours int NOT NULL)"
+            f" WITH (on_error = quarantine, {options})",
+            "GRANT ALL ON job TO sites",
+            "ALTER TABLE job ENABLE ROW LEVEL SECURITY",
+            "CREATE POLICY own ON job USING (shop = current_user)",
+            **more,
+        )
+        made.append(net)
+        net.run(0, "INSERT INTO job VALUES (1, 'site1', 'a', '', 10), (2, 'site2', 'b', '', 0)")
+        net.gather(1, 0)
+        return net
+
+    yield make
+    for net in made:
+        net.close()
+
+
+def resolve(net, keep, node=0):
+    report = net.hosts[node].do("resolve_quarantined", {"job": None}, None, keep=keep)
+    return report.resolved["job"], report.kept["job"]
+
+
+def held(net, node=0):
+    return [state for (state,) in net.run(node, "SELECT sqlstate FROM exdb_quarantine")]
+
+
+def ids(net, node):
+    return [one for (one,) in net.run(node, "SELECT id FROM job")]
+
+
+@pytest.mark.parametrize(
+    ("rule", "keep"),
+    [("newest", None), ("'greatest(note)'", None), ("error", "target"), ("newest, counters = hours", None)],
+)
+def test_a_second_discard_ends_a_row_that_the_site_has_edited(chain, rule, keep):
+    net = chain(f"on_conflict = {rule}")
+    net.run(1, "INSERT INTO job VALUES (3, 'site1', 'b', '', 0)")
+    net.scatter(1, 0)
+    assert resolve(net, "discard") == (1, 0)
+    net.run(1, "UPDATE job SET note = 'leaks' WHERE id = 3")
+    for expected in (1, 0):
+        net.scatter(1, 0, keep=keep and "source")
+        for _ in range(2):
+            net.run(0, "UPDATE job SET hours = hours + 1 WHERE id = 2")
+            net.gather(1, 0, keep=keep)
+        assert resolve(net, "discard") == (expected, 0)
+    assert ids(net, 1) == [1]
+    assert len(net.run(1, "SELECT rule FROM exdb_conflicts")) <= 1
+
+
+@pytest.mark.parametrize("change", ["ADD more int DEFAULT 1", "DROP note", "ALTER hours TYPE bigint"])
+def test_a_discard_after_ddl_undoes_the_change(chain, change):
+    net = chain()
+    net.run(1, "INSERT INTO job VALUES (3, 'site1', 'b', '', 0)")
+    net.scatter(1, 0)
+    net.everywhere(f"ALTER TABLE job {change}")
+    assert resolve(net, "discard") == (1, 0)
+    net.scatter(1, 0)
+    net.gather(1, 0)
+    assert (held(net), ids(net, 1)) == ([], [1])
+    assert net.run(0, "SELECT rule, losing_row ->> 'tag' FROM exdb_conflicts") == [("discard", "b")]
+
+
+@pytest.mark.parametrize("has_level_5", [True, False])
+def test_a_hub_that_evicts_dismisses_an_entry_and_deletes_nothing(chain, has_level_5):
+    net = chain(voters=(0, 10))
+    net.hosts[0].engine.features.has_level_5 = lambda: has_level_5
+    net.scatter(0, 10)
+    net.hosts[0].do("evict", {"job": lambda row: row[0] == 1}, [10])
+    net.run(1, "UPDATE job SET tag = 'b'")
+    net.scatter(1, 0)
+    assert resolve(net, "discard") == (1, 0)
+    assert bool(net.scatter(1, 0).quarantined) == bool(held(net)) == (not has_level_5)
+    net.scatter(0, 1, 10)
+    assert net.evict(1, 0).evicted == {"job": 0}
+    assert (ids(net, 1), ids(net, 10)) == ([1], [1, 2])
+    net.run(1, "UPDATE job SET tag = 'c'")
+    net.scatter(1, 0)
+    assert ids(net, 0) == [1, 2]
+    assert not net.hosts[0].engine.tables["job"].distributed.conflicts.quarantine
+
+
+@pytest.mark.parametrize("rule", ["newest", "error", "'greatest(note)'"])
+def test_accepted_work_reaches_all_nodes_as_a_change_of_the_hub(chain, rule):
+    net = chain(f"on_conflict = {rule}", voters=(0, 10))
+    net.run(
+        1, "UPDATE job SET note = 'done'", "INSERT INTO job VALUES (3, 'site2', 'c', '', 0), (4, 'site2', 'b', '', 0)"
+    )
+    net.run(0, REASSIGN)
+    net.scatter(0, 2, 10)
+    net.scatter(1, 0, 10)
+    assert (held(net), resolve(net, None)) == (["42501"] * 3, (0, 3))
+    assert (resolve(net, "accept"), held(net)) == ((2, 1), ["23505"])
+    assert net.run(0, "SELECT losing_row ->> 'shop' FROM exdb_conflicts") == [("site2",)]
+    resolve(net, "discard")
+    net.scatter(0, 1, 2, 10)
+    assert not net.scatter(1, 0, 10).travelled
+    assert held(net) == held(net, 10) == []
+    rows = net.run(0, "TABLE job")
+    assert rows == net.run(10, "TABLE job") == net.run(1, "TABLE job") + net.run(2, "TABLE job")
+    assert [row[3] for row in rows] == ["done", "", ""]
+
+
+def test_an_accepted_delete_removes_the_row(chain):
+    net = chain()
+    net.run(1, "DELETE FROM job")
+    net.run(0, REASSIGN)
+    net.gather(2, 0)
+    net.scatter(1, 0)
+    assert resolve(net, "accept") == (1, 0)
+    net.scatter(0, 1, 2)
+    assert [ids(net, node) for node in range(3)] == [[2], [], [2]]
+
+
+def test_accept_tests_the_constraints_on_single_rows(chain):
+    net = chain()
+    net.run(1, "INSERT INTO job VALUES (3, 'site2', 'c', '', -1)")
+    net.scatter(1, 0)
+    net.run(0, "ALTER TABLE job ADD CHECK (hours >= 0)")
+    assert (resolve(net, "accept"), held(net)) == ((0, 1), ["23514"])
+
+
+def test_accepted_amounts_count_once_and_leave_the_other_columns(chain):
+    net = chain("on_conflict = newest, counters = hours", voters=(0, 10))
+    net.run(0, REASSIGN, "UPDATE job SET hours = hours + 100 WHERE id = 1")
+    net.scatter(0, 10)
+    for _ in range(2):
+        net.run(1, "UPDATE job SET hours = hours + 1")
+        net.scatter(1, 0, 10)
+        assert resolve(net, "accept") == resolve(net, "accept", 10) == (1, 0)
+    for _ in range(2):
+        net.gather(0, 1, 10)
+        net.scatter(0, 1, 2, 10)
+    assert [net.run(node, "SELECT shop, hours FROM job WHERE id = 1") for node in (0, 10, 2)] == [[("site2", 112)]] * 3
+    assert ids(net, 1) == held(net) == held(net, 10) == []
+
+
+def set_clock(net, node, offset_us):
+    net.hosts[node].engine.clock_us = lambda: net.hosts[0].engine.clock_us() + offset_us
+
+
+@pytest.mark.parametrize("options", ["on_conflict = newest", "on_conflict = newest, counters = hours"])
+def test_rows_flow_once_the_clock_is_corrected(chain, options):
+    net = chain(options, voters=(0, 10))
+    net.run(1, "UPDATE job SET hours = hours + 1")
+    net.scatter(1, 0)
+    set_clock(net, 1, YEAR_US)
+    net.run(1, "INSERT INTO job VALUES (3, 'site1', 'c', '', 5)", "UPDATE job SET hours = hours + 1")
+    for _ in range(2):
+        net.scatter(1, 0)
+        assert (held(net), resolve(net, "accept")) == (["22008"] * 2, (0, 2))
+    set_clock(net, 1, 0)
+    net.run(1, "INSERT INTO job VALUES (4, 'site1', 'd', '', 0)")
+    net.scatter(1, 0)
+    net.run(1, "UPDATE job SET hours = hours + 1 WHERE id = 1")
+    net.run(0, "UPDATE job SET note = 'seen' WHERE id = 3")
+    net.scatter(1, 0)
+    net.scatter(0, 1, 10)
+    assert held(net) == []
+    assert net.run(10, "SELECT id, note, hours FROM job") == [(1, "", 13), (2, "", 0), (3, "seen", 6), (4, "", 0)]
+    assert net.run(1, "TABLE job") == net.run(0, "SELECT * FROM job WHERE id <> 2")
+    assert not net.run(0, "SELECT rule FROM exdb_conflicts")
+    now = net.hosts[0].engine.clock_us()
+    assert all(host.engine.tables["job"].distributed.highest <= now for host in net.hosts.values())
+
+
+def test_a_table_without_a_quarantine_recovers_too(chain):
+    net = chain()
+    net.everywhere("ALTER TABLE job RESET (on_error)")
+    set_clock(net, 1, YEAR_US)
+    net.run(1, "INSERT INTO job VALUES (3, 'site1', 'c', '', 5)", "DELETE FROM job WHERE id = 1")
+    set_clock(net, 1, 0)
+    with pytest.raises(DataError, match="ahead of the hub's clock"):
+        net.scatter(1, 0)
+    net.gather(0, 1)
+    assert ids(net, 0) == [2, 3]
+
+
+def test_a_clock_that_is_behind_retracts_nothing(chain):
+    net = chain()
+    net.run(1, "UPDATE job SET note = 'done'")
+    before = dict(net.hosts[1].engine.tables["job"].distributed.items())
+    set_clock(net, 1, -10 * YEAR_US)
+    for _ in range(2):
+        net.scatter(1, 0)
+    assert dict(net.hosts[1].engine.tables["job"].distributed.items()) == before
+    assert net.run(0, "SELECT note FROM job WHERE id = 1") == [("done",)]
