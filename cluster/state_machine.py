@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple, Protocol
 
 from exdbsql.cluster.core.spool import Spool
+from exdbsql.schema.distribution.dot_set import DotSet
 from exdbsql.schema.distribution.shipment import Condition, Inventory, Progress, ScratchMap, TableShipment
 from exdbsql.schema.model.printing.difference import Sides
 from exdbsql.schema.threads.steps import Steps
@@ -151,12 +152,12 @@ class DistributedTables(Protocol):
         site: int,
         wanted: Mapping[str, Vector],
         filters: Mapping[str, str],
-        keys_of: Callable[[str], Iterable[TableShipment] | None],
+        keys_of: Callable[[str, DotSet], Iterable[TableShipment] | None],
     ) -> Generator[TableShipment | None, None, None]:
         """Like `read_changes`, for a confined site. `keys_of` asks it to `read_keys`, and gives None until they are here."""
 
-    def read_keys(self, table: str) -> Generator[TableShipment | None, None, None]:
-        """Like `read_changes`, for all keys and dots of a table, without rows."""
+    def read_keys(self, table: str, skipped: DotSet) -> Generator[TableShipment | None, None, None]:
+        """Like `read_changes`, for the keys of a table whose dots are not `skipped`, without rows."""
 
     def map_on_disk(self, table: str, cost: int) -> ScratchMap | None:
         """Return an empty map on disk, or None if a shipment of `cost` narrow rows for this table stays in memory."""

@@ -20,6 +20,7 @@ from exdbsql.cluster.exchange.peer_vectors import SURVEY
 from exdbsql.cluster.exchange.site_buffers import SiteBuffer
 from exdbsql.cluster.state_machine import DistributedTables, Vector
 from exdbsql.cluster.transport.wire import Frame
+from exdbsql.schema.distribution.dot_set import DotSet
 from exdbsql.schema.distribution.shipment import EXCLUDED, MAX_PIECE_BYTES, TableShipment
 from exdbsql.schema.errors import ClusterError, ConflictError, Error, OperationalError, ProtocolError
 from exdbsql.schema.sqlstate import FOREIGN_KEY_VIOLATION, PROGRAM_LIMIT_EXCEEDED
@@ -139,10 +140,15 @@ class Confinement:
             yield from self._store.read_changes(wanted, filters)
             return
 
-        def keys_of(table: str) -> Iterable[TableShipment] | None:
-            if (key := (node_id, name, table)) not in self._listings:
-                self._listings[key] = self._buffer(node_id), False
-                self.send_bulk(node_id, frames.frame(frames.ASK_KEYS, name, table))
+        asked: dict[str, DotSet] = {}
+
+        def keys_of(table: str, skipped: DotSet) -> Iterable[TableShipment] | None:
+            key = node_id, name, table
+            if asked.get(table) != skipped:
+                if key in self._listings:
+                    self._listings[key][0].clear()
+                asked[table], self._listings[key] = skipped, (self._buffer(node_id), False)
+                self.send_bulk(node_id, frames.frame(frames.ASK_KEYS, name, table, *frames.dots_to_wire(skipped)))
             reader, is_whole = self._listings[key]
             if isinstance(is_whole, Error):
                 raise is_whole

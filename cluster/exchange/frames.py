@@ -20,7 +20,7 @@ CANCEL       origin  nothing: the origin will never ask for a commit of this ope
 FINISHED     target  whether the rows were taken
 LOST         anyone  nothing: what the origin and this node told each other may be lost
 PROGRESS     anyone  phase, rows done, total
-ASK_KEYS     source  table: a voter asks a confined site which rows it stores
+ASK_KEYS     source  table, and any dots to omit: a voter asks a confined site which rows it stores
 KEYS         target  as SHIPMENT, without rows
 WATCH        origin  nothing: asks for one CHANGED (idle_runs.py). Only a peer of level 5 gets it.
 CHANGED      anyone  nothing, and no operation: the sender's data has changed since the WATCH
@@ -43,6 +43,7 @@ import msgpack
 from exdbsql.cluster.transport.frames import EXCHANGE
 from exdbsql.cluster.transport.wire import Frame
 from exdbsql.schema import errors
+from exdbsql.schema.distribution.dot_set import DotSet
 from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.distribution.shipment import (
     EXCLUDED,
@@ -164,6 +165,16 @@ def vector_from_wire(wire: object) -> Knowledge:
     count = len(wire) // 16
     numbers = struct.unpack(f">{2 * count}Q", wire)
     return Knowledge(dict(zip(numbers[:count], numbers[count:], strict=True)))
+
+
+def dots_to_wire(dots: DotSet) -> list[Any]:
+    """The optional field of ASK_KEYS."""
+    return [vector_to_wire(Knowledge(dots.bound, DotSet.up_to(dots.bound) - dots))] if dots else []
+
+
+def dots_from_wire(fields: Sequence[Any]) -> DotSet:
+    """Inverse of `dots_to_wire`. Raises ProtocolError."""
+    return vector_from_wire(fields[0]).received if fields else DotSet()
 
 
 def vectors_to_wire(vectors: Mapping[str, Mapping[int, int]]) -> list[list[Any]]:

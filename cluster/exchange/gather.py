@@ -9,7 +9,7 @@ from exdbsql.cluster.exchange.operations import Operation, prepare_complete
 from exdbsql.cluster.exchange.site_buffers import SiteBuffer
 from exdbsql.schema.distribution.dot_set import DotSet
 from exdbsql.schema.distribution.knowledge import Knowledge
-from exdbsql.schema.distribution.shipment import Condition, Phase, Progress, ScratchMap, TableShipment
+from exdbsql.schema.distribution.shipment import RELOAD, Condition, Phase, Progress, ScratchMap, TableShipment
 from exdbsql.schema.errors import Error, ProtocolError
 from exdbsql.schema.threads.steps import Steps
 
@@ -30,7 +30,7 @@ class Gather(Operation):
 
     def _ask_next(self) -> None:
         """Ask the next source for what neither this node nor the earlier sources cover."""
-        covered = {table: Knowledge.of(vector) for table, vector in self._vectors.items()}
+        covered = {table: Knowledge.of({} if self._keep == RELOAD else one) for table, one in self._vectors.items()}
         for source, reader in self._shipped:
             for table, theirs in reader.vectors.items() if self._ships_all(source) else ():
                 covered[table] |= theirs.passed_on(self._filters.get(table))

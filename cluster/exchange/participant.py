@@ -294,7 +294,8 @@ class Participant:
 
     def _list_keys(self, sender: int, name: str, fields: Sequence[Any]) -> None:
         def steps() -> Steps[None]:
-            for cost in self._send_pieces(sender, name, self._store.read_keys(frames.text(fields[0])), frames.KEYS):
+            keys = self._store.read_keys(frames.text(fields[0]), frames.dots_from_wire(fields[1:]))
+            for cost in self._send_pieces(sender, name, keys, frames.KEYS):
                 if cost != BLOCKED and name in self._own:
                     self._own[name].silent_for = 0
                 yield cost

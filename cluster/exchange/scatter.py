@@ -90,13 +90,13 @@ class Scatter(Operation):
 
     def _stream(self, group: list[int], known: Mapping[str, Vector]) -> Steps[None]:
         sent, total = 0, count_unknown(self._store, group[0], known, self._filters)
-        begun = None  # the table of the last frame, which needs its last piece
+        begun = set[str]()  # These tables need their last piece.
         with closing(self._host.read_changes(group[0], self.name, known, self._filters)) as pieces:
             for piece in pieces:
                 if piece is None:
                     yield BLOCKED
-                elif piece.changes or piece.table == begun or _adds_knowledge(piece, known[piece.table]):
-                    begun = piece.table
+                elif piece.changes or piece.table in begun or _adds_knowledge(piece, known[piece.table]):
+                    begun.add(piece.table)
                     frame, cost = frames.shipment_frame(self.name, piece)
                     sent += frames.rows_in(piece)
                     for target in group:

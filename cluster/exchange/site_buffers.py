@@ -22,7 +22,8 @@ _SHARE: Final = 16
 _FRAME_BYTES: Final = 256
 """The memory that a frame takes even if it is on disk."""
 
-_EMPTY_PN_COUNTER_BYTES: Final = 16
+_EMPTY_STATE_BYTES: Final = 32
+"""The size of a row state without totals or changed columns. Many rows may share such a state."""
 
 
 class SiteBuffer(frames.ShipmentReader):
@@ -63,7 +64,7 @@ class SiteBuffer(frames.ShipmentReader):
             form, row_filter = self._forms[table]
             for number, (kept, key, by_column) in enumerate(stored, 1):
                 changes = frames.changes_from_wire(packed := kept.get(key, b""), by_column, may_exclude=True)
-                if sum(len(one) - _EMPTY_PN_COUNTER_BYTES for one in changes.provenances if type(one) is bytes) > len(
+                if sum(len(one) - _EMPTY_STATE_BYTES for one in changes.provenances if type(one) is bytes) > len(
                     packed
                 ):
                     raise ProtocolError("many rows share their counter totals")

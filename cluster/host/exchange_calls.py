@@ -14,7 +14,7 @@ from exdbsql.cluster.state_machine import Vector
 from exdbsql.cluster.threads.request_queue import Request
 from exdbsql.cluster.threads.waits import Wait, cancelled
 from exdbsql.schema.distribution.knowledge import Knowledge
-from exdbsql.schema.distribution.shipment import Progress
+from exdbsql.schema.distribution.shipment import RELOAD, Progress
 from exdbsql.schema.errors import ClusterError, Error, OperationalError
 
 SURVEY_S: Final = 5.0
@@ -67,7 +67,7 @@ class ExchangeCalls:
             command: "scatter" pushes to the nodes, and "gather" pulls from them.
             tables, nodes: None means all tables, or all connected nodes.
             timeout: seconds to wait for the result.
-            keep: "source" or "target": whose row stays where both sides changed it; None: refuse.
+            keep: "source" or "target": whose row stays where both sides changed it; None: refuse. Or `RELOAD`.
             wait: cancels this call, from another thread.
             filters: the stored text of a row filter, by table.
             may_skip: send nothing if the exchange is known to be idle (cluster/exchange/idle_runs.py).
@@ -77,7 +77,7 @@ class ExchangeCalls:
             ClusterError: a node cannot be reached.
             NoQuorumError: the verdict cannot be written.
         """
-        if keep not in (None, "source", "target"):
+        if keep not in (None, "source", "target") and (command, keep) != ("gather", RELOAD):
             raise wrong("keep", f"{keep!r} is not a valid side", '"source" or "target"')
         if may_skip and self._listener.runtime.coordinator.is_idle(command, tables, nodes, keep, filters):
             return ExchangeReport()

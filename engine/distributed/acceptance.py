@@ -12,10 +12,12 @@ from exdbsql.engine.distributed.prepared_exchange import SETTLED_HERE, Incoming
 from exdbsql.engine.distributed.resolution import Version
 from exdbsql.engine.distributed.sites.rights import Right, SiteRights
 from exdbsql.engine.mvcc.base.versions import Row
+from exdbsql.engine.mvcc.dots.column_times import ColumnTimes
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.model.objects.admissions import Admission
+from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.threads.steps import Steps
 
 
@@ -44,10 +46,12 @@ def make_own(incoming: Incoming) -> Steps[None]:
     """Give new dots to the merged rows and tombstones. Each step needs the commit lock."""
     for piece in incoming.pieces():
         incoming.settled += sum(dot[:2] != SETTLED_HERE for dot in piece.dots if dot)
-        incoming.add(piece._replace(dots=[dot and _pending(dot) for dot in piece.dots]))
+        incoming.add(piece._replace(dots=[dot and _pending(incoming.store.definition, dot) for dot in piece.dots]))
         yield len(piece.keys)
 
 
-def _pending(dot: Dot) -> Dot:
-    """Totals stay. The new dot of a winner has no provenance (R10 f)."""
+def _pending(table: Table, dot: Dot) -> Dot:
+    """Totals and the times of columns stay. The new dot of a winner has no provenance (R10 f)."""
+    if table.merges_columns and not table.counters:
+        return ColumnTimes.of(dot).in_dot(SETTLED_HERE)
     return (*SETTLED_HERE[:2], dot[2]) if len(dot) == 3 and isinstance(dot[2], bytes) else SETTLED_HERE

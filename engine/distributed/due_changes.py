@@ -5,19 +5,23 @@ row, it must hear of the newer one again. A new dot would achieve that, but it w
 The node therefore marks the old dot as *due*, until a shipment has *repeated* it.
 
 In any table, a confined site also marks the versions that the hub has withdrawn, or that another voter's have displaced.
+And it marks the old versions that one voter has delivered, until it has listed them to each other voter.
 """
 
 from collections.abc import Iterable, Sequence
+from typing import Final
 
 from exdbsql.engine.distributed.prepared_exchange import Incoming
 from exdbsql.schema.distribution.dot_set import NO_DOTS, Dot, DotSet
-from exdbsql.schema.distribution.knowledge import MAX_RANGES, WITHDRAWN, Knowledge
+from exdbsql.schema.distribution.knowledge import MAX_RANGES, WITHDRAWN, Knowledge, unlisted_for
+
+_UNLISTED_RANGES: Final = 64
 
 
-def note_repeated(incoming: Incoming, row_filter: str | None, shipped: Knowledge) -> None:
+def note_repeated(incoming: Incoming, source: int, row_filter: str | None, shipped: Knowledge) -> None:
     """A shipment repeats the dots that were due at its request, as far as its source knows them."""
     for text, due in shipped.due.items():
-        if row_filter in (None, text):
+        if row_filter in (None, text) or (text == unlisted_for(source) and source in shipped.bookmarks):
             incoming.repeated[text] = incoming.repeated.get(text, DotSet()) | (due & shipped.offered)
 
 
@@ -43,6 +47,13 @@ def note_withdrawn(incoming: Incoming, own: Knowledge, removed: Sequence[Dot]) -
         united = due | own.due.get(WITHDRAWN, NO_DOTS) | incoming.gained.due.get(WITHDRAWN, NO_DOTS)
         if united == united.widened(MAX_RANGES):
             incoming.gained |= Knowledge(due={WITHDRAWN: due})
+
+
+def note_unlisted(incoming: Incoming, own: Knowledge, source: int, arrived: DotSet) -> None:
+    """Mark the new rows of a site whose dots it has heard of before. The other voters would not ask for them."""
+    for key in map(unlisted_for, own.bookmarks.keys() - {source}) if arrived else ():
+        united = arrived | own.due.get(key, NO_DOTS) | incoming.gained.due.get(key, NO_DOTS)
+        incoming.gained |= Knowledge(due={key: united.widened(_UNLISTED_RANGES)})
 
 
 def note_returned(incoming: Incoming, own: Knowledge, delivered: Iterable[Dot]) -> None:

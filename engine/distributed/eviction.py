@@ -13,6 +13,9 @@ reserves nothing that could fail another commit, and may stop after any step.
 A cascade first tests rules 2 and 4 for all rows that depend on a matching row. If they pass, it evicts them children first.
 Otherwise a dependent row goes only if it matches the condition itself, or depends on another row that goes. Beyond
 `MAX_FAMILY` references, even such a row can stay.
+
+A vector covers the evicted dots. A confined site also keeps the *spared* dots of other nodes: those under the vector that
+it has not evicted. They may belong to rows that a policy hides, which must arrive when they become visible.
 """
 
 from collections import Counter, defaultdict
@@ -30,13 +33,13 @@ from exdbsql.engine.distributed.shipments import altered_table, form_of
 from exdbsql.engine.log.redo import take_in
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
-from exdbsql.engine.mvcc.dots.version_vectors import Dots
+from exdbsql.engine.mvcc.dots.version_vectors import Dots, node_of
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.commits import Changes
 from exdbsql.engine.txn.lock_needs import rows_of
 from exdbsql.engine.txn.reading.reads import NEWEST_READS, Reads
 from exdbsql.engine.txn.row_locker import Space
-from exdbsql.schema.distribution.dot_set import Dot
+from exdbsql.schema.distribution.dot_set import Dot, DotSet, Edges
 from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.distribution.shipment import Condition, Inventory, RowChoice, RowFilter
 from exdbsql.schema.errors import ConflictError
@@ -55,6 +58,9 @@ LockFreeRows: TypeAlias = Callable[[Space, Sequence[Key]], AbstractContextManage
 
 MAX_FAMILY: Final = 50_000
 """A cascade follows at most this many references at once. It orders them in one step."""
+
+MAX_SPARED: Final = 20_000
+"""The ranges of spared dots in one table. The older ones are dropped."""
 
 
 class Hooks(Protocol):
@@ -313,8 +319,24 @@ def evict_keys(
         assert store.distributed is not None
         knowledge = store.distributed.knowledge | Knowledge(evicted=dict(sorted(dot[:2] for dot in gone.values())))
         changes: Changes = [(store, dict.fromkeys(with_rows))] if with_rows else []
-        database.publish(changes, database.head[1], (), [(store, knowledge, {}, list(gone), ConflictLog())])
-        take_in(store.distributed, knowledge, {}, list(gone), ConflictLog())
+        log = ConflictLog(spared=_spared(database, store.distributed, knowledge, map(gone.__getitem__, with_rows)))
+        database.publish(changes, database.head[1], (), [(store, knowledge, {}, list(gone), log)])
+        take_in(store.distributed, knowledge, {}, list(gone), log)
+
+
+def _spared(database: "EngineState", dots: Dots, after: Knowledge, evicted: Iterable[Dot]) -> list[tuple[int, Edges]]:
+    """Return the spared dots of the origins for which an eviction changes them."""
+    node = node_of(database.origin)
+    if node not in database.dictionary.access.admissions or not database.features.has_level_5():
+        return []
+    foreign = DotSet.up_to({origin: at for origin, at in after.evicted.items() if node_of(origin) != node})
+    former = dots.conflicts.spared_dots()
+    spared = (former | (foreign - DotSet.up_to(dots.knowledge.evicted))) - DotSet.of(evicted)
+    if (edges := sum(map(len, spared.edges.values()))) > 2 * MAX_SPARED:
+        longest = max(map(len, spared.edges.values()))
+        spared = spared.limited(max(2, (longest - edges) // 2 + MAX_SPARED))
+    changed = former.edges.keys() | spared.edges.keys()
+    return [(one, spared.edges.get(one, ())) for one in changed if spared.edges.get(one) != former.edges.get(one)]
 
 
 def altered_during(work: str, store: StoredTable) -> ConflictError:

@@ -35,9 +35,11 @@ from exdbsql.engine.distributed.quarantine_selection import Selection
 from exdbsql.engine.distributed.quotas import Quotas
 from exdbsql.engine.distributed.rejections import Rejections, report_quarantined
 from exdbsql.engine.distributed.resolution import ACCEPT, KEEP_SOURCE
+from exdbsql.engine.distributed.returned_parents import ReturnedParents, ShippedTable
 from exdbsql.engine.distributed.row_merge import RowMerge
 from exdbsql.engine.distributed.sites.deliveries import Delivery
 from exdbsql.engine.distributed.sites.rights import SiteRights
+from exdbsql.engine.distributed.sites.shown_keys import ShownKeys
 from exdbsql.engine.distributed.sites.submissions import Submission
 from exdbsql.engine.distributed.sites.wrong_clock import retract_some
 from exdbsql.engine.distributed.tombstones import Clearances
@@ -46,6 +48,7 @@ from exdbsql.engine.mvcc.dots.conflict_log import DISCARD, ResolvedConflict
 from exdbsql.engine.mvcc.dots.version_vectors import Dots, node_of, resolution_origin
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.commits import release
+from exdbsql.schema.distribution.dot_set import DotSet
 from exdbsql.schema.distribution.knowledge import Knowledge, site_filter
 from exdbsql.schema.distribution.shipment import Condition, Inventory, Phase, Progress, RowFilter, TableShipment
 from exdbsql.schema.errors import IntegrityError, OperationalError, ProgrammingError
@@ -59,7 +62,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 Shipped = Sequence[tuple[int, Iterable[TableShipment]]]
 Pieces = Generator[TableShipment | None, None, None]
-KeysOf = Callable[[str], Iterable[TableShipment] | None]
+KeysOf = Callable[[str, DotSet], Iterable[TableShipment] | None]
 
 _WHAT_HELPS: Final = {
     FOREIGN_KEY_VIOLATION: "Name all tables that refer to each other in one operation. If you did, one node deleted a row that another node references:"
@@ -91,6 +94,7 @@ class Exchange:
         self._installation: Installation | None = None
         self._clearances: dict[int, Clearances] = {}
         self._parking = Parking(database)
+        self._shown_keys: ShownKeys | None = None
 
     def distributed_tables(self) -> dict[str, int]:
         """The ids of all DISTRIBUTED tables by name, in order of creation."""
@@ -134,11 +138,16 @@ class Exchange:
                         self._select(name, known, (filters or {}).get(name)) for name, known in wanted.items()
                     ]
                     reader = self._database.begin(read_only=True)
+                    tables = [
+                        ShippedTable(one.store, Knowledge.of(one.empty.vector), Knowledge.of(known), one.visible)
+                        for one, known in zip(selections, wanted.values(), strict=True)
+                        if not self.is_confined(node_of(self._database.origin))
+                    ]
+                    parents = ReturnedParents(self._database, tables, reader)
                     break
             yield None
         try:
-            for selection in selections:
-                yield from selection.read(reader)
+            yield from parents.added_to(piece for selection in selections for piece in selection.read(reader))
         finally:
             reader.end()
 
@@ -165,36 +174,47 @@ class Exchange:
         self, site_id: int, wanted: Mapping[str, Mapping[int, int]], filters: Mapping[str, str], keys_of: KeysOf
     ) -> Pieces:
         """Like `read_changes`, for a confined site. See ``DistributedTables.deliver``."""
+        asked: dict[str, DotSet] = {}  # by table, what its list of keys omits
         listed: dict[str, Iterable[TableShipment] | None] = {}
         with ExitStack() as stack:
             while True:
                 with self._database.commit_lock:
                     if None not in listed.values() and not self._cost_of_waiting():
                         site = self._database.dictionary.access.admissions[site_id]
-                        made = {
-                            name: self._delivery(site, name, known, filters.get(name)) for name, known in wanted.items()
-                        }
-                        listed = {name: None for name, one in made.items() if one.needs_keys} | listed
+                        made = [self._delivery(site, name, known, filters.get(name)) for name, known in wanted.items()]
+                        for one in made:
+                            name = one.store.name
+                            if one.unlisted is not None and not (name in asked and asked[name] <= one.unlisted):
+                                asked[name], listed[name] = one.unlisted, None
                         if None not in listed.values():
                             view = stack.enter_context(self.site_rights.view(site))
+                            tables = (
+                                ShippedTable(one.store, one.own, one.target, partial(one.visible, view)) for one in made
+                            )
+                            parents = ReturnedParents(self._database, tables, view)
                             break
-                listed = {name: keys or keys_of(name) for name, keys in listed.items()}
+                listed = {name: keys or keys_of(name, asked[name]) for name, keys in listed.items()}
                 if not listed or None in listed.values() or self.is_installing:
                     yield None
-            for name, delivery in made.items():
-                yield from delivery.read(view, listed.get(name) or ())
+            made.sort(key=lambda one: len(one.right.inputs))  # The inputs of an input are also inputs.
+            contents: dict[int, bytes] = {}
+            read = (piece for one in made for piece in one.read(view, listed.get(one.store.name) or (), contents))
+            yield from parents.added_to(read)
 
     def _delivery(self, site: Admission, table: str, vector: Mapping[int, int], text: str | None) -> Delivery:
         (store, dots), text = self._dots(table), site_filter(text)
         right, row_filter = self.site_rights.of(site, store, "SELECT"), self.compile_filter(store, text)
-        return Delivery(self._database, store, dots, site.node_id, right, Knowledge.of(vector), text, row_filter)
+        memory = self._shown_keys = self._shown_keys or ShownKeys(self._database.memory.limit)
+        return Delivery(
+            self._database, memory, store, dots, site.node_id, right, Knowledge.of(vector), text, row_filter
+        )
 
-    def read_keys(self, table: str) -> Pieces:
+    def read_keys(self, table: str, skipped: DotSet) -> Pieces:
         """Yield the keys and dots of a table. For one that is gone, the piece has a form that fails the exchange."""
         while True:
             with self._database.commit_lock:
                 if not self._cost_of_waiting():
-                    pieces = shipments.keys_of(self._database, table)
+                    pieces = shipments.keys_of(self._database, table, skipped)
                     break
             yield None
         yield from pieces

@@ -28,7 +28,7 @@ from exdbsql.engine.mvcc.dots.quarantine_blocks import QuarantinedChange
 from exdbsql.engine.mvcc.dots.version_vectors import Dots
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.distribution.dot_set import NO_DOTS, Dot, DotSet, Edges
-from exdbsql.schema.distribution.knowledge import MAX_RANGES, Knowledge, is_site_filter
+from exdbsql.schema.distribution.knowledge import MAX_RANGES, UNLISTED, Knowledge, is_site_filter
 from exdbsql.schema.distribution.shipment import EXCLUDED, Change, ScratchMap, TableShipment
 from exdbsql.schema.threads.steps import Steps
 from exdbsql.schema.types.codec import pack, unpack_tuples
@@ -225,7 +225,11 @@ def leave_gaps(incoming: Incoming) -> Steps[None]:
     for text in aside.filters:
         gained |= Knowledge(due={text: withheld})
     incoming.gained = gained
-    incoming.repeated = {text: repeated - withheld for text, repeated in incoming.repeated.items()}
+    incoming.repeated = {  # The site keeps its former bookmarks, so the voters forget what it has listed.
+        text: repeated - withheld
+        for text, repeated in incoming.repeated.items()
+        if not (withheld and text.startswith(UNLISTED))
+    }
 
 
 def _last_edges(counters: Sequence[int]) -> Steps[Edges]:

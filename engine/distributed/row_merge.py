@@ -23,12 +23,14 @@ Rows from a source S are merged at a target T by these rules (R10, version-vecto
     Its own winner keeps its dot until the hub has it. A new dot would survive the hub's discard of the former one.
 12. Each voter judges a site's change alone, so it can clash with another voter's rows. Between trusted nodes, a
     conflict or violation in which one row has a site as its author therefore goes to the quarantine, in any table.
+13. A reload gets all rows of S. T also takes those that it has evicted, and removes those that S has seen and lacks.
 
 Other commits run between the pieces. A decision to take a row stays valid because its key is reserved in the same step.
 A decision to skip one stays valid because T's knowledge only grows.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Final, Protocol
 
@@ -63,9 +65,18 @@ from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.integrity import constraints
 from exdbsql.schema.distribution.dot_set import Dot, DotSet
 from exdbsql.schema.distribution.hybrid_clock import is_timestamp
-from exdbsql.schema.distribution.knowledge import NO_KNOWLEDGE, WITHDRAWN, Knowledge, is_site_filter, merged
+from exdbsql.schema.distribution.knowledge import (
+    NO_KNOWLEDGE,
+    RETURNED,
+    WITHDRAWN,
+    Bookmark,
+    Knowledge,
+    is_site_filter,
+    merged,
+)
 from exdbsql.schema.distribution.shipment import (
     EXCLUDED,
+    RELOAD,
     Change,
     ChangeColumns,
     RowFilter,
@@ -112,6 +123,7 @@ class RowMerge:
         rights: SiteRights,
     ) -> None:
         self._submission, self._rights = submission, rights
+        self._is_reload, keep = keep == RELOAD, None if keep == RELOAD else keep
         self._database = database
         self._exchanges = exchanges
         self._pending = pending
@@ -125,7 +137,7 @@ class RowMerge:
         self._counting = CounterMerge(table, self._resolver, self._log_conflict) if table.counters else None
         self._columns: ColumnMerge | None = None
         if table.merges_columns and (states := row_states_of(self._store, database.dictionary)):
-            site = exchanges.site_rights.admission(source)
+            site = rights.admission(source)
             self._columns = ColumnMerge(database, states, keep, source if site and not site.relays else None)
         self._joined: dict[Key, Joined] = {}  # what a submission has judged of the present piece
         self._newest_wins = table.on_conflict == NEWEST_WINS and not table.counters
@@ -161,6 +173,8 @@ class RowMerge:
                 changes, self._present = changes[1:], self._pending.new_map()
             if submission is None:
                 check_times(self._store.definition, columns_of(changes).provenances)
+            if self._is_reload and self._present is None:
+                self._present = self._pending.new_map()
             if self._present is not None:
                 self._present.update((change[0], None) for change in changes)
             count = self._pending.advance(len(changes))
@@ -186,6 +200,8 @@ class RowMerge:
         yield from self._target.add_dots()
         if self._present is not None:
             yield from self._remove_absent(self._present)
+        if self._is_reload and is_site_filter(self._filter):  # The voter has not learned which other keys the site has.
+            incoming.gained = replace(incoming.gained, bookmarks={self._source: Bookmark(b"", {})})
         return self._count
 
     def _begin(self, piece: TableShipment) -> None:
@@ -202,13 +218,15 @@ class RowMerge:
         if self._filter is None and self._theirs.knowledge.evicted:
             unheard = evicted_unheard(self._source, self._theirs.knowledge, self._dots.knowledge)
             self._incoming.evicted_unheard |= unheard
-        due_changes.note_repeated(self._incoming, self._filter, self._theirs.knowledge)
+        due_changes.note_repeated(self._incoming, self._source, self._filter, self._theirs.knowledge)
 
     def _gain(self, gain: Knowledge) -> None:
         self._incoming.gained |= self._submission.limited(gain) if self._submission else gain
 
     def _has_dropped(self, ours: Causality, dot: Dot, row: Row | None) -> bool:
         """Whether this node has had a version that it lacks. For a confined site, a policy may only have hidden it."""
+        if self._is_reload or dot in self._theirs.knowledge.due.get(RETURNED, ()):
+            return False
         if is_site_filter(self._filter) and not (dot in ours.knowledge.received or covers(ours.knowledge.evicted, dot)):
             return False
         return dot not in ours.knowledge.due.get(WITHDRAWN, ()) and ours.has_seen(dot, row)
@@ -258,9 +276,9 @@ class RowMerge:
                 left[key] = mine  # The eviction of a tombstone would keep older rows from arriving.
             elif change[1] is not EXCLUDED:
                 remaining.append(change)
-            elif mine[:2] == dot and is_site_filter(text):  # The hub withdraws this version.
-                left[key] = mine
-                withdrawn.append(dot)
+            elif is_site_filter(text) and (mine[:2] == dot or mine in self._theirs.knowledge.received):
+                left[key] = mine  # The hub withdraws this version. With counters, it may have deleted the row instead.
+                withdrawn += [mine] if mine[:2] == dot or self._counting is None else []
             elif self._store.definition.has_row_states:  # The row stays while the source may lack a part of it.
                 if self._theirs.holds(mine, row):
                     left[key] = mine
@@ -278,6 +296,11 @@ class RowMerge:
         self._remove(left)
         due_changes.note_withdrawn(self._incoming, ours.knowledge, withdrawn)
         due_changes.note_returned(self._incoming, ours.knowledge, (change[2:] for change in remaining))
+        if is_site_filter(text) and self._has_level_5 and ours.knowledge.bookmarks.keys() - {self._source}:
+            old = [change for change in remaining if change[1] and covers(ours.knowledge.bound, change[2:])]
+            stored = self._dots.get_many([change[0] for change in old])
+            arrived = DotSet.of(change[2:] for change, mine in zip(old, stored, strict=True) if mine is None)
+            due_changes.note_unlisted(self._incoming, ours.knowledge, self._source, arrived)
         if contested:
             self._incoming.gained |= Knowledge(due={text: DotSet.of(contested)})
         return remaining
@@ -380,6 +403,8 @@ class RowMerge:
         own_dots = self._target.dots_of(changes.keys)
         for key, row, dot, mine in zip(changes.keys, changes.rows, changes.dots(), own_dots, strict=True):
             if mine and mine[:2] == dot[:2]:
+                if self._is_reload and not is_identical(row, self._target.row_of(key)):
+                    taken.append((key, row, dot))
                 continue
             own_row = self._target.row_of(key) if mine and (needs_rows or is_other_provenance(dot, mine)) else None
             if mine is None and self._has_dropped(ours, dot, row):

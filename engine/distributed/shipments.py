@@ -13,13 +13,13 @@ from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.distributed.causality import without_displaced
 from exdbsql.engine.distributed.pieces import piece_rows, read_slices
-from exdbsql.engine.mvcc.base.versions import Key
+from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots.dot_blocks import Block, part_of, provenances_in
 from exdbsql.engine.mvcc.dots.version_vectors import Dots, covers_all, node_of
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.reading.reads import Reads
 from exdbsql.schema.distribution.dot_set import DotSet, Provenance
-from exdbsql.schema.distribution.knowledge import Bookmark, Knowledge, merged
+from exdbsql.schema.distribution.knowledge import SPARED, Bookmark, Knowledge, merged
 from exdbsql.schema.distribution.shipment import EXCLUDED, Change, ChangeColumns, RowFilter, TableShipment, columns_of
 from exdbsql.schema.errors import ConflictError
 from exdbsql.schema.model.dictionary import Dictionary
@@ -74,6 +74,10 @@ class Selection:
             batches = (self._filtered(changes, row_filter) for changes in batches)
         return as_pieces(self.empty, batches, self.marker)
 
+    def visible(self, keys: Sequence[Key], rows: Sequence[Row | None]) -> list[bool]:
+        """Whether the row filter passes each row."""
+        return [row is not None and (self.row_filter is None or self.row_filter.matches(row)) for row in rows]
+
     def _filtered(self, changes: ChangeColumns, row_filter: RowFilter) -> Sequence[Change]:
         matches, matches_key = row_filter
         if matches_key is not None:  # no row can move into or out of such a filter
@@ -107,14 +111,16 @@ def as_pieces(
     yield replace(empty, changes=changes)
 
 
-def keys_of(database: "EngineState", table: str) -> Iterator[TableShipment]:
-    """Capture the keys and dots of a table, as changes without rows. The caller holds the commit lock."""
+def keys_of(database: "EngineState", table: str, skipped: DotSet) -> Iterator[TableShipment]:
+    """Capture the keys of a table whose dots are not `skipped`, as changes without rows. It needs the commit lock."""
     store = database.tables.get(table)
     if store is None or store.distributed is None:
         return iter([TableShipment(table, {}, ())])
-    columns = _columns(store.distributed.blocks_unknown_to({}))
+    columns = _columns(blocks_not_in(store.distributed, skipped))
     batches = (ChangeColumns(keys, [None] * len(keys), origins, counters) for keys, origins, counters, _ in columns)
-    return as_pieces(TableShipment(table, {}, (), form_of(store, database.dictionary)), batches)
+    spared = store.distributed.conflicts.spared_dots() - skipped
+    vector = Knowledge(due={SPARED: spared} if spared else {})
+    return as_pieces(TableShipment(table, vector, (), form_of(store, database.dictionary)), batches)
 
 
 def select(
@@ -157,6 +163,11 @@ def count_lacking(dots: Dots, target: Knowledge, text: str | None) -> int:
 def blocks_outside(dots: Dots, bound: Mapping[int, int], gaps: DotSet) -> Iterator[tuple[int, Block]]:
     """Capture the dots in the gaps of a vector and beyond it. The caller holds the commit lock."""
     return chain(_blocks_in_gaps(dots, gaps), dots.blocks_unknown_to(bound))
+
+
+def blocks_not_in(dots: Dots, skipped: DotSet) -> Iterator[tuple[int, Block]]:
+    """Capture the dots that a set lacks. The caller holds the commit lock."""
+    return blocks_outside(dots, skipped.bound, DotSet.up_to(skipped.bound) - skipped)
 
 
 def _blocks_in_gaps(dots: Dots, wanted: DotSet) -> Iterator[tuple[int, Block]]:

@@ -69,6 +69,7 @@ def role_filter(table: Table, catalog: Catalog, path: SearchPath, command: str, 
         tuple(one.name for one in with_partitions(dictionary, context.tables.values())),
         is_decided_by_key(table, read),
         any(isinstance(part, Clock) for part in walk(query)),
+        any(view_owner for _, _, view_owner, _ in context.requirements),
     )
 
 

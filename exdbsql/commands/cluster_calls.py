@@ -22,6 +22,7 @@ from exdbsql.common.interface import Where
 from exdbsql.engine.distributed.missed_changes import overruled_warning, replaced_warning, report_replaced
 from exdbsql.engine.distributed.rejections import quarantine_warning
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.distribution.shipment import RELOAD
 from exdbsql.schema.errors import BusyError, ClusterError, NotClusterError, OperationalError
 from exdbsql.schema.model.names.routine_lookup import written_name
 from exdbsql.schema.model.objects.admissions import Admission
@@ -400,6 +401,6 @@ def _shown(counts: dict[tuple[str, int, int], int]) -> dict[tuple[str, int, int]
 
 
 def _kept_side(on_conflict: str) -> str | None:
-    if on_conflict not in ("error", "source", "target"):
+    if on_conflict not in ("error", "source", "target", RELOAD):
         raise wrong("on_conflict", f"{on_conflict!r} is unknown", '"error", "source" or "target"')
     return None if on_conflict == "error" else on_conflict

@@ -14,7 +14,7 @@ from typing import Final
 from exdbsql.engine.distributed.resolution import ColumnNames
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.dots.conflict_log import MAX_BYTES, MAX_ENTRIES, ResolvedConflict
-from exdbsql.engine.mvcc.dots.quarantine import QuarantinedChange
+from exdbsql.engine.mvcc.dots.quarantine_blocks import QuarantinedChange
 from exdbsql.engine.query.library.json_values import embedded, node_of
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.files.disk_sync import make_folder, sync_file, sync_folder

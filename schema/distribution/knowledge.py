@@ -29,6 +29,12 @@ SITE_FILTER: Final = "site "
 """Begins the text of a filter that also has the policies of a confined site. Every row that the site stores passes those."""
 WITHDRAWN: Final = "withdrawn"
 """The key in `Knowledge.due` for a confined site's own versions that the hub has hidden. They can return."""
+RETURNED: Final = "returned"
+"""The key in a shipment's `due` for the versions that the receiver is to take although it may have evicted them."""
+SPARED: Final = "spared"
+"""The key in the `due` of a site's list of keys for the dots under `evicted` that it has not evicted."""
+UNLISTED: Final = "unlisted "
+"""Begins the key in a site's `due` for the old versions that have arrived without the knowledge of one voter."""
 _JUDGED, _PARKED, _LIMITS = "judged", "parked", "limits"
 """These fields are encoded among the sets of `Knowledge.due`. They need feature level 5."""
 
@@ -36,6 +42,11 @@ _JUDGED, _PARKED, _LIMITS = "judged", "parked", "limits"
 def site_filter(text: str | None) -> str:
     """Return the filter of a shipment to a confined site, with the statement's own filter if it has one."""
     return SITE_FILTER + (text or "")
+
+
+def unlisted_for(voter: int) -> str:
+    """Return the key that begins with `UNLISTED`."""
+    return f"{UNLISTED}{voter}"
 
 
 def is_site_filter(text: str | None) -> bool:
@@ -78,7 +89,7 @@ class Knowledge(Mapping[int, int]):
         filtered: by the text of a row filter, the dots that it has received if their rows match. The last used is last.
         evicted: a received row that this vector covers may be absent although nobody has deleted it.
         bookmarks: by the ID of the sender. A shipment has only the one that its receiver is to keep.
-        due: by a row filter, "" or WITHDRAWN, the dots that must come again (engine/distributed/due_changes.py).
+        due: by a row filter, "" or one of the keys above, the dots that must come again (engine/distributed/due_changes.py).
         judged: for origins with gaps, the dots that the node has received or holds in its quarantine. Unlike `gaps`, it
             stays exact when the entries are scattered (engine/distributed/quarantine.py). No other node uses it.
         parked: in a request, the dots to omit (engine/distributed/parking.py). The shipment repeats this set.

@@ -19,6 +19,9 @@ Condition: TypeAlias = Callable[[Any], bool]
 EXCLUDED: Final = False
 """Takes the place of a changed row that a filter rejects. The receiver may hold an earlier version that passed."""
 
+RELOAD: Final = "reload"
+"""Takes the place of the side to keep in a GATHER that fetches all rows again."""
+
 MAX_PIECE_BYTES: Final = 2 << 20
 """The decoded size of a piece that a confined site sends. EXCLUDED takes the place of a larger row."""
 

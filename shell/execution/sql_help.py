@@ -225,7 +225,8 @@ DEALLOCATE {name | ALL}""",
     "GATHER": (
         "pull changes of DISTRIBUTED tables from other nodes, atomically",
         """GATHER [TABLE] {table [WHERE (condition)], ... | ALL} FROM {[NODE] id, ... | ALL}
-    [ON CONFLICT KEEP {SOURCE | TARGET}]
+    [ON CONFLICT KEEP {SOURCE | TARGET} | RELOAD]
+    RELOAD fetches all rows of one node again, and keeps the changes that it lacks
     ALL means all connected nodes; a node given by id must be connected""",
     ),
     "EVICT": (

@@ -34,6 +34,7 @@ A mode can follow the seeds. Without one, soak runs every mode for each hundredt
   partial, newest, quarantine, counters: Row filters, eviction, crashes, restores and DDL on real storage, with each
     of these features
   column-merges, column-chain: The policy newest_column under those faults, and on a hub with confined sites
+  visibility: Rows move between confined sites that evict them and fetch from two voters.
   evictions, cascades: No eviction loses the last copy or the parent of a row, through cuts and power failures.
   ways-out: Large quarantines, their statements and wrong clocks on confined sites leave nothing stuck.
   chain: Two voters exchange rows with confined sites, one of which forges its shipments.

@@ -42,16 +42,19 @@ class Right:
 
     Attributes:
         columns: the positions of the columns that the role may update, if the policy "newest_column" limits it to some.
+        id: differs for each compilation.
         inputs: the tables that the policies read.
+        reads_as_role: whether they see the rows of their inputs that the role can select, and no others.
         is_by_key: whether a key decides for all versions of its row.
     """
 
+    columns = frozenset[int]()
+
     def __init__(self, database: "EngineState", table: Table, role: str, command: str, is_new: bool) -> None:
         catalog = definitions_in_force(database)
-        self._name, self._is_new, self._id = bare_name(table.name), is_new, os.urandom(8)
+        self._name, self._is_new, self.id = bare_name(table.name), is_new, os.urandom(8)
         self._role, self._command, self._has_failed = role, command, False
         self.is_granted = has_row_privilege(catalog.dictionary, table, role, command)
-        self.columns = frozenset[int]()
         if command == "UPDATE" and table.merges_columns and not self.is_granted:
             may_update = partial(has_row_privilege, catalog.dictionary, table, role, command)
             self.columns = frozenset(at for at, name in enumerate(table.column_names) if may_update(name))
@@ -62,6 +65,8 @@ class Right:
             self._filter = compiler().role_filter(table, catalog, path, command, is_new)
         self.inputs = list(map(catalog.table, self._filter.tables))
         self.is_by_key = self._filter.is_by_key
+        self.reads_clock, self.reads_as_role = self._filter.reads_clock, not self._filter.reads_views
+        self.is_constant = not (self.inputs or self.reads_clock)
         self._planned_for = self._sizes()
 
     def _sizes(self) -> list[object]:
@@ -76,7 +81,7 @@ class Right:
         """A value that changes whenever the result for an unchanged row may."""
         if self._filter.reads_clock:
             return os.urandom(8)
-        return self._id + repr([store.changed_at for store in self.inputs]).encode()
+        return self.id + repr([store.changed_at for store in self.inputs]).encode()
 
     def allows(self, view: Transaction, rows: Sequence[Row]) -> list[bool | None]:
         """Test each row. None means that a policy fails. Only the log gets that error, which can quote hidden values."""

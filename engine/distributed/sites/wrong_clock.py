@@ -14,12 +14,14 @@ Commits and crashes between the steps do no harm: until step 4, new changes get 
 
 from collections.abc import Mapping
 from dataclasses import replace
+from functools import partial
 from hashlib import blake2b
 from itertools import chain, islice
 from typing import TYPE_CHECKING
 
 from exdbsql.engine.distributed.pieces import piece_rows
 from exdbsql.engine.log.redo import take_in
+from exdbsql.engine.mvcc.dots.column_times import ColumnTimes
 from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
 from exdbsql.engine.mvcc.dots.pn_counters import PnCounter
 from exdbsql.engine.mvcc.dots.version_vectors import Dots, node_of, origin_of
@@ -66,7 +68,8 @@ def retract_some(database: "EngineState", store: StoredTable, dots: Dots, hub: K
         return False
     changes = chain.from_iterable(dots.batches_unknown_to(dots.vector | wrong))
     if some := list(islice(changes, piece_rows())):
-        made = [(key, _renumbered(dot, origin, at, latest)) for at, (key, dot) in enumerate(some, first)]
+        renumbered = partial(_renumbered, has_counters=bool(store.definition.counters))
+        made = [(key, renumbered(dot, origin, at, latest)) for at, (key, dot) in enumerate(some, first)]
         database.publish([(store, {})], database.head[1], [(store, made)])
     else:
         known, bound, nothing = dots.knowledge, dots.vector | kept, ConflictLog()
@@ -82,8 +85,8 @@ def _last_kept(dots: Dots, origin: int, least: int, latest: int) -> int:
     return max((at for _, block in blocks for at in block if at <= latest), default=least)
 
 
-def _renumbered(dot: Dot, origin: int, counter: int, latest: int) -> Dot:
-    """Totals get the new time too. Their runs keep their names, so a voter replaces its earlier copies."""
+def _renumbered(dot: Dot, origin: int, counter: int, latest: int, *, has_counters: bool) -> Dot:
+    """Totals and columns get the new time too. Runs keep their names, so a voter replaces its earlier copies."""
     if len(dot) == 2:
         return origin, counter
     if not isinstance(dot[2], bytes):
@@ -92,9 +95,16 @@ def _renumbered(dot: Dot, origin: int, counter: int, latest: int) -> Dot:
     def mended(version: int) -> int:
         return counter if version > latest else version
 
+    times, stamp = ColumnTimes.of(dot), (counter, origin)
+    if times.base[0] > latest:
+        times = ColumnTimes(stamp, counter - 1 if times.reinserted > latest else times.reinserted)
+    times = times._replace(changed={one: stamp if at[0] > latest else at for one, at in times.changed.items()})
+    if not has_counters:
+        return times.in_dot((origin, counter))
     former = PnCounter.of(dot)
     totals = {
         run: total._replace(version=mended(total.version), cleared_at=mended(total.cleared_at))
         for run, total in former.totals.items()
     }
-    return origin, counter, PnCounter(totals, (mended(former.edit[0]), former.edit[1]), former.rulings).to_bytes()
+    edit = mended(former.edit[0]), former.edit[1]
+    return origin, counter, PnCounter(totals, edit, former.rulings, times=former.times and times.to_bytes()).to_bytes()

@@ -2,12 +2,13 @@
 
 import zlib
 from collections import deque
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.dots.dot_aliases import DotAliases
 from exdbsql.engine.mvcc.dots.quarantine import Quarantine
+from exdbsql.schema.distribution.dot_set import DotSet, Edges
 from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.types.codec import pack, unpack
 
@@ -103,10 +104,11 @@ class _Displaced:
 class ConflictLog:
     """Losing rows and merges, each in a queue of their own. `total` counts the losing rows, also the dropped ones.
 
-    The `aliases` of the winning rows and the `quarantine` are stored with it.
+    The `aliases` of the winning rows and the `quarantine` are stored with it. So are the `spared` dots of a confined
+    site (distributed/eviction.py), by origin. The log of an eviction has those of the origins that it changes.
     """
 
-    __slots__ = ("_displaced", "_losers", "_merges", "aliases", "quarantine", "total")
+    __slots__ = ("_displaced", "_losers", "_merges", "aliases", "quarantine", "spared", "total")
 
     def __init__(
         self,
@@ -115,9 +117,11 @@ class ConflictLog:
         aliases: bytes = b"",
         quarantine: Sequence[Any] = b"",
         displaced: Sequence[bytes] = (),
+        spared: Iterable[tuple[int, Sequence[int]]] = (),
     ) -> None:
         self.aliases, self.quarantine = DotAliases(aliases), Quarantine(quarantine)
         self.total, self._displaced = total, _Displaced(displaced)
+        self.spared: dict[int, Edges] = {origin: tuple(edges) for origin, edges in spared}
         self._losers, self._merges = _Queue(), _Queue()
         for entry in entries:
             (self._merges if _unpacked(entry).rule in _WITHOUT_LOSER else self._losers).append(entry)
@@ -149,9 +153,15 @@ class ConflictLog:
         if self._losers.entries:
             yield list(map(_unpacked, self._losers.entries))
 
+    def spared_dots(self) -> DotSet:
+        """Return `spared` as a set."""
+        return DotSet(self.spared)
+
     def extend(self, other: "ConflictLog", knowledge: Knowledge) -> None:
         """Add the entries of another log, unless they are here already. Recovery can repeat the commit of an exchange."""
         self.quarantine = self.quarantine.after(other.quarantine, knowledge)
+        if other.spared:
+            self.spared = {origin: edges for origin, edges in (self.spared | other.spared).items() if edges}
         self._merges.extend(other._merges)
         if self._losers.extend(other._losers):
             self.total += other.total
@@ -159,9 +169,10 @@ class ConflictLog:
     def to_wire(self, *, is_staged: bool = False) -> list[Any]:
         """Return the constructor's arguments, as the last fields of a record. An empty log has none."""
         entries, aliases = self._entries(), self.aliases.to_wire()
-        if (displaced := self._displaced.blocks()) or self.quarantine:
+        if (displaced := self._displaced.blocks()) or self.quarantine or self.spared:
             quarantine = self.quarantine.to_wire(is_staged=is_staged)
-            return [self.total, entries, *(aliases or [b""]), quarantine, *filter(None, [displaced])]
+            later = [displaced, list(self.spared.items())] if displaced or self.spared else []
+            return [self.total, entries, *(aliases or [b""]), quarantine, *later]
         return [self.total, entries, *aliases] if self.total or entries or aliases else []
 
 

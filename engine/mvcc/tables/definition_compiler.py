@@ -46,12 +46,14 @@ class RoleFilter:
         passing: takes a transaction of that role and rows, and returns the positions of those that pass.
         tables: the tables that it reads.
         is_by_key: whether it reads only the primary key of a row.
+        reads_views: whether it reads a table with the rights of a view's owner.
     """
 
     passing: Callable[[Any, Sequence[Row]], Iterable[int]]
     tables: tuple[str, ...] = ()
     is_by_key: bool = True
     reads_clock: bool = False
+    reads_views: bool = False
 
 
 @lazy_dataclass(frozen=True)

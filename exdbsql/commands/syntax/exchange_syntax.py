@@ -2,6 +2,7 @@
 
     SCATTER [TABLE] {table, … | ALL} TO   {ALL | [NODE] 1, …} [ON CONFLICT KEEP {SOURCE | TARGET}]
     GATHER  [TABLE] {table, … | ALL} FROM {ALL | [NODE] 1, …} [ON CONFLICT KEEP {SOURCE | TARGET}]
+    GATHER  [TABLE] {table, … | ALL} FROM [NODE] 1 RELOAD
     EVICT   [TABLE] table, … RECEIVED BY [NODE] 1, … [CASCADE]
     QUARANTINE RETRY [TABLE] {table, … | ALL} [FROM [NODE] 1, …] [ON CONFLICT KEEP {SOURCE | TARGET}]
     QUARANTINE {ACCEPT | DISCARD} [TABLE] {table, … | ALL} [FROM [NODE] 1, …]
@@ -16,6 +17,7 @@ from typing import Any
 from exdbsql.commands.statement import Control
 from exdbsql.engine.query.filters.constants import with_parameters
 from exdbsql.engine.query.semantics.parameters import in_order
+from exdbsql.schema.distribution.shipment import RELOAD
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax.nodes import Expression
 from exdbsql.schema.syntax.operators import read_expression
@@ -43,7 +45,7 @@ class Conditions:
 
 @lazy_dataclass(frozen=True)
 class Exchange(Control):
-    """SCATTER (`push`) or GATHER; None means all. `keep` is "source" or "target", or None: refuse conflicts."""
+    """SCATTER (`push`) or GATHER; None means all. `keep` is "source", "target", `RELOAD` or None."""
 
     push: bool
     tables: tuple[str, ...] | None
@@ -85,7 +87,12 @@ def read_exchange(reader: UtilityReader, *, push: bool) -> Exchange:
     reader.expect("to" if push else "from")
     nodes = None if reader.accept("all") else _nodes(reader)
     _refuse_where(reader)
-    return Exchange(push, tables, nodes, _keep(reader), where)
+    if push or not reader.next_is("reload"):
+        return Exchange(push, tables, nodes, _keep(reader), where)
+    if nodes is None or len(nodes) > 1:
+        raise reader.error(hint="RELOAD takes the rows of one node.")
+    reader.take()
+    return Exchange(push, tables, nodes, RELOAD, where)
 
 
 def read_evict(reader: UtilityReader) -> Evict:

@@ -51,6 +51,7 @@ from exdbsim.sick_world import SickWorld
 from exdbsim.site_aborts import SiteAborts
 from exdbsim.staged_exchanges import StagedDurableExchanges, StagedExchanges
 from exdbsim.star import Star
+from exdbsim.visibility import Visibility
 from exdbsim.ways_out import WaysOut
 from exdbsim.with_batches import with_batches
 from exdbsim.with_health import with_health
@@ -124,6 +125,7 @@ KINDS: dict[str, Callable[[int, bool], Life]] = {
     "counters": lambda seed, trace: Counting(seed),
     "column-merges": lambda seed, trace: ColumnMerging(seed),
     "column-chain": lambda seed, trace: ColumnChain(seed),
+    "visibility": lambda seed, trace: Visibility(seed),
     "evictions": lambda seed, trace: EvictionWorld(seed),
     "cascades": lambda seed, trace: CascadeWorld(seed),
     "flapping": lambda seed, trace: Flapping(seed),

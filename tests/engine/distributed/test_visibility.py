@@ -1,0 +1,180 @@
+"""Rows follow their visibility to a confined site, also after evictions. Nodes 0 and 3 are voters."""
+
+import pytest
+from confined_network import ConfinedNetwork
+
+from exdbsql.cluster.exchange import frames
+from exdbsql.engine.distributed import eviction
+from exdbsql.engine.distributed.sites import shown_keys
+from exdbsql.engine.distributed.sites.rights import Right
+from exdbsql.schema.distribution.shipment import RELOAD
+from exdbsql.schema.errors import IntegrityError
+
+SCHEMA = (
+    "CREATE DISTRIBUTED TABLE job (id int PRIMARY KEY, owner text, note text{0})",
+    "CREATE DISTRIBUTED TABLE step (id int PRIMARY KEY, job int REFERENCES job, note text{0})",
+    "CREATE DISTRIBUTED TABLE photo (id int PRIMARY KEY, step int REFERENCES step, note text{0})",
+    "GRANT ALL ON job, step, photo TO sites",
+    *(f"ALTER TABLE {table} ENABLE ROW LEVEL SECURITY" for table in ("job", "step", "photo")),
+    "CREATE POLICY own ON job USING (owner = current_user)",
+    "CREATE POLICY own ON step USING (job IN (SELECT id FROM job))",
+    "CREATE POLICY own ON photo USING (step IN (SELECT id FROM step))",
+)
+RULES = ("on_conflict = error", "on_conflict = newest", "on_conflict = newest_column", "counters = n")
+
+
+@pytest.fixture
+def start():
+    """Site 1 has the odd jobs. Step n belongs to job n / 10."""
+    made = []
+
+    def make(*more, rule=RULES[0], jobs=4, **options):
+        schema = (sql.format(f", n int NOT NULL DEFAULT 0) WITH ({rule}") for sql in SCHEMA)
+        made.append(net := ConfinedNetwork(*schema, *more, **{"voters": (0, 3)} | options))
+        net.run(0, f"INSERT INTO job SELECT g, 'site' || 2 - g % 2 FROM generate_series(1, {jobs}) g")
+        net.run(0, "INSERT INTO step SELECT id * 10 + g, id FROM job, generate_series(0, 1) g ORDER BY 1")
+        net.scatter(0, 3)
+        net.gather(1, 0, 3)
+        return net
+
+    yield make
+    for net in made:
+        net.close()
+
+
+def ids(net, table, node=1):
+    return [one for (one,) in net.run(node, f"SELECT id FROM {table}")]
+
+
+def forget(net):
+    """The voters lose their memory of the deliveries, as in a restart."""
+    for voter in net.voters:
+        net.hosts[voter].engine.exchange._shown_keys = None
+
+
+def listed_keys(net, voter=0):
+    return sum(frames.count_changes(one[5]) for one in net.heard[voter] if one[1] == frames.KEYS and one[8:])
+
+
+@pytest.mark.parametrize("rule", RULES)
+@pytest.mark.parametrize("forgets", [False, True])
+def test_a_reassigned_job_arrives_with_its_steps_and_evicted_rows_stay_away(start, rule, forgets):
+    net = start(rule=rule)
+    net.evict(1, 0)
+    net.run(0, "UPDATE job SET owner = 'site1' WHERE id = 2")
+    if forgets:
+        forget(net)
+    net.gather(1, 0)
+    assert (ids(net, "job"), ids(net, "step")) == ([2], [20, 21])
+    net.gather(3, 0)
+    net.gather(1, 3)
+    assert (ids(net, "job"), ids(net, "step")) == ([2], [20, 21])
+
+
+@pytest.mark.parametrize("forgets", [False, True])
+@pytest.mark.parametrize(
+    "change", ["INSERT INTO shared VALUES (2)", "ALTER POLICY own ON job USING (owner = current_user OR id = 2)"]
+)
+def test_an_unchanged_row_that_becomes_visible_arrives(start, change, forgets):
+    policy = "ALTER POLICY own ON job USING (owner = current_user OR id IN (TABLE shared))"
+    net = start("CREATE TABLE shared (id int)", "GRANT SELECT ON shared TO sites", policy)
+    net.evict(1, 0)
+    net.everywhere(change)
+    if forgets:
+        forget(net)
+    net.gather(1, 0)
+    assert (ids(net, "job"), ids(net, "step")) == ([2], [20, 21])
+
+
+def test_a_site_keeps_a_bounded_number_of_spared_dots_through_a_restart(start, monkeypatch, tmp_path):
+    monkeypatch.setattr(eviction, "MAX_SPARED", 5)
+    net = start(jobs=40, folder=tmp_path)
+    net.evict(1, 0)
+    spared = net.hosts[1].engine.tables["step"].distributed.conflicts.spared
+    assert [len(edges) for edges in spared.values()] == [10]
+    net.connections[1].close()
+    net.open(1)
+    assert net.hosts[1].engine.tables["step"].distributed.conflicts.spared == spared
+
+
+@pytest.mark.parametrize("rule", RULES)
+@pytest.mark.parametrize("is_confined", [False, True])
+@pytest.mark.parametrize("is_pushed", [False, True])
+def test_the_evicted_ancestors_of_a_new_row_return(start, rule, is_confined, is_pushed):
+    nodes = {} if is_confined else {"voters": (0, 1, 3), "sites": ()}
+    net = start(rule=rule, **nodes)
+    net.evict(1, 0)
+    net.run(0, "INSERT INTO photo VALUES (1, 31)")
+    net.scatter(0, 1) if is_pushed else net.gather(1, 0)
+    assert [ids(net, table) for table in ("job", "step", "photo")] == [[3], [31], [1]]
+    assert not net.gather(1, 0).travelled
+    net.run(1, "UPDATE job SET note = 'again', n = n + 1")
+    net.scatter(1, 0)
+    assert net.run(0, "SELECT note, n FROM job WHERE id = 3") == [("again", 1)]
+    assert net.run(0, "TABLE exdb_conflicts") == []
+
+
+def test_a_hidden_parent_does_not_return(start):
+    net = start("ALTER POLICY own ON step USING (job IN (SELECT id FROM job) OR note = 'public')")
+    net.evict(1, 0)
+    net.run(0, "INSERT INTO step VALUES (29, 2, 'public')")
+    with pytest.raises(IntegrityError, match="foreign key"):
+        net.gather(1, 0)
+    assert "site2" not in repr(net.heard[1])
+
+
+@pytest.mark.parametrize("jobs", [20, 200])
+def test_the_cost_of_a_gather_follows_the_changes(start, monkeypatch, jobs):
+    net, tested, allows = start(jobs=jobs), [], Right.allows
+    monkeypatch.setattr(Right, "allows", lambda right, view, rows: tested.extend(rows) or allows(right, view, rows))
+    for attempt in range(2):  # The first one lists the rows of the site's first delivery.
+        net.run(0, "UPDATE job SET note = 'x' WHERE id = 2", "UPDATE step SET note = 'x' WHERE id = 20")
+        tested.clear(), net.heard[0].clear()
+        assert not net.gather(1, 0).travelled
+        assert not attempt or (len(tested), listed_keys(net)) == (2, 0)
+    net.run(0, "UPDATE job SET owner = 'site2' WHERE id = 1", "DELETE FROM step WHERE id = 30")
+    net.gather(1, 0)
+    assert (ids(net, "job")[0], ids(net, "step")[0], listed_keys(net)) == (3, 31, 0)
+
+
+def test_a_policy_that_reads_a_view_follows_the_rows_that_the_site_cannot_see(start):
+    view = "CREATE VIEW open_job AS SELECT id FROM job WHERE note = 'open'"
+    tables = "CREATE DISTRIBUTED TABLE hint (id int PRIMARY KEY)", "ALTER TABLE hint ENABLE ROW LEVEL SECURITY"
+    rights = "GRANT SELECT ON open_job, hint TO sites", "CREATE POLICY p ON hint USING (id IN (TABLE open_job))"
+    net = start(view, *tables, *rights)
+    net.run(0, "INSERT INTO hint VALUES (2)")
+    for note, expected in (("closed", []), ("open", [2]), ("closed", [])):
+        net.run(0, f"UPDATE job SET note = '{note}' WHERE id = 2")
+        net.gather(1, 0)
+        assert ids(net, "hint") == expected
+
+
+@pytest.mark.parametrize("limit", ["MAX_KEYS", "MAX_BYTES", None])
+def test_a_voter_withdraws_the_rows_that_the_site_has_got_from_elsewhere(start, monkeypatch, limit):
+    if limit:
+        monkeypatch.setattr(shown_keys, limit, 2)
+    net = start()
+    net.run(1, "INSERT INTO job VALUES (5, 'site1')", "INSERT INTO step VALUES (50, 5)")
+    net.scatter(1, 0)
+    net.run(0, "UPDATE job SET owner = 'site1' WHERE id = 2")
+    net.gather(1, 0)
+    assert ids(net, "step") == [10, 11, 20, 21, 30, 31, 50]
+    net.run(0, "UPDATE job SET owner = 'site2' WHERE id IN (2, 5)")
+    net.gather(3, 0)
+    net.gather(1, 3)
+    assert (ids(net, "job"), ids(net, "step")) == ([1, 3], [10, 11, 30, 31])
+
+
+@pytest.mark.parametrize("rule", RULES)
+@pytest.mark.parametrize("is_confined", [False, True])
+def test_a_reload_brings_evicted_rows_back_and_keeps_unshipped_changes(start, rule, is_confined):
+    net = start(rule=rule, jobs=5, **({} if is_confined else {"voters": (0, 1, 3), "sites": ()}))
+    net.hosts[1].do("evict", {"step": lambda row: row[1] == 1, "job": lambda row: row[0] == 1}, [0])
+    net.run(1, "UPDATE job SET note = 'mine' WHERE id = 3", "INSERT INTO step VALUES (39, 3)")
+    net.run(1, "DELETE FROM step WHERE id = 30")
+    net.run(0, "DELETE FROM step WHERE job = 5")
+    net.gather(1, 0, keep=RELOAD)
+    assert [one for one in ids(net, "step") if one // 10 % 2] == [10, 11, 31, 39]
+    assert net.run(1, "SELECT id, note FROM job WHERE id % 2 = 1") == [(1, None), (3, "mine"), (5, None)]
+    assert sum(net.scatter(1, 0).taken.values()) == 3
+    assert net.run(1, "SELECT * FROM step WHERE job % 2 = 1") == net.run(0, "SELECT * FROM step WHERE job % 2 = 1")
