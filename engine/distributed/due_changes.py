@@ -5,7 +5,7 @@ row, it must hear of the newer one again. A new dot would achieve that, but it w
 The node therefore marks the old dot as *due*, until a shipment has *repeated* it.
 
 In any table, a confined site also marks the versions that the hub has withdrawn, or that another voter's have displaced.
-And it marks the old versions that one voter has delivered, until it has listed them to each other voter.
+And it marks the old versions that one voter has delivered or withdrawn, until each other voter has examined them.
 """
 
 from collections.abc import Iterable, Sequence
@@ -49,10 +49,10 @@ def note_withdrawn(incoming: Incoming, own: Knowledge, removed: Sequence[Dot]) -
             incoming.gained |= Knowledge(due={WITHDRAWN: due})
 
 
-def note_unlisted(incoming: Incoming, own: Knowledge, source: int, arrived: DotSet) -> None:
-    """Mark the new rows of a site whose dots it has heard of before. The other voters would not ask for them."""
-    for key in map(unlisted_for, own.bookmarks.keys() - {source}) if arrived else ():
-        united = arrived | own.due.get(key, NO_DOTS) | incoming.gained.due.get(key, NO_DOTS)
+def note_unlisted(incoming: Incoming, own: Knowledge, source: int, dots: DotSet) -> None:
+    """Mark old versions that a site has gained or lost through one voter. The other voters would not ask about them."""
+    for key in map(unlisted_for, own.bookmarks.keys() - {source}) if dots else ():
+        united = dots | own.due.get(key, NO_DOTS) | incoming.gained.due.get(key, NO_DOTS)
         incoming.gained |= Knowledge(due={key: united.widened(_UNLISTED_RANGES)})
 
 

@@ -8,7 +8,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple, cast
 
 from exdbsql.engine.distributed.pieces import pieces, read_slices
 from exdbsql.engine.mvcc.base.versions import Key, Row
@@ -103,4 +103,4 @@ class ReturnedParents:
             keys = [key for key, dot in old.items() if dot in table.own.received]
             for part, rows in read_slices(store, keys, partial(self._reads.get_each, store)):
                 shown = zip(keys[part], rows, table.visible(keys[part], rows), strict=True)
-                yield [(key, row, *old[key]) for key, row, is_shown in shown if row and is_shown]
+                yield [cast(Change, (key, row, *old[key])) for key, row, is_shown in shown if row and is_shown]

@@ -299,8 +299,8 @@ class RowMerge:
         if is_site_filter(text) and self._has_level_5 and ours.knowledge.bookmarks.keys() - {self._source}:
             old = [change for change in remaining if change[1] and covers(ours.knowledge.bound, change[2:])]
             stored = self._dots.get_many([change[0] for change in old])
-            arrived = DotSet.of(change[2:] for change, mine in zip(old, stored, strict=True) if mine is None)
-            due_changes.note_unlisted(self._incoming, ours.knowledge, self._source, arrived)
+            arrived = [change[2:] for change, mine in zip(old, stored, strict=True) if mine is None]
+            due_changes.note_unlisted(self._incoming, ours.knowledge, self._source, DotSet.of(arrived + withdrawn))
         if contested:
             self._incoming.gained |= Knowledge(due={text: DotSet.of(contested)})
         return remaining

@@ -34,7 +34,7 @@ RETURNED: Final = "returned"
 SPARED: Final = "spared"
 """The key in the `due` of a site's list of keys for the dots under `evicted` that it has not evicted."""
 UNLISTED: Final = "unlisted "
-"""Begins the key in a site's `due` for the old versions that have arrived without the knowledge of one voter."""
+"""Begins the key in a site's `due` for the old versions that have arrived or left without the knowledge of one voter."""
 _JUDGED, _PARKED, _LIMITS = "judged", "parked", "limits"
 """These fields are encoded among the sets of `Knowledge.due`. They need feature level 5."""
 

@@ -14,7 +14,7 @@ from exdbsql.engine.distributed.sites.deliveries import Delivery
     "seeds",
     [
         [1],
-        pytest.param(range(10), marks=pytest.mark.slow),
+        pytest.param([*range(10), 38], marks=pytest.mark.slow),
         *(pytest.param(range(first, first + 50), marks=pytest.mark.soak) for first in range(10, 210, 50)),
     ],
 )

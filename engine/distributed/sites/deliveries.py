@@ -98,8 +98,9 @@ class Delivery:
         self._unwanted, self._old = offered & dropped, NO_DOTS
         self.unlisted = NO_DOTS if target else None
         if last is not None and base is not None and self._former is not None:
-            self._old = skipped = DotSet.up_to(last.vector) - target.due.get(text, NO_DOTS)
-            examined = base.examined & skipped - target.due.get(unlisted_for(self._node), NO_DOTS)
+            due = target.due.get(text, NO_DOTS) | target.due.get(unlisted_for(self._node), NO_DOTS)
+            self._old = skipped = DotSet.up_to(last.vector) - due
+            examined = base.examined & skipped
             is_same = last.vector == own.bound and not self._may_differ(base, {}) and examined == base.examined
             self.unlisted = None if is_same else examined
         elif last is not None and last.epoch.startswith(self._epoch) and (base is not None or not needs_memory):
