@@ -8,10 +8,13 @@ SLICE_BYTES = 16 * 1024
 
 
 class Relay:
-    """`carried` counts the bytes of both directions. With `limit` None the link is steady, and with 0 it is down."""
+    """`carried` counts the bytes of both directions. With `limit` None the link is steady, and with 0 it is down.
+
+    `rate` is the bytes per second of each connection and direction.
+    """
 
     def __init__(self, target_port, limit=None):
-        self.limit, self.carried, self.resets = limit, 0, 0
+        self.limit, self.rate, self.carried, self.resets = limit, 4e6, 0, 0
         self._target_port, self._since_reset, self._writers = target_port, 0, set()
 
     async def serve(self, reader, writer):
@@ -30,7 +33,7 @@ class Relay:
                 else:
                     self.carried += len(data)
                     writer.write(data)
-                    await asyncio.sleep(len(data) / 4e6)  # A reset discards what the receiver has not read.
+                    await asyncio.sleep(len(data) / self.rate)  # A reset discards what the receiver has not read.
         writer.close()
 
     def reset(self):
