@@ -20,8 +20,9 @@ from exdbsql.schema.distribution.dot_set import NO_DOTS
         *(pytest.param(range(first, first + 100), marks=pytest.mark.soak) for first in (6, 106)),
     ],
 )
-def test_every_entry_has_a_way_out(seeds):
-    assert counts_of("ways-out", seeds)["accept"]
+@pytest.mark.parametrize("kind", ["ways-out", "ways-out-by-column"])
+def test_every_entry_has_a_way_out(kind, seeds):
+    assert counts_of(kind, seeds)["accept"]
 
 
 @pytest.mark.soak

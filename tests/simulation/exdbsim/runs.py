@@ -52,7 +52,7 @@ from exdbsim.site_aborts import SiteAborts
 from exdbsim.staged_exchanges import StagedDurableExchanges, StagedExchanges
 from exdbsim.star import Star
 from exdbsim.visibility import Visibility
-from exdbsim.ways_out import WaysOut
+from exdbsim.ways_out import WaysOut, WaysOutByColumn
 from exdbsim.with_batches import with_batches
 from exdbsim.with_health import with_health
 from exdbsim.world import Breaker, World
@@ -122,6 +122,7 @@ KINDS: dict[str, Callable[[int, bool], Life]] = {
     "newest": lambda seed, trace: NewestUnderFilters(seed),
     "quarantine": lambda seed, trace: Quarantining(seed),
     "ways-out": lambda seed, trace: WaysOut(seed),
+    "ways-out-by-column": lambda seed, trace: WaysOutByColumn(seed),
     "counters": lambda seed, trace: Counting(seed),
     "column-merges": lambda seed, trace: ColumnMerging(seed),
     "column-chain": lambda seed, trace: ColumnChain(seed),

@@ -28,12 +28,13 @@ TABLES = "t", "step", "stock"
 
 class WaysOut(Chain):
     ranks = 1, 0, 0, 1
+    newest = "newest"
 
     def _open(self, folder):
         self.versions, self.live, self.named, self.resolved = count(1), set(), {}, set()
         self.offsets, self.keep, self.time = dict.fromkeys((*VOTERS, *HONEST), 0), None, next(self.clock)
         rule, storage = (
-            ("newest", "newest", "greatest(version)")[self.seed % 3],
+            (self.newest, self.newest, "greatest(version)")[self.seed % 3],
             "disk" if self.seed % 7 == 6 else "memory",
         )
         options = f"on_error = quarantine, storage = {storage}"
@@ -41,9 +42,9 @@ class WaysOut(Chain):
             self,
             "CREATE DISTRIBUTED TABLE t (id int PRIMARY KEY, shop text, version int, tag int UNIQUE)"
             f" WITH (on_conflict = '{rule}', {options})",
-            f"CREATE DISTRIBUTED TABLE step (id int PRIMARY KEY, n int) WITH (on_conflict = newest, {options})",
+            f"CREATE DISTRIBUTED TABLE step (id int PRIMARY KEY, n int) WITH (on_conflict = {self.newest}, {options})",
             "CREATE DISTRIBUTED TABLE stock (id int PRIMARY KEY, n int NOT NULL)"
-            f" WITH (counters = 'n', on_conflict = newest, {options})",
+            f" WITH (counters = 'n', on_conflict = {self.newest}, {options})",
             "GRANT ALL ON t, step TO sites",
             "GRANT SELECT ON stock TO sites",
             "GRANT UPDATE ON stock TO site1",
@@ -131,9 +132,8 @@ class WaysOut(Chain):
     def check(self):
         found = set()
         for node, host in self.net.hosts.items():
-            self.live -= {
-                one.losing_row[2] for one in self.dots(node).conflicts if one.losing_row and one.rule != "merge"
-            }
+            losers = [one for one in self.dots(node).conflicts if one.losing_row and one.rule != "merge"]
+            self.live -= {dict(zip(one.columns, one.losing_row, strict=True)).get("version") for one in losers}
             found.update(row[2] for row in self.rows(node))
             if host.engine.exchange.is_installing:
                 continue
@@ -199,3 +199,7 @@ class WaysOut(Chain):
             stack.enter_context(patch.multiple(stored_quarantine, SMALL_ROWS=2, _REPACKED_AT_ONCE=2))
             stack.enter_context(patch.object(quarantine_blocks, "BLOCK_ENTRIES", 3))
             return super().run()
+
+
+class WaysOutByColumn(WaysOut):
+    newest = "newest_column"
