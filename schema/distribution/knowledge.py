@@ -36,7 +36,7 @@ SPARED: Final = "spared"
 UNLISTED: Final = "unlisted "
 """Begins the key in a site's `due` for the old versions that have arrived or left without the knowledge of one voter."""
 _JUDGED, _PARKED, _LIMITS = "judged", "parked", "limits"
-"""These fields are encoded among the sets of `Knowledge.due`. They need feature level 5."""
+"""These fields are encoded among the sets of `Knowledge.due`."""
 
 
 def site_filter(text: str | None) -> str:

@@ -26,7 +26,7 @@ from exdbsql.schema.types.codec import pack, unpack_tuples
 
 SMALL_ROWS: Final = 1000
 SMALL_BYTES: Final = 6 << 20
-"""The limits for the entries of one sender before feature level 5. Their gaps fit in `MAX_RANGES`."""
+"""The limits for the entries of one sender in a quarantine that is not packed. Their gaps fit in `MAX_RANGES`."""
 
 _REPACKED_AT_ONCE: Final = 8
 _PART_BYTES: Final = 1 << 18
@@ -43,7 +43,7 @@ class Usage:
 
     @property
     def is_large(self) -> bool:
-        """Whether they need feature level 5."""
+        """Whether only a packed quarantine can hold them."""
         return self.rows > SMALL_ROWS or self.decoded_bytes > SMALL_BYTES
 
 
@@ -54,8 +54,8 @@ class Quarantine:
     by origin. Only differences are modified.
 
     Attributes:
-        is_packed: whether it is stored as blocks, which needs feature level 5. Otherwise it is stored as pairs of a dot
-            and an entry without its cause, or None for a removal.
+        is_packed: whether it is stored as blocks. Otherwise it is stored as pairs of a dot and an entry
+            without its cause, or None for a removal.
     """
 
     def __init__(self, wire: Any = b"") -> None:
