@@ -24,7 +24,13 @@ from exdbsql.shell.render.settings import BY_NAME, FORMATS, Settings
 
 _BEFORE_TABLE = frozenset({"FROM", "JOIN", "INTO", "UPDATE", "TABLE"})
 _BEFORE_ROUTINE = frozenset({"CALL", "FUNCTION", "PROCEDURE", "ROUTINE", "AGGREGATE"})
-_EXCHANGE = frozenset({"SCATTER", "GATHER", "EVICT"})
+_EXCHANGE = {
+    "SCATTER": ("ALL", "TO"),
+    "GATHER": ("ALL", "FROM", "RELOAD"),
+    "EVICT": ("RECEIVED", "BY", "CASCADE"),
+    "QUARANTINE": ("ALL", "FROM"),
+}
+"""The statements on DISTRIBUTED tables, with their own keywords."""
 
 
 class ShellCompleter(Completer):
@@ -178,6 +184,9 @@ def candidates_after(
 def _exchange_candidates(
     statement: Sequence[Word], catalog: Catalog, typed: str
 ) -> Iterator[tuple[str, Iterable[str]]]:
+    if [word.upper for word in statement] == ["QUARANTINE"]:
+        yield "keyword", _cased(("RETRY", "ACCEPT", "DISCARD"), typed)
+        return
     clause, table, depth = "", "", 0
     for before, word in pairwise(statement):
         depth += (word.text == "(") - (word.text == ")")
@@ -190,8 +199,7 @@ def _exchange_candidates(
         yield "table", map(quoted_name, catalog.tables)
     else:
         yield "node", map(str, catalog.nodes)
-    own = ("TABLE", "RECEIVED", "BY") if statement[0].upper == "EVICT" else ("ALL", "TABLE", "TO", "FROM")
-    yield "keyword", _cased((*own, "NODE", "WHERE"), typed)
+    yield "keyword", _cased((*_EXCHANGE[statement[0].upper], "TABLE", "NODE", "WHERE"), typed)
 
 
 def _cased(keywords: Iterable[str], typed: str) -> Iterable[str]:

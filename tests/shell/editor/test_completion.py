@@ -75,6 +75,10 @@ def test_the_exchange_of_distributed_tables(offered):
     assert offered("EVICT readings WHERE (true), rea")[0] == "readings"
     assert offered("EVICT readings WHERE (true) RECEIVED BY ")[:3] == ["0", "1", "2"]
     assert offered("SCATTER readings TO NODE ")[:3] == ["0", "1", "2"]
+    assert offered("GATHER readings FROM 0 REL") == ["RELOAD"]
+    assert offered("QUARANTINE ") == ["RETRY", "ACCEPT", "DISCARD"]
+    assert offered("QUARANTINE ACCEPT rea") == ["readings"]
+    assert offered("QUARANTINE ACCEPT readings FROM ")[:3] == ["0", "1", "2"]
 
 
 def test_commands_and_their_arguments(offered):
