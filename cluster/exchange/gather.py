@@ -10,7 +10,7 @@ from exdbsql.cluster.exchange.site_buffers import SiteBuffer
 from exdbsql.schema.distribution.dot_set import DotSet
 from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.distribution.shipment import RELOAD, Condition, Phase, Progress, ScratchMap, TableShipment
-from exdbsql.schema.errors import Error, ProtocolError
+from exdbsql.schema.errors import Error, ProtocolError, invalid_option
 from exdbsql.schema.threads.steps import Steps
 
 
@@ -26,6 +26,9 @@ class Gather(Operation):
         self._prepared = self._committed = False
 
     def start(self) -> None:
+        # A site's shipment counts only for its new changes, so a reload would take its other rows for absent.
+        if self._keep == RELOAD and (len(self._left) > 1 or self._store.is_confined(self._left[0])):
+            raise invalid_option("RELOAD takes the rows of one node, which cannot be a confined site")
         self._ask_next()
 
     def _ask_next(self) -> None:

@@ -8,7 +8,7 @@ from exdbsql.engine.distributed import eviction
 from exdbsql.engine.distributed.sites import shown_keys
 from exdbsql.engine.distributed.sites.rights import Right
 from exdbsql.schema.distribution.shipment import RELOAD
-from exdbsql.schema.errors import IntegrityError
+from exdbsql.schema.errors import IntegrityError, ProgrammingError
 
 SCHEMA = (
     "CREATE DISTRIBUTED TABLE job (id int PRIMARY KEY, owner text, note text{0})",
@@ -178,3 +178,13 @@ def test_a_reload_brings_evicted_rows_back_and_keeps_unshipped_changes(start, ru
     assert net.run(1, "SELECT id, note FROM job WHERE id % 2 = 1") == [(1, None), (3, "mine"), (5, None)]
     assert sum(net.scatter(1, 0).taken.values()) == 3
     assert net.run(1, "SELECT * FROM step WHERE job % 2 = 1") == net.run(0, "SELECT * FROM step WHERE job % 2 = 1")
+
+
+@pytest.mark.parametrize("sources", [[1], [1, 3]])
+def test_a_voter_cannot_reload_from_a_confined_site(start, sources):
+    net = start()
+    net.run(1, "INSERT INTO job VALUES (5, 'site1')")
+    net.scatter(1, 0)
+    with pytest.raises(ProgrammingError, match="cannot be a confined site"):
+        net.gather(0, *sources, keep=RELOAD)
+    assert ids(net, "job", 0) == [1, 2, 3, 4, 5]
