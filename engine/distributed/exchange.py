@@ -66,8 +66,8 @@ KeysOf = Callable[[str, DotSet], Iterable[TableShipment] | None]
 
 _WHAT_HELPS: Final = {
     FOREIGN_KEY_VIOLATION: "Name all tables that refer to each other in one operation. If you did, one node deleted a row that another node references:"
-    " restore that row or delete the referencing rows, and retry. A row filter must include the referenced rows."
-    " If the receiver has evicted one, UPDATE it on the sender to send it again.",
+    " restore that row or delete the referencing rows, and retry. Row filters and policies must include the referenced rows."
+    " An evicted one returns only from a sender that has received all changes that the receiver has evicted.",
     UNIQUE_VIOLATION: "Two nodes have the same unique value in different rows. Change one of the rows and retry.",
 }
 """By SQLSTATE, in an exchange."""
