@@ -471,6 +471,8 @@ class RowMerge:
             own, theirs = mine and Version(self._target.row_of(key), mine), Version(row, dot)
             was_settled = mine is not None and mine[:2] == SETTLED_HERE
             if own and has_unjudged and (winner := self._protected_insert(own, theirs, ours)):
+                if winner is own and self._is_unsent(own):
+                    continue
                 row, new = winner.row, self._overruling(winner, theirs if winner is own else own)
             else:
                 made = self._join(key, own, theirs, ours)

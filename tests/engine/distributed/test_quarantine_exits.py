@@ -65,6 +65,21 @@ def test_a_second_discard_ends_a_row_that_the_site_has_edited(chain, rule, keep)
     assert len(net.run(1, "SELECT rule FROM exdb_conflicts")) <= 1
 
 
+@pytest.mark.parametrize("rule", ["newest", "newest_column", "newest_column, counters = hours"])
+def test_a_gather_before_the_discard_does_not_renew_an_edited_row(chain, rule):
+    net = chain(f"on_conflict = {rule}")
+    net.run(1, "INSERT INTO job VALUES (3, 'site1', 'b', '', 0)")
+    net.scatter(1, 0)
+    resolve(net, "discard")
+    net.run(1, "UPDATE job SET note = 'leaks' WHERE id = 3")
+    for expected in (1, 0):
+        net.scatter(1, 0)
+        net.gather(1, 0)
+        assert resolve(net, "discard") == (expected, 0)
+        net.gather(1, 0)
+    assert ids(net, 1) == [1]
+
+
 @pytest.mark.parametrize("change", ["ADD more int DEFAULT 1", "DROP note", "ALTER hours TYPE bigint"])
 def test_a_discard_after_ddl_undoes_the_change(chain, change):
     net = chain()
