@@ -41,12 +41,18 @@ def request_newer(
                 other.repeated.pop(text, None)
 
 
-def note_withdrawn(incoming: Incoming, own: Knowledge, removed: Sequence[Dot]) -> None:
-    """Mark the received dots that a policy hides. Too many ranges would be widened, and bring back evicted rows."""
+def note_withdrawn(incoming: Incoming, own: Knowledge, removed: Sequence[Dot], *, has_level_5: bool) -> None:
+    """Mark the received dots that a policy hides.
+
+    Too many ranges would be widened, and bring back evicted rows. The further dots are *spared* instead (eviction.py).
+    """
     if due := DotSet.of(removed) & own.received:
         united = due | own.due.get(WITHDRAWN, NO_DOTS) | incoming.gained.due.get(WITHDRAWN, NO_DOTS)
         if united == united.widened(MAX_RANGES):
             incoming.gained |= Knowledge(due={WITHDRAWN: due})
+        elif has_level_5 and (dots := incoming.store.distributed):
+            spared = dots.conflicts.spared_dots() | incoming.conflicts.spared_dots() | due
+            incoming.conflicts.spared = dict(dots.conflicts.changes_to_spare(spared))
 
 
 def note_unlisted(incoming: Incoming, own: Knowledge, source: int, dots: DotSet) -> None:

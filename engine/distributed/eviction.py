@@ -59,9 +59,6 @@ LockFreeRows: TypeAlias = Callable[[Space, Sequence[Key]], AbstractContextManage
 MAX_FAMILY: Final = 50_000
 """A cascade follows at most this many references at once. It orders them in one step."""
 
-MAX_SPARED: Final = 20_000
-"""The ranges of spared dots in one table. The older ones are dropped."""
-
 
 class Hooks(Protocol):
     """What an eviction uses of ``distributed.Exchange``."""
@@ -332,11 +329,7 @@ def _spared(database: "EngineState", dots: Dots, after: Knowledge, evicted: Iter
     foreign = DotSet.up_to({origin: at for origin, at in after.evicted.items() if node_of(origin) != node})
     former = dots.conflicts.spared_dots()
     spared = (former | (foreign - DotSet.up_to(dots.knowledge.evicted))) - DotSet.of(evicted)
-    if (edges := sum(map(len, spared.edges.values()))) > 2 * MAX_SPARED:
-        longest = max(map(len, spared.edges.values()))
-        spared = spared.limited(max(2, (longest - edges) // 2 + MAX_SPARED))
-    changed = former.edges.keys() | spared.edges.keys()
-    return [(one, spared.edges.get(one, ())) for one in changed if spared.edges.get(one) != former.edges.get(one)]
+    return dots.conflicts.changes_to_spare(spared)
 
 
 def altered_during(work: str, store: StoredTable) -> ConflictError:

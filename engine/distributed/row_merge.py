@@ -294,7 +294,7 @@ class RowMerge:
             elif self._newest_wins and dot[1] >= mine[1]:
                 contested.append(dot)  # it will win without a new dot, so it has to come again
         self._remove(left)
-        due_changes.note_withdrawn(self._incoming, ours.knowledge, withdrawn)
+        due_changes.note_withdrawn(self._incoming, ours.knowledge, withdrawn, has_level_5=self._has_level_5)
         due_changes.note_returned(self._incoming, ours.knowledge, (change[2:] for change in remaining))
         if is_site_filter(text) and self._has_level_5 and ours.knowledge.bookmarks.keys() - {self._source}:
             old = [change for change in remaining if change[1] and covers(ours.knowledge.bound, change[2:])]

@@ -17,6 +17,8 @@ MAX_BYTES: Final = 1 << 20
 MAX_ENTRY_BYTES: Final = 1 << 18
 MAX_DISPLACED_BYTES: Final = 16 << 20
 """The limit for the compressed losers of one table in one exchange, beyond those of its queue."""
+MAX_SPARED: Final = 20_000
+"""The ranges of spared dots in one table. The older ones are dropped."""
 
 REINSERT: Final = "reinsert"
 """The rule of a row that was replaced by an insert on a node that had evicted it."""
@@ -105,7 +107,7 @@ class ConflictLog:
     """Losing rows and merges, each in a queue of their own. `total` counts the losing rows, also the dropped ones.
 
     The `aliases` of the winning rows and the `quarantine` are stored with it. So are the `spared` dots of a confined
-    site (distributed/eviction.py), by origin. The log of an eviction has those of the origins that it changes.
+    site (distributed/eviction.py), by origin. The log of a commit has those of the origins that it changes.
     """
 
     __slots__ = ("_displaced", "_losers", "_merges", "aliases", "quarantine", "spared", "total")
@@ -156,6 +158,14 @@ class ConflictLog:
     def spared_dots(self) -> DotSet:
         """Return `spared` as a set."""
         return DotSet(self.spared)
+
+    def changes_to_spare(self, dots: DotSet) -> list[tuple[int, Edges]]:
+        """Return the `spared` of a log that replaces this one's by `dots`, within `MAX_SPARED`."""
+        if (edges := sum(map(len, dots.edges.values()))) > 2 * MAX_SPARED:
+            longest = max(map(len, dots.edges.values()))
+            dots = dots.limited(max(2, (longest - edges) // 2 + MAX_SPARED))
+        origins = self.spared.keys() | dots.edges.keys()
+        return [(one, dots.edges.get(one, ())) for one in origins if dots.edges.get(one) != self.spared.get(one)]
 
     def extend(self, other: "ConflictLog", knowledge: Knowledge) -> None:
         """Add the entries of another log, unless they are here already. Recovery can repeat the commit of an exchange."""

@@ -4,9 +4,10 @@ import pytest
 from confined_network import ConfinedNetwork
 
 from exdbsql.cluster.exchange import frames
-from exdbsql.engine.distributed import eviction
 from exdbsql.engine.distributed.sites import shown_keys
 from exdbsql.engine.distributed.sites.rights import Right
+from exdbsql.engine.mvcc.dots import conflict_log
+from exdbsql.schema.distribution.knowledge import MAX_RANGES
 from exdbsql.schema.distribution.shipment import RELOAD
 from exdbsql.schema.errors import IntegrityError, ProgrammingError
 
@@ -87,7 +88,7 @@ def test_an_unchanged_row_that_becomes_visible_arrives(start, change, forgets):
 
 
 def test_a_site_keeps_a_bounded_number_of_spared_dots_through_a_restart(start, monkeypatch, tmp_path):
-    monkeypatch.setattr(eviction, "MAX_SPARED", 5)
+    monkeypatch.setattr(conflict_log, "MAX_SPARED", 5)
     net = start(jobs=40, folder=tmp_path)
     net.evict(1, 0)
     spared = net.hosts[1].engine.tables["step"].distributed.conflicts.spared
@@ -112,6 +113,27 @@ def test_the_evicted_ancestors_of_a_new_row_return(start, rule, is_confined, is_
     net.scatter(1, 0)
     assert net.run(0, "SELECT note, n FROM job WHERE id = 3") == [("again", 1)]
     assert net.run(0, "TABLE exdb_conflicts") == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("evicts", [False, True])
+def test_many_scattered_rows_of_the_site_return_with_their_parent(start, tmp_path, evicts):
+    net, steps = start(folder=tmp_path), MAX_RANGES + 500
+    net.run(1, f"INSERT INTO photo SELECT g, 10 + g % 2 * 20 FROM generate_series(1, {2 * steps}) g")
+    net.scatter(1, 0)
+    net.run(0, "UPDATE job SET owner = 'site2' WHERE id = 3")
+    net.gather(1, 0)
+    assert len(ids(net, "photo")) == steps
+    if evicts:
+        net.evict(1, 0)
+    net.connections[1].close()
+    net.open(1)
+    net.run(0, "UPDATE job SET owner = 'site1' WHERE id = 3")
+    net.gather(1, 0)
+    assert len(ids(net, "photo")) == steps * (2 - evicts)
+    net.evict(1, 0)
+    forget(net)
+    assert not net.gather(1, 0).taken
 
 
 def test_a_hidden_parent_does_not_return(start):
