@@ -1,7 +1,7 @@
-"""Measures what confined sites cost a hub while they follow its log. The memory figures need Linux.
+"""Measures what confined sites cost a hub while they follow its log and exchange rows. The memory figures need Linux.
 
 The hub is a durable node in its own process. The sites are simulated in this one: each has its certificate and its three
-TLS connections on loopback, and acknowledges the log without storing it.
+TLS connections on loopback, and acknowledges the log without storing it. Its tables and exchanges are real, in memory.
 """
 
 import argparse
@@ -11,39 +11,93 @@ import multiprocessing
 import resource
 import tempfile
 import time
+from collections.abc import Callable
 from concurrent.futures import ProcessPoolExecutor
 from contextlib import ExitStack
+from itertools import starmap
 from pathlib import Path
+from statistics import mean, median
 from typing import Any
 
+import msgpack
 from report import header, report, row
-from sites import Node, call
+from sites import JOB_POLICIES, JOBS, Node, call
 
+import exdbsql
 from exdbsql.cluster.core import messages as msg
 from exdbsql.cluster.core.configuration import Member
-from exdbsql.cluster.core.entries import Append, AppendReply
+from exdbsql.cluster.core.entries import FENCE, VERDICT, Append, AppendReply, Proposal, Propose
 from exdbsql.cluster.core.follower import TAKEN
 from exdbsql.cluster.core.message_codec import from_wire, to_wire
+from exdbsql.cluster.exchange.coordinator import ExchangeCoordinator
 from exdbsql.cluster.features import SUPPORTED_LEVEL, VERSION
 from exdbsql.cluster.parameters import TcpParameters
-from exdbsql.cluster.transport.frames import CONSENSUS, PROGRESS, SITE_CHANNELS
+from exdbsql.cluster.transport.frames import CONSENSUS, EXCHANGE, PROGRESS, SITE_CHANNELS
 from exdbsql.cluster.transport.handshake import Hello
 from exdbsql.cluster.transport.tcp import TcpTransport
 from exdbsql.daemon.certificates import Authority, new_key, public_key_of
 from exdbsql.daemon.ports import reserve_ports
+from exdbsql.replication.distributed_tables import EngineTables
+from exdbsql.schema.model.objects.admissions import Admission
+from exdbsql.schema.model.statements.ddl_statements import AccessChange
 
 COMMITS_PER_S = 10
 JOIN_S = 300
+OWN_JOBS = 20
+SCHEMA = f"{JOBS} CREATE TABLE ticket (id integer PRIMARY KEY);"
+"""The names are sorted, so that a cluster and a standalone database give the tables the same IDs."""
 
 
 class Site:
-    """The owner and the admission policy of a transport. Its log is only a position."""
+    """The owner and the admission policy of a transport, and the host of exchanges. Its log is only a position."""
 
     def __init__(self, node_id: int, hub: str, nwparams: dict[str, Any]) -> None:
         self._me, self.commit, self._last = Member(node_id, f"site{node_id}.invalid:5600", 0), 0, 0
         self.losses = self.links = 0
         self.transport = TcpTransport(node_id, "", TcpParameters.from_mapping(nwparams), self, self, hub_only=True)
         self.transport.connect_to(0, hub)
+        self._cluster = self._proposals = 0
+        self._decided: Callable[[object], None] | None = None
+        self._verdict_at: int | None = None
+        self.con = exdbsql.open_database(f"site{node_id}", exdbsql.load_dictionary(SCHEMA)).connect()
+        self.con.autocommit, engine = True, self.con.session.engine
+        self.con.execute(f"CREATE ROLE site{node_id}")
+        admission = AccessChange("ALTER CLUSTER", Admission(node_id, "unused", f"site{node_id}"))
+        self.con.session.perform(lambda transaction: transaction.execute_ddl(admission))
+        engine.origin, engine.features.sends_keys = 1 << 16 | node_id, True
+        self._exchanges = ExchangeCoordinator(node_id, 1, EngineTables(engine.exchange, None), self)
+
+    async def exchange(self, command: str) -> int:
+        """Return the number of rows that the receiver has taken."""
+        result = asyncio.get_running_loop().create_future()
+        getattr(self._exchanges, command)(None, [0], result.set_result)
+        if isinstance(outcome := await result, Exception) or outcome.quarantined:
+            raise SystemExit(f"{command} of site {self._me.node_id} has failed: {outcome}")
+        return sum(outcome.taken.values())
+
+    def send_bulk(self, node_id: int, frame: list[Any]) -> bool:
+        return self.transport.send(node_id, frame, 1)
+
+    def run_tasks(self) -> None:
+        if self._exchanges.tasks:
+            asyncio.get_running_loop().call_soon(lambda: (self._exchanges.tasks.work(), self.run_tasks()))
+
+    def connected(self) -> list[int]:
+        return [0]
+
+    def propose_verdict(self, operation: str, commit: bool, done: Callable[[object], None]) -> None:
+        fence = () if self._proposals else (Proposal(FENCE, 0, 0, msgpack.packb(0)),)
+        self._proposals, self._decided = self._proposals + 1, done
+        verdict = Proposal(VERDICT, self._proposals, self._proposals - 1, msgpack.packb([operation, commit]))
+        self.transport.send(0, [CONSENSUS, to_wire(Propose(self._cluster, 1, (*fence, verdict)))])
+
+    def _await_verdict(self, m: Append) -> None:
+        for index, entry in enumerate(m.entries, m.prev_index + 1):
+            if (entry.node_id, entry.number) == (self._me.node_id, self._proposals):
+                self._verdict_at = index
+        if self._decided and self._verdict_at and self._verdict_at <= self.commit:
+            decided, self._decided, self._verdict_at = self._decided, None, None
+            decided(True)
 
     def own_hello(self, channel: str) -> Hello:
         modes = (("disk", True),)
@@ -58,10 +112,12 @@ class Site:
     def _ignore(self, *arguments: object) -> None:
         pass
 
-    check_hello = refused = peer_up = _ignore
+    check_hello = refused = peer_up = is_congested = waits_for = _ignore
 
     def received(self, node_id: int, frame: list[Any]) -> None:
-        if frame[0] == CONSENSUS and (reply := self._reply(from_wire(frame[1]))) is not None:
+        if frame[0] == EXCHANGE:
+            self._exchanges.received(node_id, frame)
+        elif frame[0] == CONSENSUS and (reply := self._reply(from_wire(frame[1]))) is not None:
             self.transport.send(node_id, [CONSENSUS, to_wire(reply)])
 
     def _reply(self, m: msg.Message) -> msg.Message | None:
@@ -79,7 +135,9 @@ class Site:
                 if m.commit > self.commit:
                     self.transport.send(0, [PROGRESS, VERSION, m.commit, m.commit])
                 self._last = m.prev_index + len(m.entries)
-                self.commit = min(m.commit, self._last)
+                self.commit, self._cluster = min(m.commit, self._last), m.cluster
+                if self._decided:
+                    self._await_verdict(m)
                 return AppendReply(m.cluster, m.term, 1, False, True, self._last, self.commit)
         return None
 
@@ -93,7 +151,7 @@ class Chain:
         self._folder, self._ports = Path(stack.enter_context(tempfile.TemporaryDirectory())), reserve_ports(1, stack)
         self._authority, self._rows = Authority.create(), 0
         (self._folder / "ca.crt").write_text(self._authority.certificate, encoding="ascii")
-        arguments = 0, self._ports, self._folder / "hub", self._tls(None, new_key())
+        arguments = 0, self._ports, self._folder / "hub", self._tls(None, new_key()), SCHEMA
         self._hub = stack.enter_context(ProcessPoolExecutor(1, multiprocessing.get_context("spawn"), Node, arguments))
 
     def _tls(self, site: int | None, key: str) -> dict[str, Any]:
@@ -105,6 +163,10 @@ class Chain:
         return await asyncio.wrap_future(self._hub.submit(call, *arguments))
 
     async def admit(self, count: int) -> None:
+        for sql in JOB_POLICIES:
+            await self.ask("execute", sql)
+        series = f"generate_series(0, {count * OWN_JOBS - 1}) n"
+        await self.ask("execute", f"INSERT INTO job SELECT n, 'site' || n / {OWN_JOBS} + 1, 0, 0 FROM {series}")
         self._keys = {node_id: new_key() for node_id in range(1, count + 1)}
         for node_id, key in self._keys.items():
             await self.ask("execute", f"CREATE ROLE site{node_id}")
@@ -132,7 +194,7 @@ class Chain:
         for step in range(1, int(seconds * COMMITS_PER_S) + 1):
             if commits:
                 self._rows += 1
-                await self.ask("execute", f"INSERT INTO setting VALUES ({self._rows})")
+                await self.ask("execute", f"INSERT INTO ticket VALUES ({self._rows})")
             await asyncio.sleep(began + step / COMMITS_PER_S - time.monotonic())
         after, took_s = await self.ask("counters"), time.monotonic() - began
         if sum(site.losses for site in self.sites) > losses:
@@ -140,6 +202,41 @@ class Chain:
         if commits:
             self.commit_rate = int(seconds * COMMITS_PER_S) / took_s
         return [1000 * (after[0] - cpu_s) / took_s, (after[1] - traffic) / took_s]
+
+    async def scheduled(self, interval_s: float, rounds: int) -> list[str]:
+        """Return the cells for the rounds after the first two, which load the jobs and spread the origins."""
+        for site in self.sites:
+            await site.exchange("gather")
+        await self._rounds(interval_s, 2)
+        (cpu_s, traffic), began = await self.ask("counters"), time.monotonic()
+        durations, taken = zip(*await self._rounds(interval_s, rounds), strict=True)
+        after, took_s = await self.ask("counters"), time.monotonic() - began
+        return [
+            f"{(await self.ask('sizes'))[0] / 1e6:,.0f}",
+            f"{1000 * (after[0] - cpu_s) / took_s:,.0f}",
+            f"{(after[1] - traffic) / len(taken) / 1000:,.1f}",
+            f"{mean(taken):.1f}",
+            f"{median(durations):.2f}",
+            f"{took_s / rounds:.1f}",
+        ]
+
+    async def _rounds(self, interval_s: float, rounds: int) -> list[tuple[float, int]]:
+        """Return the duration and the rows of each site's rounds. The sites are spread over the interval."""
+        began, results = time.monotonic(), []
+
+        async def run(at: int, site: Site) -> None:
+            for number in range(rounds):
+                await asyncio.sleep(began + (number + at / len(self.sites)) * interval_s - time.monotonic())
+                self._rows += 1
+                site.con.execute("INSERT INTO step VALUES (?, ?, 'a note')", (self._rows, job := at * OWN_JOBS))
+                site.con.execute("UPDATE job SET done = done + 1 WHERE id = ?", (job,))
+                await self.ask("execute", f"UPDATE job SET due = due + 1 WHERE id = {job + 1}")
+                start = time.monotonic()
+                taken = await site.exchange("scatter") + await site.exchange("gather")
+                results.append((time.monotonic() - start, taken))
+
+        await asyncio.gather(asyncio.sleep(rounds * interval_s), *starmap(run, enumerate(self.sites)))
+        return results
 
 
 async def measure(chain: Chain, counts: list[int], seconds: float) -> list[str]:
@@ -154,16 +251,19 @@ async def measure(chain: Chain, counts: list[int], seconds: float) -> list[str]:
             "Commits/s",
         )
     ]
-    figures = []
+    titles = "Memory, MB", "CPU, ms/s", "Payload of a round, kB", "Its rows", "Its duration, s", "Interval reached, s"
+    figures, exchanging = [], [header(f"Sites with a round every {seconds:g} s", *titles)]
     await chain.admit(counts[-1])
     for count in (0, *counts):
         await chain.grow(count)
         idle, busy = await chain.rates(seconds, commits=False), await chain.rates(seconds, commits=True)
         figures.append([(await chain.ask("sizes"))[0] / 1e6, idle[0], idle[1] / 1000, busy[0], busy[1] / 1000])
         lines.append(row(count, *(f"{one:,.0f}" for one in figures[-1]), f"{chain.commit_rate:.1f}"))
+        if count:
+            exchanging.append(row(count, *await chain.scheduled(seconds, 3)))
     await asyncio.gather(*(site.transport.close() for site in chain.sites))
     shares = ((last - first) / counts[-1] for first, last in zip(figures[0], figures[-1], strict=True))
-    return [*lines, row(f"Each of {counts[-1]}", *(f"{one:.2f}" for one in shares), "")]
+    return [*lines, row(f"Each of {counts[-1]}", *(f"{one:.2f}" for one in shares), ""), *exchanging]
 
 
 def main() -> None:
@@ -176,10 +276,14 @@ def main() -> None:
     logging.getLogger("exdbsql").setLevel(logging.ERROR)  # The hub drops handshakes while all sites dial at once.
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, 4 * max(options.sites) + 256), hard))
+    exdbsql.init_runtime(cluster=False)
     with ExitStack() as stack:
         report(
-            "The figures are those of one durable voter. Its simulated sites connect with TLS and acknowledge the log,\n"
-            f"but exchange no rows. The hub is idle, or commits up to {COMMITS_PER_S} replicated rows a second.",
+            "The figures are those of one durable voter. Its simulated sites connect with TLS and acknowledge the log.\n"
+            f"At first the hub is idle, or commits up to {COMMITS_PER_S} replicated rows a second. Then the sites exchange rows.\n"
+            f"Each has {OWN_JOBS} jobs under `owner = current_user`, and their steps under `job IN (SELECT id FROM job)`.\n"
+            "In a round, a site changes a job and adds a step, the hub changes another of its jobs, and the site runs\n"
+            "SCATTER and GATHER. All sites share one process, which can prolong a round.",
             asyncio.run(measure(Chain(stack), sorted(options.sites), options.seconds)),
         )
 

@@ -41,6 +41,21 @@ CASES = {
     "evicted": "Site to hub, after eviction",
     "filtered": "Hub to site, with a row filter",
 }
+JOBS = """
+    CREATE DISTRIBUTED TABLE job (id bigint PRIMARY KEY, owner text, due integer, done integer)
+        WITH (on_error = 'quarantine', on_conflict = 'newest_column');
+    CREATE DISTRIBUTED TABLE step (id bigint PRIMARY KEY, job bigint REFERENCES job, note text)
+        WITH (on_error = 'quarantine', on_conflict = 'newest_column');
+    CREATE INDEX step_job ON step (job);
+"""
+JOB_POLICIES = (
+    "GRANT ALL ON job, step TO PUBLIC",
+    "ALTER TABLE job ENABLE ROW LEVEL SECURITY",
+    "ALTER TABLE step ENABLE ROW LEVEL SECURITY",
+    "CREATE POLICY own ON job USING (owner = current_user)",
+    "CREATE POLICY own ON step USING (job IN (SELECT id FROM job))",
+)
+"""The other benchmarks of confined sites share these tables."""
 CHANGED = 100
 COMMITS = 300
 SITE_BYTES = 24 << 20
@@ -57,11 +72,13 @@ class Node:
 
     current: "Node"
 
-    def __init__(self, node_id: int, ports: range, folder: Path, nwparams: dict[str, Any] | None = None) -> None:
+    def __init__(
+        self, node_id: int, ports: range, folder: Path, nwparams: dict[str, Any] | None = None, ddl: str = SCHEMA
+    ) -> None:
         exdbsql.init_runtime(cluster=True, is_disk=True)
         members = [exdbsql.ClusterNodeParams(f"127.0.0.1:{port}", int(port == ports[0])) for port in ports]
         params = exdbsql.ClusterParams(node_id, "TCP", members, nwparams, hub_only=node_id > 0)
-        schema, size = exdbsql.load_dictionary(SCHEMA), SITE_BYTES if node_id else None
+        schema, size = exdbsql.load_dictionary(ddl), SITE_BYTES if node_id else None
         database = exdbsql.open_database("bench", schema, params, True, db_segment_size=size, state_dir=folder)
         threading.Thread(target=database.connect().listen, daemon=True).start()
         self._con, self._folder = database.connect(), folder
@@ -195,9 +212,9 @@ def confined_chain(voters: int, interval_s: float, stack: ExitStack) -> Deployed
     return DeployedCluster(folder / "chain")
 
 
-def wire_bytes(pid: int) -> int:
+def wire_bytes(pid: int, *selection: str) -> int:
     """The traffic of a process's open connections in both directions, with TLS and the headers of packets."""
-    lines = subprocess.check_output(["ss", "-HOtinp"], text=True).splitlines()
+    lines = subprocess.check_output(["ss", "-HOtinp", *selection], text=True).splitlines()
     own = "".join(line for line in lines if f"pid={pid}," in line)
     payload = sum(map(int, re.findall(r"\bbytes_(?:sent|received):(\d+)", own)))
     return payload + HEADER_BYTES * sum(map(int, re.findall(r"\bsegs_(?:in|out):(\d+)", own)))
