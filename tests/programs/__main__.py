@@ -1,11 +1,11 @@
-"""Run generated programs and compare them with the PostgreSQL in EXDBSQL_POSTGRESQL. See docs/internals/testing.md."""
+"""Run generated programs, and compare them with PostgreSQL or with a model of sites. See docs/internals/testing.md."""
 
 import argparse
 import signal
 import sys
 import textwrap
 import time
-from contextlib import closing, suppress
+from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 
 sys.path += [str(Path(__file__).parents[1]), str(Path(__file__).parents[2] / "examples")]
@@ -13,6 +13,8 @@ sys.path += [str(Path(__file__).parents[1]), str(Path(__file__).parents[2] / "ex
 from . import generator, servers
 from .runner import Comparison
 from .shrinking import shrink
+from .sites.chain import VOTERS
+from .sites.runner import Accounting
 from .upgrades import Upgrade
 
 
@@ -23,11 +25,12 @@ def parse():
     add("last", type=int, nargs="?", help="the last seed; default: the first")
     add(
         "--target",
-        choices=[*servers.PLACES, "releases"],
+        choices=[*servers.PLACES, "releases", *VOTERS],
         default="node",
         help="node (default) or disk: a served durable node with a memory limit, and storage = auto or disk; "
         "cluster: three such nodes with memory, disk and auto; releases: a release, whose folder this version "
-        "must then serve (20 seeds cover all combinations)",
+        "must then serve (20 seeds cover all combinations); sites or hub: DISTRIBUTED tables on three sites and one or "
+        "three voters, which need no PostgreSQL",
     )
     add("--commit", help="run the code of this commit instead of the working tree")
     add("--length", type=int, default=250, help="steps of a program (default: 250)")
@@ -36,7 +39,10 @@ def parse():
     add("--shrink", type=float, default=60, metavar="SECONDS", help="time to shrink each failure (default: 60)")
     add("--save", type=Path, metavar="DIR", help="write failing programs into this folder instead of printing them")
     options = parser.parse_args()
-    if not servers.POSTGRESQL:
+    if options.target in VOTERS:
+        if options.commit or options.stress:
+            parser.error(f"--commit and --stress do not apply to --target {options.target}")
+    elif not servers.POSTGRESQL:
         parser.error("EXDBSQL_POSTGRESQL is not set")
     return options
 
@@ -67,23 +73,28 @@ def runs(options, trial):
             yield f"{options.target}-{seed}", *trial.generate(seed, options.length)
 
 
+def trial_of(options, stack):
+    if options.target in VOTERS:
+        return Accounting(options.target)
+    postgresql = stack.enter_context(closing(servers.PostgreSQL()))
+    if options.target == "releases":
+        return Upgrade(postgresql, options.commit)
+    return Comparison(postgresql, servers.Target(options.target, options.commit))
+
+
 def main():
     options, began = parse(), time.monotonic()
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     if options.stress:
         generator.stress(options.stress)
     programs, failed = 0, []
-    with closing(servers.PostgreSQL()) as postgresql:
-        if options.target == "releases":
-            trial = Upgrade(postgresql, options.commit)
-        else:
-            trial = Comparison(postgresql, servers.Target(options.target, options.commit))
-        with closing(trial), suppress(KeyboardInterrupt):
-            for name, steps, failure in runs(options, trial):
-                programs += 1
-                if failure:
-                    failed.append(name)
-                    report(options, trial, name, steps, failure)
+    with ExitStack() as stack, suppress(KeyboardInterrupt):
+        trial = stack.enter_context(closing(trial_of(options, stack)))
+        for name, steps, failure in runs(options, trial):
+            programs += 1
+            if failure:
+                failed.append(name)
+                report(options, trial, name, steps, failure)
     for name, count in sorted(trial.counts.items()):
         share = f" ({count / trial.counts['statements']:.0%})" if name == "succeeded" else ""
         print(f"{count:8} {name}{share}")

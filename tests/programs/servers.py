@@ -79,7 +79,7 @@ class Nodes(LocalCluster):
         return [*(released.python(released.CLI, self.commit) if self.commit else program), *map(str, arguments)]
 
     def command(self, node):
-        path = self.folder / f"node{node}.toml"
+        path = self._file(node, "toml")
         command = self.cli("serve", *([] if self.commit else ["--until-eof"]), "-c", path)
         if self.commit or 'storage = "disk"' not in path.read_text():
             return command
