@@ -317,6 +317,8 @@ class Replication:
         if self.storage is not None:
             self.storage.check_schema()
         self.has_diverged = False
+        if self.log.level >= ENTRY_INDEX_KEYS:  # `attach` has cleared it.
+            self._engine.features.sends_keys = True
         self.is_ready = self.has_synchronised = True
         if self._ranges is not None:
             self._ranges.synchronised()

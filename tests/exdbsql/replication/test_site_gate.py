@@ -218,6 +218,15 @@ def test_a_site_detaches_without_leaving_the_members(chain):
     assert chain.run(SITE, "ALTER CLUSTER ATTACH", "SCATTER sale TO 0", "TABLE item") == []
 
 
+def test_a_site_lists_its_conflicts_after_an_attach(chain):
+    """No entry of the log tells it the feature level again."""
+    chain.everywhere("CREATE DISTRIBUTED TABLE note (id int PRIMARY KEY, v int)", "GRANT ALL ON note TO sites")
+    chain.run(SITE, "ALTER CLUSTER DETACH", "INSERT INTO note VALUES (1, 1)", "ALTER CLUSTER ATTACH")
+    chain.run(HUB, "INSERT INTO note VALUES (1, 2)")
+    chain.run(SITE, "GATHER note FROM 0 ON CONFLICT KEEP SOURCE")
+    assert chain.run(SITE, "SELECT losing_row ->> 'v' FROM exdb_conflicts") == [("1",)]
+
+
 def test_sites_follow_three_voters(tmp_path):
     with confined_chain(tmp_path, SCHEMA, voters=3, sites=2, setup=SETUP) as chain:
         leader = chain.node(0).status().leader
