@@ -125,7 +125,9 @@ class Generator(random.Random):
         alter, (first, second) = f"0: ALTER TABLE {table.name}", self.sample(list(table.types), 2)
         if self._chance(0.5) and not self._state.detached:
             yield from self.disconnect()
-        kind = self.choice(["column", "storage", "policy", *["column", "check", "unique", "key"] * table.has_quarantine])
+        kind = self.choice(
+            ["column", "storage", "policy", *["column", "check", "unique", "key"] * table.has_quarantine]
+        )
         if kind == "column":
             column = f"c{next(self._names)}"
             table.types[column] = self.choice(TYPES)
@@ -253,7 +255,7 @@ class Generator(random.Random):
         yield f"{node}: GATHER {self._some_tables()} FROM {self.choice(self._layout.voters)} RELOAD"
 
     def resolve(self):
-        if nodes := [node for node in self._running(self._layout.nodes) if self._state.quarantine(node)]:
+        if nodes := [node for node in self._connected(self._layout.nodes) if self._state.quarantine(node)]:
             node = self.choice(nodes)
             entry = self.choice(self._state.quarantine(node))
             tables = self.choice(["ALL", f"{entry['relname']} WHERE id = {entry['key']['id']}"])

@@ -99,7 +99,9 @@ class History:
             yield "a row is missing" if row is None else "a deleted row is back", writes[-1].step
         for column in sorted(row.keys() - {COUNTER}) if row else ():
             winners = self._possible_winners([write for write in writes if column in write.claims or not write.after])
-            if winners and all(write.after and write.after.get(column, row[column]) != row[column] for write in winners):
+            if winners and all(
+                write.after and write.after.get(column, row[column]) != row[column] for write in winners
+            ):
                 yield "an older value has won", f"{column} of {winners[0].step}"
 
     def _possible_winners(self, writes):

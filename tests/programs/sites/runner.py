@@ -36,7 +36,7 @@ ROUNDS = 12
 """Rounds of exchanges in which the nodes must come to rest, and decisions with which all quarantines must be empty."""
 WRITES = ("INSERT", "UPDATE", "DELETE")
 EXCHANGES = ("SCATTER", "GATHER", "EVICT", "QUARANTINE")
-DEFINITIONS = """SELECT c.relname, c.reloptions::text, a.attname, has_column_privilege('sites', c.oid, a.attnum, 'UPDATE')
+DEFINITIONS = """SELECT c.relname, a.attname, has_column_privilege('sites', c.oid, a.attnum, 'UPDATE')
 FROM pg_class c JOIN pg_attribute a ON a.attrelid = c.oid WHERE c.relname ~ '^t[0-9]+$' AND a.attnum > 0"""
 GROUPS = """SELECT conrelid::regclass::text, array_agg(attname)::text FROM pg_constraint c
 JOIN pg_attribute ON attrelid = conrelid AND attnum = ANY (conkey) WHERE contype <> 'p' GROUP BY c.oid, conrelid"""
@@ -108,11 +108,13 @@ class Runner:
     def _tables(self, node):
         if node not in self._rules:
             tables = self._rules[node] = {}
-            for table, options, column, is_granted in self._texts(node, DEFINITIONS):
-                rules = tables.setdefault(table, Rules(set(), set(), [], "newest_column" in (options or "")))
-                rules.columns.add(column)
+            for table, column, is_granted in self._texts(node, DEFINITIONS):
+                if table not in tables:
+                    [(_, definition)] = self._texts(node, f"SHOW CREATE TABLE {table}")
+                    tables[table] = Rules(set(), set(), [], "newest_column" in definition)
+                tables[table].columns.add(column)
                 if is_granted == "t" or node not in self._layout.confined:
-                    rules.updatable.add(column)
+                    tables[table].updatable.add(column)
             for table, columns in self._texts(node, GROUPS):
                 tables[table].groups.append(set(columns.strip("{}").split(",")))
         return self._rules[node]
@@ -153,10 +155,10 @@ class Runner:
                 self._counts["succeeded"] += self._statement(int(node), statement)
 
     def _is_possible(self, node, statement):
-        if not statement.startswith(EXCHANGES[:3]):
+        if not statement.startswith(EXCHANGES):
             return node not in self.stopped
-        peers = re.search(r"(?:TO|FROM|BY) ([\d, ]+)", statement)[1]
-        return not {node, *map(int, peers.split(","))} & (self.stopped | self.detached)
+        peers = re.findall(r"\d+", "".join(re.findall(r"(?:TO|FROM|BY) [\d, ]+", statement)))
+        return not {node, *map(int, peers)} & (self.stopped | self.detached)
 
     def _statement(self, node, statement):
         """Return whether it has succeeded."""
@@ -328,7 +330,13 @@ class Runner:
                 if row == wanted or (row is None and any(_is_part(one, wanted) for one in self._evicted[node, table])):
                     continue
                 kind = "lacks a row" if row is None else "has a surplus row" if wanted is None else "has another row"
-                role = "voter" if node in self._layout.voters else "confined site" if node in self._layout.confined else "site"
+                role = (
+                    "voter"
+                    if node in self._layout.voters
+                    else "confined site"
+                    if node in self._layout.confined
+                    else "site"
+                )
                 detail = f"row {key} of {table}\nnode {node}: {row}\nnode 0: {self.rows(0)[table].get(key)}"
                 raise Failure(f"a {role} {kind}", detail)
 
@@ -350,7 +358,9 @@ class Accounting:
         return self._run(lambda runner: Generator(seed, self._layout, runner).steps(length), self.counts)
 
     def replay(self, steps):
-        return self._run(lambda _: [*steps, *["\\settle DISCARD"] * (not steps[-1:] or "settle" not in steps[-1])], Counter())
+        return self._run(
+            lambda _: [*steps, *["\\settle DISCARD"] * (not steps[-1:] or "settle" not in steps[-1])], Counter()
+        )
 
     def _run(self, steps_of, counts):
         if self._chain is None:
