@@ -217,5 +217,7 @@ def _adds_knowledge(piece: TableShipment, known: Vector) -> bool:
         return False
     if is_site_filter(piece.row_filter) and not own.bookmarks.items() <= theirs.bookmarks.items():
         return True
+    if own.limits.keys() & theirs.limits.keys():  # The target has entries that this node has retracted.
+        return True
     has_missed = any(counter > theirs.bound.get(origin, 0) for origin, counter in own.evicted.items())
     return has_missed or not own.held <= theirs.under(piece.row_filter)

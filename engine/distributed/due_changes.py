@@ -62,6 +62,12 @@ def note_unlisted(incoming: Incoming, own: Knowledge, source: int, dots: DotSet)
         incoming.gained |= Knowledge(due={key: united.widened(_UNLISTED_RANGES)})
 
 
+def note_first_delivery(incoming: Incoming, own: Knowledge, source: int) -> None:
+    """Mark all that a site has from other voters. It may have been empty at its request, and has then listed nothing."""
+    if own.bookmarks and source not in own.bookmarks:
+        incoming.gained |= Knowledge(due={unlisted_for(source): DotSet.up_to(own.bound)})
+
+
 def note_returned(incoming: Incoming, own: Knowledge, delivered: Iterable[Dot]) -> None:
     """Remove the marks of `note_withdrawn` from the rows that the hub shows again."""
     if due := own.due.get(WITHDRAWN):

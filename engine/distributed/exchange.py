@@ -120,7 +120,8 @@ class Exchange:
             return {name: self._request(*self._dots(name)) for name in tables}
 
     def _request(self, store: StoredTable, dots: Dots) -> Knowledge:
-        parked, limits = self._parking.parked(store, dots), self.site_rights.clocks.limits(store)
+        parked = self._parking.parked(store, dots)
+        limits = self.site_rights.clocks.limits(store, dots, self._database.clock_us)
         if (parked or limits) and self._database.features.has_level_5():
             return replace(with_parked(dots.knowledge, parked), limits=limits)
         return dots.knowledge
@@ -307,7 +308,8 @@ class Exchange:
                     yield from self._locked(one.dismiss_others(self._pending[operation]))
                 else:
                     left[name] += one.others
-            return {name: one.count - left[name] for name, one in chosen.items()}, left
+            resolved = {name: one.count - left[name] for name, one in chosen.items()}
+            return resolved, {name: left[name] + one.future for name, one in chosen.items()}
 
         return steps()
 

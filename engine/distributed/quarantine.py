@@ -11,7 +11,7 @@ All functions and steps need the commit lock.
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import cache, cached_property
 from typing import TYPE_CHECKING
@@ -22,7 +22,8 @@ from exdbsql.engine.distributed.pieces import cost_of, pieces
 from exdbsql.engine.distributed.prepared_exchange import Incoming, PreparedExchange
 from exdbsql.engine.distributed.rejections import Cause, Reason
 from exdbsql.engine.distributed.resolution import column_names
-from exdbsql.engine.mvcc.base.versions import Key
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.dots.column_times import ColumnTimes
 from exdbsql.engine.mvcc.dots.quarantine import SMALL_ROWS, Quarantine
 from exdbsql.engine.mvcc.dots.quarantine_blocks import QuarantinedChange
 from exdbsql.engine.mvcc.dots.version_vectors import Dots
@@ -30,6 +31,7 @@ from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.distribution.dot_set import NO_DOTS, Dot, DotSet, Edges
 from exdbsql.schema.distribution.knowledge import MAX_RANGES, UNLISTED, Knowledge, is_site_filter
 from exdbsql.schema.distribution.shipment import EXCLUDED, Change, ScratchMap, TableShipment
+from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.threads.steps import Steps
 from exdbsql.schema.types.codec import pack, unpack_tuples
 
@@ -55,6 +57,14 @@ class Recording:
             yield piece
 
 
+@lazy_dataclass(frozen=True)
+class _WithoutUnmerged(Causality):
+    unmerged: Collection[Dot]
+
+    def has_seen(self, dot: Dot, row: Row | None) -> bool:
+        return dot[:2] not in self.unmerged and Causality.has_seen(self, dot, row)
+
+
 class Withholding:
     """Takes the changes of rejected keys out of one source's shipment of one table."""
 
@@ -68,12 +78,20 @@ class Withholding:
         self._is_rejecting = bool(self._refused or self._earlier)
         self._differences = incoming.conflicts.quarantine
         self._differences.is_packed = database.features.has_level_5()
+        self._unmerged = defaultdict[Key, set[Dot]](set)  # of the entries for the present piece
+
+    def merged_of(self, key: Key, ours: Causality) -> Causality:
+        """Return this node's knowledge without the changes of a key that only its entries have."""
+        if key not in self._unmerged:
+            return ours
+        return _WithoutUnmerged(ours.node_id, ours.knowledge, ours.compile_filter, self._unmerged[key])
 
     def remaining(
         self, changes: Sequence[Change], theirs: Causality, row_filter: str | None
     ) -> Steps[Sequence[Change]]:
         """Return the changes of a piece that are to be merged."""
         stored, known = self._dots.conflicts.quarantine, self._dots.knowledge
+        self._unmerged.clear()
         if not (changes and (self._is_rejecting or stored or known.judged)):
             return changes
         by_key, by_dot = defaultdict[Key, list[QuarantinedChange]](list), dict[Dot, QuarantinedChange]()
@@ -82,6 +100,8 @@ class Withholding:
         for found in stored.search(keys, dots, lambda group: self._may_clear(group.sender) or group.origin in origins):
             for one in found:
                 by_key[one.key].append(by_dot.setdefault(one.dot[:2], one))
+                if self._incoming.store.definition.merges_columns:
+                    self._unmerged[one.key].update((one.dot[:2], *one.unmerged))
             yield len(found)
         # A confined site can get a row again that the policies had hidden.
         received = NO_DOTS if is_site_filter(row_filter) else known.under(row_filter)
@@ -175,6 +195,16 @@ class Withholding:
             reason.text,
             *self._columns,
             cause,
+            self._unmerged_in(key, dot),
+        )
+
+    def _unmerged_in(self, key: Key, dot: Dot) -> tuple[Dot, ...]:
+        if len(dot) == 2 or not self._incoming.store.definition.merges_columns:
+            return ()
+        known, former = self._dots.knowledge, self._unmerged.get(key, ())
+        earlier = {(origin, time) for time, origin in ColumnTimes.of(dot).stamps} - {dot[:2]}
+        return tuple(
+            sorted(one for one in earlier if one in former or not (one in known.offered or one in known.judged))
         )
 
     @cached_property

@@ -1,7 +1,8 @@
 """Selects the entries that a QUARANTINE statement names, and turns them into shipments.
 
 DISCARD undoes a change with a new dot for this node's row, or for its absence. If that could destroy a row elsewhere,
-it *dismisses* the entry instead: the change stays a gap, but is not listed again. All steps need the commit lock.
+it *dismisses* the entry instead: the change stays a gap, but is not listed again. An entry of a wrong clock stays listed,
+because its site sends that change again under a new dot (sites/wrong_clock.py). All steps need the commit lock.
 """
 
 from collections import Counter, defaultdict
@@ -38,6 +39,7 @@ class Selection:
         count: their number.
         others: the number of those that go through no merge. They are from before DDL has changed the columns, or
             DISCARD cannot undo them.
+        future: the number of those that DISCARD leaves, because their time is too far ahead.
     """
 
     def __init__(self, database: "EngineState", store: StoredTable, dots: Dots, keep: str | None) -> None:
@@ -45,7 +47,7 @@ class Selection:
         self._form, self._layout = form_of(store, database.dictionary), layout_of(database, store)
         self._merged = defaultdict[tuple[int, str | None, int], list[EntryBlock]](list)
         self._others: list[EntryBlock] = []
-        self.count = self.others = 0
+        self.count = self.others = self.future = 0
 
     def select(self, condition: Condition | None, senders: Collection[int] | None) -> Steps[None]:
         """Find the entries. No condition selects one from before DDL."""
@@ -58,6 +60,9 @@ class Selection:
             is_whole = not (row_filter or (known := self._dots.knowledge).evicted or known.filtered)
             for one in block.entries():
                 if condition is None or (one.layout == self._layout and one.row and condition(one.row)):
+                    if self._keep == DISCARD and self._is_ahead(one) and self._database.features.has_level_5():
+                        self.future += 1
+                        continue
                     is_merged = self._can_undo(one, is_whole) if self._keep == DISCARD else one.layout == self._layout
                     repeats[key := hash_of(one.key)] += is_merged
                     chosen[is_merged and repeats[key]].append(one.dot[1])
@@ -70,10 +75,14 @@ class Selection:
     def _can_undo(self, entry: QuarantinedChange, is_whole: bool) -> bool:
         if entry.action == "exclude" or not (entry.layout == self._layout or self._has_present_key(entry)):
             return False
-        is_ahead = entry.dot[1] > latest_plausible(self._database.clock_us(), self._dots.highest)
-        if is_ahead and entry.sender in self._database.dictionary.access.admissions:
+        if self._is_ahead(entry):
             return False  # Its time must not move this node's clock.
         return is_whole or bool(self._dots.get(entry.key))  # A partial replica may lack a row that exists elsewhere.
+
+    def _is_ahead(self, entry: QuarantinedChange) -> bool:
+        """Whether the clock of a confined site has given an entry a time that this node refuses."""
+        is_confined = entry.sender in self._database.dictionary.access.admissions
+        return is_confined and entry.dot[1] > latest_plausible(self._database.clock_us(), self._dots.highest)
 
     def _has_present_key(self, entry: QuarantinedChange) -> bool:
         """Whether DDL has left the meaning of an entry's key."""

@@ -38,10 +38,10 @@ class Quotas(NamedTuple):
     def exceeded(self, sender: int, quarantines: Iterable[Quarantine]) -> Iterator[str]:
         """Describe each limit that a sender's new entries would exceed, if the node then had these quarantines."""
         rows, sizes = Counter[int](), Counter[int]()
-        for node, usage in (item for one in quarantines for item in one.usage.items()):
-            rows[node] += usage.rows
-            sizes[node] += usage.stored_bytes
-            if node == sender and usage.is_large and not self.has_level_5:
+        for one in quarantines:
+            rows += one.counts()  # No statement removes a dismissed entry, so only its few bytes count.
+            sizes.update({node: usage.stored_bytes for node, usage in one.usage.items()})
+            if not self.has_level_5 and sender in one.usage and one.usage[sender].is_large:
                 yield f"a table's quarantine cannot hold more than {_amounts(SMALL_ROWS, SMALL_BYTES)} of node {sender}"
         sender_bytes = min(self.total_bytes // 2, MOST_SENDER_BYTES)
         if rows[sender] > SENDER_ROWS or sizes[sender] > sender_bytes:

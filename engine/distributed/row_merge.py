@@ -55,6 +55,7 @@ from exdbsql.engine.mvcc.dots.version_vectors import (
     Dots,
     branch_from,
     covers,
+    covers_all,
     is_branch,
     is_other_provenance,
     is_written_on,
@@ -136,7 +137,7 @@ class RowMerge:
         table = incoming.store.definition
         self._counting = CounterMerge(table, self._resolver, self._log_conflict) if table.counters else None
         self._columns: ColumnMerge | None = None
-        if table.merges_columns and (states := row_states_of(self._store, database.dictionary)):
+        if table.merges_columns and (states := row_states_of(self._store, database.dictionary, database.origin)):
             site = rights.admission(source)
             self._columns = ColumnMerge(database, states, keep, source if site and not site.relays else None)
         self._joined: dict[Key, Joined] = {}  # what a submission has judged of the present piece
@@ -209,6 +210,10 @@ class RowMerge:
         self._filter = piece.row_filter
         self._check_overlap()
         theirs = self._theirs.knowledge
+        if self._is_reload and not covers_all(theirs.bound, self._dots.knowledge.evicted):
+            raise shipments.lags_behind_eviction(self._store.name, self._source)
+        if is_site_filter(self._filter) and self._has_level_5:
+            due_changes.note_first_delivery(self._incoming, self._dots.knowledge, self._source)
         self._incoming.senders.add(self._source)
         self._incoming.aside.note_source(self._source, theirs)
         if self._filter is None and theirs.is_partial:
@@ -441,14 +446,17 @@ class RowMerge:
         joined.clear()
 
         def preview(key: Key, own: Version, sent: Version) -> Joined:
-            return joined.setdefault(key, columns.joined(own, sent, ours, self._theirs))
+            return joined.setdefault(
+                key, columns.joined(own, sent, self._withholding.merged_of(key, ours), self._theirs)
+            )
 
         return preview
 
     def _join(self, key: Key, own: Version | None, theirs: Version, ours: Causality) -> Joined:
         """Merge the columns of one key, and log the values that lose."""
         assert self._columns is not None
-        made = self._joined.pop(key, None) or self._columns.joined(own, theirs, ours, self._theirs)
+        if (made := self._joined.pop(key, None)) is None:
+            made = self._columns.joined(own, theirs, self._withholding.merged_of(key, ours), self._theirs)
         for loss in made.losses:
             self._incoming.replaced += loss.is_blind
             self._log_conflict(loss.loser, loss.winner, REINSERT if loss.is_blind else None, loss.columns)
@@ -470,6 +478,8 @@ class RowMerge:
                 continue
             own, theirs = mine and Version(self._target.row_of(key), mine), Version(row, dot)
             was_settled = mine is not None and mine[:2] == SETTLED_HERE
+            if own and self._is_repeated_discard(own, theirs):
+                continue
             if own and has_unjudged and (winner := self._protected_insert(own, theirs, ours)):
                 if winner is own and self._is_unsent(own):
                     continue
@@ -566,9 +576,8 @@ class RowMerge:
         incoming = self._incoming
         ours, aliases = self._target.version_of(key, mine), self._target.aliases_of(key, mine)
         is_unsent = self._is_unsent(ours)
-        is_spared = is_unsent and theirs.row is None and self._rights.forbids(self._store, self._keep, theirs, ours)
-        if is_spared and self._ours().has_seen(theirs.dot, ours.row):
-            return  # The hub repeats a tombstone whenever the site lists its key.
+        if self._is_repeated_discard(ours, theirs):
+            return
         if (winner := self._protected(ours, theirs)) is not None:
             if is_unsent and winner is ours:
                 return
@@ -620,6 +629,13 @@ class RowMerge:
         elif winner is theirs:
             taken.append((key, *theirs))
 
+    def _is_repeated_discard(self, ours: Version, theirs: Version) -> bool:
+        """Whether this site's unsent row has beaten that tombstone before. The hub repeats it for each listed key."""
+        if theirs.row is not None or not self._is_unsent(ours):
+            return False
+        forbids = self._rights.forbids(self._store, self._keep, theirs, ours)
+        return forbids and self._ours().has_seen(theirs.dot, ours.row)
+
     def _is_unsent(self, ours: Version) -> bool:
         """Whether a version is a change of this confined site that the source has not received."""
         is_own = is_site_filter(self._filter) and is_written_on(node_of(self._database.origin), ours.dot)
@@ -669,9 +685,12 @@ class RowMerge:
 
     def _remove_absent(self, present: ScratchMap) -> Steps[None]:
         """Delete the rows that the source has seen and that its complete shipment lacks."""
+        held = self._theirs.knowledge.held
+        if self._is_reload:  # The source may lack a version because it has quarantined its successor.
+            authors = set(map(node_of, self._theirs.knowledge.gaps.edges))
+            held -= DotSet.up_to({origin: at for origin, at in held.bound.items() if node_of(origin) in authors})
         for keys in pieces(self._target.all_keys()):
             absent = [key for key in keys if key not in present]
-            held = self._theirs.knowledge.held
             gone = {
                 key: dot for key, dot in zip(absent, self._target.dots_of(absent), strict=True) if dot and dot in held
             }

@@ -213,6 +213,16 @@ def _piece_end(counters: list[int], size: int) -> int:
     return first + hashes.index(min(hashes))
 
 
+def lags_behind_eviction(table: str, source: int) -> ConflictError:
+    """The error for a reload that could bring back versions which this node has replaced."""
+    return ConflictError(
+        f"node {source} lacks changes of table {table} that this node has evicted",
+        hint="Reload from a node that has them, or run it again when they have reached that node.",
+        table=table,
+        winner=source,
+    )
+
+
 def altered_table(table: str, source: int) -> ConflictError:
     """The error for a table whose definition differs between the nodes, or changes during the checks."""
     return ConflictError(

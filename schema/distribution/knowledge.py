@@ -226,7 +226,8 @@ class Knowledge(Mapping[int, int]):
         held = received - DotSet.up_to(evicted)
         due = {text: dots.widened(MAX_RANGES) for text, dots in _united(self.due, other.due, held)}
         gaps = DotSet.up_to(bound) - received
-        marks = {**self.bookmarks, **other.bookmarks} if gaps else {}
+        is_delivery = any(map(is_site_filter, other.filtered))  # Its bookmark names the voter's memory of this site.
+        marks = {**self.bookmarks, **other.bookmarks} if gaps or is_delivery else {}
         judged = (self.judged | other.judged).of_origins(gaps.edges).limited(MAX_RANGES)
         return Knowledge(bound, gaps, filtered, evicted, marks, due, judged, self.parked, limits)
 

@@ -169,7 +169,7 @@ class Delivery:
                 {one: (version, known.get(one)) for one, version in self._inputs.items()},
                 os.urandom(8) if base is None or self._has_news else base.content,
                 keys,
-                (DotSet.up_to(self.target.bound) & self.own.received).limited(_EXAMINED_RANGES),
+                (DotSet.up_to((self.target or self.own).bound) & self.own.received).limited(_EXAMINED_RANGES),
             )
             self._memory.keep(self._site_id, table.id, base, new)
         is_whole = self._basis[1] == site_filter(None) and not (self.own.evicted or self.own.filtered)

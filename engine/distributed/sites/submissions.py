@@ -8,7 +8,7 @@
 4. WITH CHECK sees the incoming rows of other tables, such as a new parent. It then runs after the merge.
 5. A subquery may scan a table, so it runs without the commit lock, unless the hub's row has changed meanwhile.
 6. Under "newest_column", USING tests the hub's row, and WITH CHECK and the constraints the merged one. A role with
-   UPDATE on some columns may change only their values and times, and the times of their groups.
+   UPDATE on some columns may change only their values and times.
 
 The hub also tests what a trusted sender has already tested: the types of values, the keys, and the constraints on
 single rows.
@@ -34,7 +34,6 @@ from exdbsql.engine.mvcc.dots.column_times import ColumnTimes, check_times
 from exdbsql.engine.mvcc.dots.pn_counters import PnCounter
 from exdbsql.engine.mvcc.dots.row_states import differ
 from exdbsql.engine.mvcc.dots.version_vectors import Dots, covers_all, node_of
-from exdbsql.engine.mvcc.tables.commit_dots import row_states_of
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.partitions.bounds import admits
 from exdbsql.engine.txn.integrity.constraints import key_text, partition_violation, pending_conflict
@@ -269,15 +268,14 @@ class Submission:
 
     def _ungranted(self, granted: frozenset[int], old: Version, made: Joined) -> str | None:
         """Return the name of a column that a merge changes although rule 6 forbids it."""
-        states, former = row_states_of(self._store, self._dictionary), ColumnTimes.of(old.dot)
-        assert states and states.groups and old.row and made.row
-        in_groups = granted.union(*(states.groups[at] for at in granted))
-        for at, (column, column_id) in enumerate(zip(states.table.columns, states.column_ids, strict=True)):
+        table, former, new = self._store.definition, ColumnTimes.of(old.dot), made.times
+        assert old.row and made.row
+        for at, (column, stored) in enumerate(
+            zip(table.columns, self._dictionary.layouts.of(table).columns, strict=True)
+        ):
             if at not in granted and not column.generated:
-                is_stamped = made.times.changed.get(column_id, made.times.base) != former.changed.get(
-                    column_id, former.base
-                )
-                if differ(old.row[at], made.row[at]) or (is_stamped and at not in in_groups):
+                is_stamped = new.changed.get(stored.id, new.base) != former.changed.get(stored.id, former.base)
+                if is_stamped or differ(old.row[at], made.row[at]):
                     return column.name
         return None
 

@@ -12,7 +12,7 @@ The site's later counters follow such a time (schema/distribution/hybrid_clock.p
 Commits and crashes between the steps do no harm: until step 4, new changes get wrong times, which step 3 replaces.
 """
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import partial
 from hashlib import blake2b
@@ -47,9 +47,13 @@ class RefusedTimes:
         else:
             self._limits.get(store.definition.id, {}).pop(site, None)
 
-    def limits(self, store: StoredTable) -> dict[int, int]:
-        """Return the limits of all sites."""
-        return dict(chain.from_iterable(one.items() for one in self._limits.get(store.definition.id, {}).values()))
+    def limits(self, store: StoredTable, dots: Dots, clock_us: Callable[[], int]) -> dict[int, int]:
+        """Return the limits of all sites. The quarantine supplies those that a restart has forgotten."""
+        usages = dots.conflicts.quarantine.usage.values()
+        latest = latest_plausible(clock_us(), dots.highest) if usages else 0
+        stored = {origin: latest for usage in usages for origin, last in usage.last.items() if last > latest}
+        noted = self._limits.get(store.definition.id, {}).values()
+        return stored | dict(chain.from_iterable(one.items() for one in noted))
 
 
 def retract_some(database: "EngineState", store: StoredTable, dots: Dots, hub: Knowledge) -> bool:

@@ -55,7 +55,7 @@ class Quarantine:
 
     Attributes:
         is_packed: whether it is stored as blocks. Otherwise it is stored as pairs of a dot and an entry
-            without its cause, or None for a removal.
+            without its last two fields, or None for a removal.
     """
 
     def __init__(self, wire: Any = b"") -> None:
@@ -79,7 +79,7 @@ class Quarantine:
             removed = [(origin, list(counters)) for origin, counters in self.removed.items()]
             return [[], removed, len(self.blocks)] if is_staged else [list(chain(*self.parts())), removed, 0]
         gone = [((origin, counter), None) for origin, counters in self.removed.items() for counter in counters]
-        return pack([*gone, *((one.dot[:2], one[:-1]) for one in self)])
+        return pack([*gone, *((one.dot[:2], one[:-2]) for one in self)])
 
     def parts(self) -> Iterator[list[Any]]:
         """Encode the blocks of a packed quarantine in parts of bounded size."""

@@ -33,6 +33,8 @@ class QuarantinedChange(NamedTuple):
         replaces: the dot of this node's version, if the sender had seen that.
         layout: equal while the table's rows keep their meaning.
         cause: names the rejected row on which the change depends, or is empty.
+        unmerged: the dots of earlier changes that have reached this node only as columns of this row. They count as
+            received, although no merge has seen their values.
     """
 
     time_us: int
@@ -50,6 +52,7 @@ class QuarantinedChange(NamedTuple):
     key_columns: Sequence[str]
     json_columns: Sequence[str]
     cause: str = ""
+    unmerged: Sequence[Dot] = ()
 
     @property
     def written(self) -> Row | None:

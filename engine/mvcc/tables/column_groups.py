@@ -6,6 +6,8 @@ different times.
 
 The columns of the primary key join no group, because they never change. A generated column gets no stamp: a merge
 computes it again, and its inputs take its place in a group.
+
+A confined site stamps no further column that its role may not update. Its old value would otherwise beat the hub's.
 """
 
 from collections.abc import Iterable, Iterator
@@ -16,18 +18,24 @@ from exdbsql.engine.mvcc.indexing.index_inputs import read_positions
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.model.partitioning.partition_tree import ancestors_of
+from exdbsql.schema.model.row_security import has_row_privilege
 from exdbsql.schema.model.text.expressions import referenced_columns
 
 
-def column_groups(table: Table, dictionary: Dictionary) -> Groups:
-    """Return the group of each column."""
+def column_groups(table: Table, dictionary: Dictionary, node: int) -> Groups:
+    """Return the group of each column on a node."""
     groups = [frozenset(() if one.generated else (at,)) for at, one in enumerate(table.columns)]
     for shared in _constrained(table, dictionary):
         inputs = set(chain.from_iterable(_inputs(table, at) for at in shared)).difference(table.key_positions)
         united = frozenset().union(*(groups[at] for at in inputs))
         for at in united:
             groups[at] = united
-    return groups
+    site = dictionary.access.admissions.get(node)
+    if site is None or has_row_privilege(dictionary, table, site.role, "UPDATE"):
+        return groups
+    names = enumerate(table.column_names)
+    granted = {at for at, name in names if has_row_privilege(dictionary, table, site.role, "UPDATE", name)}
+    return [group & {at, *granted} for at, group in enumerate(groups)]
 
 
 def _constrained(table: Table, dictionary: Dictionary) -> Iterator[Iterable[int]]:

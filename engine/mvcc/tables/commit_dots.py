@@ -7,7 +7,7 @@ from typing import TypeAlias
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots import version_vectors
 from exdbsql.engine.mvcc.dots.row_states import RowStates, edit_masks, mask_bytes
-from exdbsql.engine.mvcc.dots.version_vectors import DotRun, KeyDots, commit_provenance
+from exdbsql.engine.mvcc.dots.version_vectors import DotRun, KeyDots, commit_provenance, node_of
 from exdbsql.engine.mvcc.tables.column_groups import column_groups
 from exdbsql.engine.mvcc.tables.overlay import LargeWrites
 from exdbsql.engine.mvcc.tables.table import StoredTable
@@ -46,7 +46,7 @@ def new_dots(
             made.append((store, dot_run(store, dictionary, origin, counter + 1, writes, provenance)))
             continue
         keyed: KeyDots = []
-        states = row_states_of(store, dictionary)
+        states = row_states_of(store, dictionary, origin)
         for (key, row), former in zip(writes.items(), dots.get_many(list(writes)), strict=True):
             if row is None and store.newest(key) is None and not (former and _had_row(store, predecessors or {}, key)):
                 continue  # came and went within the transaction
@@ -92,7 +92,7 @@ def dot_run(
     provenance: int = 0,
 ) -> DotRun:
     """Return the dots of a large commit. Ask before its writes are applied."""
-    if (states := row_states_of(store, dictionary)) is None:
+    if (states := row_states_of(store, dictionary, origin)) is None:
         return DotRun(origin, first, writes, provenance)
     edits = writes.prevalidated_edits() if isinstance(writes, LargeWrites) else None
     return DotRun(origin, first, writes, provenance, states, edits or edits_of(store, writes))
@@ -104,13 +104,13 @@ def edits_of(store: StoredTable, writes: Mapping[Key, Row | None]) -> bytes:
     return b"".join([mask(store.newest(key), row).to_bytes(width) for key, row in writes.items()])
 
 
-def row_states_of(store: StoredTable, dictionary: Dictionary) -> RowStates | None:
-    """Return the rules for the dots of a table in `dictionary`, or None if they carry no row states."""
+def row_states_of(store: StoredTable, dictionary: Dictionary, origin: int) -> RowStates | None:
+    """Return the rules for the dots of a table on the node of `origin`, or None if they carry no row states."""
     table, dots = store.definition, store.distributed
     if dots is None or not table.has_row_states:
         return None
     if dots.row_states is None or dots.row_states[0] is not dictionary or dots.row_states[1].table is not table:
         ids = (column.id for column in dictionary.layouts.of(table).columns)
-        groups = column_groups(table, dictionary) if table.merges_columns else None
+        groups = column_groups(table, dictionary, node_of(origin)) if table.merges_columns else None
         dots.row_states = dictionary, RowStates(table, ids, groups)
     return dots.row_states[1]

@@ -59,7 +59,9 @@ def test_entries_name_their_cause_and_wait_until_it_is_corrected(net, caplog):
     net.run(1, "INSERT INTO sale VALUES (0, 3)", "INSERT INTO line VALUES (3)", "UPDATE sale SET n = 1 WHERE id = 5")
     net.run(1, "UPDATE sale SET customer = 1 WHERE id = 7")
     assert sent(net) == 3
-    causes = net.run(0, "SELECT relname, cause, count(*) FROM exdb_quarantine GROUP BY 1, 2")
+    causes = net.run(
+        0, "SELECT relname, substring(reason, 'waits for (.*)'), count(*) FROM exdb_quarantine GROUP BY 1, 2"
+    )
     assert causes == [("customer", None, 1), ("line", CAUSE, 2), ("sale", CAUSE, ROWS)]
     assert net.evict(1, 0).kept["sale"] >= ROWS
     net.hosts[0].engine.clock_us = lambda now=net.hosts[0].engine.clock_us: now() + parking.FIRST_DELAY_US

@@ -210,6 +210,15 @@ def test_a_site_changes_only_the_columns_that_its_role_may_update(start, also):
         net.everywhere("ALTER TABLE t RESET (on_error)")
 
 
+@pytest.mark.parametrize("voter", [0, 3])
+def test_a_site_leaves_the_ungranted_columns_of_a_group_to_the_hub(start, voter):
+    net = start(columns=f"{COLUMNS}, CHECK (a + c < 10)", grant="SELECT, UPDATE (c)")
+    net.run(voter, "UPDATE t SET a = 1")
+    net.run(1, "UPDATE t SET c = 2")
+    net.scatter(1, 0)
+    assert agreed(net) == [(1, 1, 0, 2)]
+
+
 def test_a_privilege_on_a_column_is_not_enough_under_another_policy(start):
     net = start(rule="newest", grant="SELECT, UPDATE (c)")
     net.run(1, "UPDATE t SET c = 2")

@@ -3,6 +3,8 @@
 import pytest
 from confined_network import ConfinedNetwork
 
+from exdbsql.engine.distributed import quotas
+from exdbsql.engine.distributed.sites.wrong_clock import RefusedTimes
 from exdbsql.schema.errors import DataError
 
 YEAR_US = 365 * 86_400 * 10**6
@@ -45,11 +47,9 @@ def ids(net, node):
     return [one for (one,) in net.run(node, "SELECT id FROM job")]
 
 
-@pytest.mark.parametrize(
-    ("rule", "keep"),
-    [("newest", None), ("'greatest(note)'", None), ("error", "target"), ("newest, counters = hours", None)],
-)
-def test_a_second_discard_ends_a_row_that_the_site_has_edited(chain, rule, keep):
+@pytest.mark.parametrize("rule", ["newest", "newest_column", "'greatest(note)'", "error", "newest, counters = hours"])
+def test_a_second_discard_ends_a_row_that_the_site_has_edited(chain, rule):
+    keep = "target" if rule == "error" else None
     net = chain(f"on_conflict = {rule}")
     net.run(1, "INSERT INTO job VALUES (3, 'site1', 'b', '', 0)")
     net.scatter(1, 0)
@@ -133,8 +133,55 @@ def test_accepted_work_reaches_all_nodes_as_a_change_of_the_hub(chain, rule):
     assert [row[3] for row in rows] == ["done", "", ""]
 
 
-def test_an_accepted_delete_removes_the_row(chain):
-    net = chain()
+@pytest.mark.parametrize("more", ["", ", counters = hours"])
+@pytest.mark.parametrize("is_earlier", [False, True])
+def test_accepted_columns_join_those_of_the_hub(chain, more, is_earlier):
+    net = chain(f"on_conflict = newest_column{more}", voters=(0, 10))
+    writes = [(0, REASSIGN), (1, "UPDATE job SET note = 'done', hours = hours + 1")]
+    for node, sql in writes[:: -1 if is_earlier else 1]:
+        net.run(node, sql)
+    net.scatter(0, 2, 10)
+    net.scatter(1, 0, 10)
+    assert (held(net), resolve(net, "accept")) == (["42501"], (1, 0))
+    net.scatter(0, 1, 2, 10)
+    net.scatter(1, 0, 10)
+    for node in (0, 2, 10):
+        assert net.run(node, "SELECT * FROM job WHERE id = 1") == [(1, "site2", "a", "done", 11)]
+    assert ids(net, 1) == held(net) == held(net, 10) == []
+
+
+@pytest.mark.parametrize("more", ["", ", counters = hours"])
+@pytest.mark.parametrize("first", ["unsent", "quarantined", "merged"])
+def test_accept_takes_each_column_that_no_merge_has_seen(chain, more, first):
+    net = chain(f"on_conflict = newest_column{more}")
+    net.run(1, "UPDATE job SET note = 'done'")
+    if first == "merged":
+        net.scatter(1, 0)
+    net.run(0, REASSIGN, "UPDATE job SET note = 'reassigned' WHERE id = 1")
+    if first == "quarantined":
+        net.scatter(1, 0)
+    net.run(1, "UPDATE job SET tag = 'c'")
+    for _ in range(2):
+        net.scatter(1, 0)
+    assert resolve(net, "accept") == (1, 0)
+    note, losers = ("reassigned", []) if first == "merged" else ("done", [("reassigned",)])
+    assert net.run(0, "SELECT shop, tag, note FROM job WHERE id = 1") == [("site2", "c", note)]
+    assert net.run(0, "SELECT losing_row ->> 'note' FROM exdb_conflicts WHERE losing_row ->> 'note' > ''") == losers
+
+
+def test_dismissed_entries_leave_room_in_the_quota(chain, monkeypatch):
+    monkeypatch.setattr(quotas, "SENDER_ROWS", 10)
+    net = chain(voters=(0, 10))
+    net.hosts[0].do("evict", {"job": None}, [10])
+    for first in (10, 20):
+        net.run(1, f"INSERT INTO job SELECT g, 'site2', g, '', 0 FROM generate_series({first}, {first + 9}) g")
+        net.scatter(1, 0)
+        assert resolve(net, "discard") == (10, 0)
+
+
+@pytest.mark.parametrize("rule", ["newest", "newest_column"])
+def test_an_accepted_delete_removes_the_row(chain, rule):
+    net = chain(f"on_conflict = {rule}")
     net.run(1, "DELETE FROM job")
     net.run(0, REASSIGN)
     net.gather(2, 0)
@@ -152,8 +199,9 @@ def test_accept_tests_the_constraints_on_single_rows(chain):
     assert (resolve(net, "accept"), held(net)) == ((0, 1), ["23514"])
 
 
-def test_accepted_amounts_count_once_and_leave_the_other_columns(chain):
-    net = chain("on_conflict = newest, counters = hours", voters=(0, 10))
+@pytest.mark.parametrize("rule", ["newest", "newest_column"])
+def test_accepted_amounts_count_once_and_leave_the_other_columns(chain, rule):
+    net = chain(f"on_conflict = {rule}, counters = hours", voters=(0, 10))
     net.run(0, REASSIGN, "UPDATE job SET hours = hours + 100 WHERE id = 1")
     net.scatter(0, 10)
     for _ in range(2):
@@ -171,16 +219,17 @@ def set_clock(net, node, offset_us):
     net.hosts[node].engine.clock_us = lambda: net.hosts[0].engine.clock_us() + offset_us
 
 
-@pytest.mark.parametrize("options", ["on_conflict = newest", "on_conflict = newest, counters = hours"])
-def test_rows_flow_once_the_clock_is_corrected(chain, options):
-    net = chain(options, voters=(0, 10))
+@pytest.mark.parametrize("rule", ["newest", "newest_column"])
+@pytest.mark.parametrize("more", ["", ", counters = hours"])
+def test_rows_flow_once_the_clock_is_corrected(chain, rule, more):
+    net = chain(f"on_conflict = {rule}{more}", voters=(0, 10))
     net.run(1, "UPDATE job SET hours = hours + 1")
     net.scatter(1, 0)
     set_clock(net, 1, YEAR_US)
     net.run(1, "INSERT INTO job VALUES (3, 'site1', 'c', '', 5)", "UPDATE job SET hours = hours + 1")
     for _ in range(2):
         net.scatter(1, 0)
-        assert (held(net), resolve(net, "accept")) == (["22008"] * 2, (0, 2))
+        assert (held(net), resolve(net, "accept"), resolve(net, "discard")) == (["22008"] * 2, (0, 2), (0, 2))
     set_clock(net, 1, 0)
     net.run(1, "INSERT INTO job VALUES (4, 'site1', 'd', '', 0)")
     net.scatter(1, 0)
@@ -194,6 +243,21 @@ def test_rows_flow_once_the_clock_is_corrected(chain, options):
     assert not net.run(0, "SELECT rule FROM exdb_conflicts")
     now = net.hosts[0].engine.clock_us()
     assert all(host.engine.tables["job"].distributed.highest <= now for host in net.hosts.values())
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_second_voter_drops_a_retracted_entry_although_it_lacks_nothing(chain, restarts):
+    net = chain(voters=(0, 10))
+    set_clock(net, 1, YEAR_US)
+    net.run(1, "UPDATE job SET note = 'done'")
+    net.scatter(1, 0, 10)
+    if restarts:
+        net.hosts[10].engine.exchange.site_rights.clocks = RefusedTimes()
+    set_clock(net, 1, 0)
+    net.scatter(1, 0)
+    net.gather(10, 0)
+    net.scatter(1, 10)
+    assert held(net) == held(net, 10) == []
 
 
 def test_a_table_without_a_quarantine_recovers_too(chain):

@@ -9,7 +9,7 @@ from exdbsql.engine.distributed.sites.rights import Right
 from exdbsql.engine.mvcc.dots import conflict_log
 from exdbsql.schema.distribution.knowledge import MAX_RANGES
 from exdbsql.schema.distribution.shipment import RELOAD
-from exdbsql.schema.errors import IntegrityError, ProgrammingError
+from exdbsql.schema.errors import ConflictError, IntegrityError, ProgrammingError
 
 SCHEMA = (
     "CREATE DISTRIBUTED TABLE job (id int PRIMARY KEY, owner text, note text{0})",
@@ -149,7 +149,11 @@ def test_a_hidden_parent_does_not_return(start):
 def test_the_cost_of_a_gather_follows_the_changes(start, monkeypatch, jobs):
     net, tested, allows = start(jobs=jobs), [], Right.allows
     monkeypatch.setattr(Right, "allows", lambda right, view, rows: tested.extend(rows) or allows(right, view, rows))
-    for attempt in range(2):  # The first one lists the rows of the site's first delivery.
+    net.gather(2, 0)
+    net.run(0, "INSERT INTO job VALUES (0, 'nobody')")
+    net.heard[0].clear()
+    assert (net.gather(2, 0).travelled, listed_keys(net)) == ({}, 0)
+    for attempt in range(2):  # Site 1 has fetched from two voters at once, so it first lists its rows.
         net.run(0, "UPDATE job SET note = 'x' WHERE id = 2", "UPDATE step SET note = 'x' WHERE id = 20")
         tested.clear(), net.heard[0].clear()
         assert not net.gather(1, 0).travelled
@@ -210,3 +214,37 @@ def test_a_voter_cannot_reload_from_a_confined_site(start, sources):
     with pytest.raises(ProgrammingError, match="cannot be a confined site"):
         net.gather(0, *sources, keep=RELOAD)
     assert ids(net, "job", 0) == [1, 2, 3, 4, 5]
+
+
+@pytest.mark.parametrize("is_confined", [False, True])
+def test_a_reload_waits_for_the_changes_that_the_node_has_evicted(start, is_confined):
+    net = start(**({} if is_confined else {"voters": (0, 1, 3), "sites": ()}))
+    net.run(1, "UPDATE job SET note = 'new' WHERE id = 1")
+    net.scatter(1, 3)
+    net.evict(1, 3)
+    with pytest.raises(ConflictError, match="node 0 lacks changes of table job that this node has evicted"):
+        net.gather(1, 0, keep=RELOAD)
+    net.gather(0, 3)
+    net.gather(1, 0, keep=RELOAD)
+    assert net.run(1, "SELECT note FROM job WHERE id = 1") == [("new",)]
+
+
+def test_a_reload_keeps_a_row_whose_successor_the_source_has_quarantined(start):
+    net = start("ALTER TABLE job SET (on_error = quarantine)")
+    net.run(1, "INSERT INTO job VALUES (5, 'site1')")
+    net.scatter(1, 0)
+    net.run(1, "UPDATE job SET owner = 'site2' WHERE id = 5")
+    net.scatter(1, 3)
+    net.gather(0, 3, keep=RELOAD)
+    assert ids(net, "job", 0) == [1, 2, 3, 4, 5]
+
+
+def test_the_only_writer_of_a_table_lists_each_key_once(start):
+    net = start()
+    net.gather(1, 0)
+    for first in (0, 50, 100):
+        net.run(1, f"INSERT INTO photo SELECT {first} + g, 10 FROM generate_series(1, 50) g")
+        net.scatter(1, 0)
+        net.heard[0].clear()
+        net.gather(1, 0)
+        assert listed_keys(net) == 50

@@ -33,7 +33,7 @@ def test_the_owner_accepts_a_large_quarantine_after_restarts(tmp_path):
         chain.made.ready(0, 1)
         entries = chain.run(
             0,
-            "SELECT q.cause, count(*), min((key ->> 'id')::int) FROM generate_series(1, 2) i"
+            "SELECT substring(reason, 'waits for (.*)'), count(*), min((key ->> 'id')::int) FROM generate_series(1, 2) i"
             " JOIN exdb_quarantine q ON q.node >= i GROUP BY 1 ORDER BY 1",
         )
         assert entries == [("(id)=(1) of table job", 2500, 0), (None, 1, 1)]
