@@ -51,10 +51,13 @@ class Gather(Operation):
         return found._replace(total=found.total or sum(reader.count for _, reader in self._shipped))
 
     def idle_result(self) -> object:
-        """A confined site gets no bookmark, or a new one each time, if the passing of time can change its rows."""
+        """A confined site gets no bookmark, or a new one each time, if the passing of time can change its rows.
+
+        The bookmark of a table that nobody has written is new each time too, because the site does not store it.
+        """
         ((source, reader),) = self._shipped
         vectors = reader.vectors.values() if self._store.is_confined(self.node_id) else ()
-        bookmarks = [one.bookmarks.get(source) for one in vectors]
+        bookmarks = [one.bookmarks.get(source) for one in vectors if one.bound]
         return None if reader.count or None in bookmarks else (True, bookmarks)
 
     def received(self, sender: int, step: int, fields: Sequence[Any]) -> None:

@@ -17,7 +17,9 @@ from exdbsql.replication.table_versions import table_versions
 @pytest.fixture
 def net():
     table = "CREATE DISTRIBUTED TABLE t (id int PRIMARY KEY, due timestamptz)"
-    with closing(ConfinedNetwork(table, table.replace(" t ", " empty "), "GRANT ALL ON t, empty TO sites")) as net:
+    policy = "ALTER TABLE empty ENABLE ROW LEVEL SECURITY", "CREATE POLICY dated ON empty USING (due IS NOT NULL)"
+    setup = table, table.replace(" t ", " empty "), "GRANT ALL ON t, empty TO sites", *policy
+    with closing(ConfinedNetwork(*setup)) as net:
         for host in net.hosts.values():
             host.coordinator._idle_runs._host = SimpleNamespace(
                 can_watch=lambda peer: True, data_version=lambda host=host: table_versions(host.engine)
