@@ -30,7 +30,7 @@ def keeps_the_winners_dot(merge, made, target, *others, new_dot=ColumnMerge.new_
     return target.dot[:2] if target and made.row == target.row else new_dot(merge, made, target, *others)
 
 
-def has_no_groups(table, dictionary):
+def has_no_groups(table, dictionary, node):
     return [frozenset(() if one.generated else (at,)) for at, one in enumerate(table.columns)]
 
 
