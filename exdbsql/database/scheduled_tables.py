@@ -4,10 +4,8 @@ from collections.abc import Iterable
 
 from exdbsql.schema.lexer.stored_names import split_name
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.objects.access import ObjectKey, schema_key
 from exdbsql.schema.model.objects.table import Table, TableKind
-from exdbsql.schema.model.partitioning.partition_tree import ancestors_of
-from exdbsql.schema.model.row_security import has_row_privilege
+from exdbsql.schema.model.row_security import has_row_privilege, updatable_columns
 
 
 def distributed_tables(dictionary: Dictionary) -> dict[str, list[Table]]:
@@ -27,9 +25,5 @@ def permitted(dictionary: Dictionary, table: Table, writers: Iterable[str], read
 
 
 def _may_send(dictionary: Dictionary, table: Table, role: str) -> bool:
-    access = dictionary.access
-    return any(has_row_privilege(dictionary, table, role, one) for one in ("INSERT", "DELETE")) or any(
-        access.allows(role, schema_key(one.name), "USAGE")
-        and access.allows(role, ObjectKey("table", one.name), "UPDATE", columns=())
-        for one in (table, *ancestors_of(dictionary, table))
-    )
+    is_granted = any(has_row_privilege(dictionary, table, role, one) for one in ("INSERT", "DELETE"))
+    return is_granted or bool(updatable_columns(dictionary, table, role))

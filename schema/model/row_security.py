@@ -45,6 +45,14 @@ def has_row_privilege(dictionary: Dictionary, table: Table, role: str, privilege
     )
 
 
+def updatable_columns(dictionary: Dictionary, table: Table, role: str) -> frozenset[int]:
+    """Return the positions of the columns that a role may update, by a privilege on the table or on the column."""
+    if has_row_privilege(dictionary, table, role, "UPDATE"):
+        return frozenset(range(len(table.columns)))
+    names = enumerate(table.column_names)
+    return frozenset(at for at, name in names if has_row_privilege(dictionary, table, role, "UPDATE", name))
+
+
 def policies_of(dictionary: Dictionary, table: str, role: str) -> list[Policy]:
     """The policies of a table that name PUBLIC, or a role whose privileges `role` has."""
     roles = {PUBLIC, *dictionary.access.memberships(role, inherited=True, database=database_key(table).name)}

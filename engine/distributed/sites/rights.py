@@ -24,7 +24,7 @@ from exdbsql.schema.model.names.search_path import SearchPath
 from exdbsql.schema.model.objects.access import denied
 from exdbsql.schema.model.objects.admissions import Admission
 from exdbsql.schema.model.objects.table import Table
-from exdbsql.schema.model.row_security import has_row_privilege
+from exdbsql.schema.model.row_security import has_row_privilege, updatable_columns
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.shared.state import EngineState
@@ -56,8 +56,7 @@ class Right:
         self._role, self._command, self._has_failed = role, command, False
         self.is_granted = has_row_privilege(catalog.dictionary, table, role, command)
         if command == "UPDATE" and table.merges_columns and not self.is_granted:
-            may_update = partial(has_row_privilege, catalog.dictionary, table, role, command)
-            self.columns = frozenset(at for at, name in enumerate(table.column_names) if may_update(name))
+            self.columns = updatable_columns(catalog.dictionary, table, role)
             self.is_granted = bool(self.columns)
         self._filter = RoleFilter(lambda _, rows: ())
         if self.is_granted:

@@ -18,7 +18,7 @@ from exdbsql.engine.mvcc.indexing.index_inputs import read_positions
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.model.partitioning.partition_tree import ancestors_of
-from exdbsql.schema.model.row_security import has_row_privilege
+from exdbsql.schema.model.row_security import updatable_columns
 from exdbsql.schema.model.text.expressions import referenced_columns
 
 
@@ -30,11 +30,9 @@ def column_groups(table: Table, dictionary: Dictionary, node: int) -> Groups:
         united = frozenset().union(*(groups[at] for at in inputs))
         for at in united:
             groups[at] = united
-    site = dictionary.access.admissions.get(node)
-    if site is None or has_row_privilege(dictionary, table, site.role, "UPDATE"):
+    if (site := dictionary.access.admissions.get(node)) is None:
         return groups
-    names = enumerate(table.column_names)
-    granted = {at for at, name in names if has_row_privilege(dictionary, table, site.role, "UPDATE", name)}
+    granted = updatable_columns(dictionary, table, site.role)
     return [group & {at, *granted} for at, group in enumerate(groups)]
 
 
