@@ -49,7 +49,7 @@ def visible_parts_to_wire(dictionary: Dictionary) -> dict[str, Any]:
     }
     named = {part: getattr(dictionary, part) for part in ("types", "tables", "indexes", "sequences", "views")}
     tables = dictionary.tables.updated(unenforced)
-    # Nor can they read this policy.
+    # Released clients cannot read the policy "newest_column".
     merging = {name: replace(t, on_conflict=NEWEST_WINS) for name, t in tables.items() if t.merges_columns}
     named["tables"] = tables.updated(merging)
     return {

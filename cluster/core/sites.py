@@ -27,10 +27,13 @@ LEADER_TIMEOUT_BEATS: Final = 5
 """A site has no leader after so many heartbeat intervals of silence."""
 
 QUIET_BEATS: Final = 15
-"""Such a confined site gets one of so many heartbeats, and can miss one of those."""
+"""A confined site that lacks nothing gets one in this many heartbeats. Its timeout allows one lost heartbeat."""
 
 DOUBT_BEATS: Final = 2
-"""After so many, a site must confirm its advisory locks. The leader begins to revoke them half an interval later."""
+"""After so many heartbeat intervals of silence, a site must confirm its advisory locks.
+
+The leader begins to revoke them half an interval later.
+"""
 
 SITES_PER_RETRY: Final = 100
 """With more sites than this, the interval between batches grows in proportion."""

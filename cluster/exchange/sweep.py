@@ -28,7 +28,7 @@ class Sweep(Operation):
         request = frames.frame(frames.ASK_VECTORS, self.name, list(self._vectors), True)
         for node in self.nodes:
             if (answer := self._idle_runs.result(node, Sweep, self._vectors)) is not None:
-                self._answers[node] = answer  # It is as good as a reply that has taken long.
+                self._answers[node] = answer  # An old answer is safe, because a reply can be delayed equally long.
             else:
                 self._runs[node] = self._idle_runs.begin(self.name, node, Sweep, self._vectors)
         self._asked = {node for node in self._runs if self._host.send_bulk(node, request)}

@@ -40,7 +40,7 @@ DISK_SHARE: Final = 8
 """All histories of a node have at most that size, and this fraction of its free disk space. The oldest ones go first."""
 
 TOTAL_CHUNKS: Final = 1_000_000
-"""The same for the entries of all its indexes. Each takes about 130 bytes of memory."""
+"""The limit for the chunks in all indexes of a node. Each takes about 130 bytes of memory."""
 
 KEPT_S: Final = 3600.0
 """A history or index is dropped when it has not grown for so long."""

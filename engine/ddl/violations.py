@@ -106,7 +106,7 @@ def scan_rows(database: EngineState, table_id: int) -> Generator[tuple[StoredTab
         reader.end()
 
 
-class Reviews:
+class ViolationScans:
     """Scans the tables that have got a late constraint, in one background job, and warns of those with violations."""
 
     def __init__(self, database: EngineState) -> None:
@@ -122,12 +122,12 @@ class Reviews:
         try:
             while self._due:
                 if self._quiet_until.get(table_id := self._due.pop(), 0.0) <= monotonic():
-                    yield from self._review(table_id)
+                    yield from self._scan(table_id)
         except Error:
             if not self._database.health.is_closed:
                 raise
 
-    def _review(self, table_id: int) -> Steps[None]:
+    def _scan(self, table_id: int) -> Steps[None]:
         with closing(scan_rows(self._database, table_id)) as rows:
             for number, (store, _, error) in enumerate(rows, 1):
                 if error is not None:

@@ -31,7 +31,7 @@ from exdbsql.engine.distributed.missed_changes import report_missed, report_over
 from exdbsql.engine.distributed.parking import Parking, with_parked, without_parked
 from exdbsql.engine.distributed.pieces import piece_rows
 from exdbsql.engine.distributed.prepared_exchange import Incoming, PreparedExchange
-from exdbsql.engine.distributed.quarantine_selection import Selection
+from exdbsql.engine.distributed.quarantine_selection import SelectedEntries
 from exdbsql.engine.distributed.quotas import Quotas
 from exdbsql.engine.distributed.rejections import Rejections, report_quarantined
 from exdbsql.engine.distributed.resolution import ACCEPT, KEEP_SOURCE
@@ -163,7 +163,10 @@ class Exchange:
         return replace(selection, empty=replace(selection.empty, vector=own))
 
     def _retract_some(self, table: str, vector: Mapping[int, int]) -> bool:
-        """Take a step of sites/wrong_clock.py, or return False. A pending exchange may hold the wrong times too."""
+        """Take one step of a retraction (sites/wrong_clock.py), and return whether there was one.
+
+        There is none while an exchange of the table is pending, because its rows may have the wrong times.
+        """
         (store, dots), hub = self._dots(table), Knowledge.of(vector)
         return bool(hub.limits) and not self.incoming_to(store) and retract_some(self._database, store, dots, hub)
 
@@ -294,7 +297,7 @@ class Exchange:
         """Like `prepare`, for quarantined changes. See ``DistributedTables.prepare_quarantined``."""
         database = self._database
         with database.commit_lock:
-            chosen = {name: Selection(database, *self._dots(name), keep) for name in conditions}
+            chosen = {name: SelectedEntries(database, *self._dots(name), keep) for name in conditions}
 
         def steps() -> Steps[Counts]:
             for name, one in chosen.items():

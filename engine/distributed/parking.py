@@ -48,7 +48,7 @@ class Parking:
     def __init__(self, database: "EngineState") -> None:
         self._database = database
         self._repeats: dict[tuple[int, int], _Repeat] = {}  # by table id and sender
-        self._reliefs = Counter[int]()  # by sender, the exchanges that have cleared an entry
+        self._clearings = Counter[int]()  # by sender, the exchanges that have cleared an entry
 
     def parked(self, store: StoredTable, dots: Dots) -> DotSet:
         """Return the dots that a request for a table's changes omits."""
@@ -70,32 +70,32 @@ class Parking:
         return abs(self._database.clock_us() - last.time_us) >= delay
 
     def _circumstances(self, sender: int) -> object:
-        return self._reliefs[sender], self._database.dictionary.access
+        return self._clearings[sender], self._database.dictionary.access
 
     def note(self, pending: PreparedExchange) -> None:
-        """Take note of an exchange that is about to commit."""
-        relieved = {sender for one in pending.live() for sender in one.aside.relieved}
-        self._reliefs.update(relieved)
+        """Record which entries an exchange has cleared or judged again. Call this just before its commit."""
+        cleared_senders = {sender for one in pending.live() for sender in one.aside.cleared_senders}
+        self._clearings.update(cleared_senders)
         if cleared := {row for one in pending.live() for row in one.aside.cleared}:
             self._repeats = {at: one for at, one in self._repeats.items() if cleared.isdisjoint(one.causes)}
         for one in () if pending.rejections.is_retry else pending.live():
             for sender in one.senders if one.aside.withheld else ():
-                self._note_repeat(one, sender, is_relieved=sender in relieved)
+                self._note_repeat(one, sender, has_cleared=sender in cleared_senders)
 
-    def _note_repeat(self, incoming: Incoming, sender: int, *, is_relieved: bool) -> None:
+    def _note_repeat(self, incoming: Incoming, sender: int, *, has_cleared: bool) -> None:
         table, dots = incoming.store.definition, incoming.store.distributed
         usage = dots and dots.conflicts.quarantine.usage.get(sender)
         if usage and incoming.aside.parked.of_origins(usage.last):
             return
         delay = FIRST_DELAY_US
-        if (last := self._repeats.get((table.id, sender))) and usage and usage.is_large and not is_relieved:
+        if (last := self._repeats.get((table.id, sender))) and usage and usage.is_large and not has_cleared:
             delay = min(2 * last.delay_us, LONGEST_DELAY_US)
         now, causes = self._database.clock_us(), [row for row, _ in incoming.aside.causes.most_common(_CAUSES)]
         self._repeats[table.id, sender] = _Repeat(now, delay, table, self._circumstances(sender), causes)
 
 
 def with_parked(known: Knowledge, parked: DotSet) -> Knowledge:
-    """Return the knowledge for a request. It joins the parked gaps that are inexact anyway, which saves 18 kB each."""
+    """Return the knowledge for a request. Parked gaps at the range limit are merged, which shortens it."""
     inexact = {origin for origin, edges in known.gaps.edges.items() if len(edges) >= 2 * (MAX_RANGES - 1)}
     return replace(known, gaps=known.gaps | (known.gaps.of_origins(inexact).widened(1) & parked), parked=parked)
 

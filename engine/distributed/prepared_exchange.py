@@ -46,7 +46,7 @@ _OVERHEAD_BYTES: Final = 400
 
 
 @lazy_dataclass()
-class Aside:
+class QuarantineEffects:
     """How an exchange affects the quarantine of one table.
 
     Attributes:
@@ -55,7 +55,7 @@ class Aside:
         filters: the filters of a confined site under which they came.
         parked: the dots that its sources have omitted (parking.py).
         retracted: the dots that their own author has replaced (sites/wrong_clock.py).
-        relieved: the senders that have an entry less, and no other in its place.
+        cleared_senders: the senders that have an entry less, and no other in its place.
         cleared: names some of the rows of those entries, as `causes` does.
     """
 
@@ -64,7 +64,7 @@ class Aside:
     filters: set[str] = field(default_factory=set)
     parked: DotSet = NO_DOTS
     retracted: DotSet = NO_DOTS
-    relieved: set[int] = field(default_factory=set)
+    cleared_senders: set[int] = field(default_factory=set)
     cleared: set[str] = field(default_factory=set)
 
     def note_source(self, source: int, theirs: Knowledge) -> None:
@@ -106,7 +106,7 @@ class Incoming:
     conflicts: ConflictLog = field(default_factory=ConflictLog)
     replaced: int = 0
     quarantined: int = 0
-    aside: Aside = field(default_factory=Aside)
+    aside: QuarantineEffects = field(default_factory=QuarantineEffects)
     evicted_unheard: DotSet = NO_DOTS
     repeated: dict[str, DotSet] = field(default_factory=dict)
     senders: set[int] = field(default_factory=set)

@@ -136,7 +136,7 @@ class Withholding:
         if entry.dot[1] not in aside.withheld.get(entry.dot[0], ()):
             self._differences.remove(entry.dot)
             if is_relief:
-                aside.relieved.add(entry.sender)
+                aside.cleared_senders.add(entry.sender)
                 if not entry.cause and len(aside.cleared) < SMALL_ROWS:
                     aside.cleared.add(Cause.of(self._incoming.store, entry.key, "").row)
 
@@ -236,7 +236,7 @@ def leave_gaps(incoming: Incoming) -> Steps[None]:
         if covered := block.counters_in(shipped(row_filter)):
             if gone := set(covered).difference(aside.withheld.get(origin, ()), differences.removed.get(origin, ())):
                 differences.removed[origin] |= gone
-                aside.relieved.add(sender)
+                aside.cleared_senders.add(sender)
             yield len(covered)
     withheld = NO_DOTS
     for origin, counters in aside.withheld.items():

@@ -17,7 +17,7 @@ from exdbsql.engine.distributed.resolution import ACCEPT, column_names
 from exdbsql.engine.distributed.shipments import form_of
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.dots.conflict_log import DISCARD, ResolvedConflict
-from exdbsql.engine.mvcc.dots.quarantine_blocks import BLOCK_BYTES, EntryBlock, QuarantinedChange, hash_of
+from exdbsql.engine.mvcc.dots.quarantine_blocks import BLOCK_BYTES, EntryBlock, QuarantinedChange, key_checksum
 from exdbsql.engine.mvcc.dots.version_vectors import Dots, node_of
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.distribution.dot_set import DotSet
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from exdbsql.engine.txn.shared.state import EngineState
 
 
-class Selection:
+class SelectedEntries:
     """The entries of one table that a statement names.
 
     Attributes:
@@ -64,8 +64,9 @@ class Selection:
                         self.future += 1
                         continue
                     is_merged = self._can_undo(one, is_whole) if self._keep == DISCARD else one.layout == self._layout
-                    repeats[key := hash_of(one.key)] += is_merged
-                    chosen[is_merged and repeats[key]].append(one.dot[1])
+                    repeats[key := key_checksum(one.key)] += is_merged
+                    repeat = repeats[key] if is_merged else 0
+                    chosen[repeat].append(one.dot[1])
             for repeat, counters in chosen.items():
                 (self._merged[sender, row_filter, repeat] if repeat else self._others).append(block.only(counters))
                 self.count += len(counters)
@@ -137,7 +138,7 @@ class Selection:
 
 
 class _Pieces:
-    def __init__(self, selection: Selection, blocks: Sequence[EntryBlock], row_filter: str | None) -> None:
+    def __init__(self, selection: SelectedEntries, blocks: Sequence[EntryBlock], row_filter: str | None) -> None:
         self._selection, self._blocks, self._filter = selection, blocks, row_filter
 
     def __iter__(self) -> Iterator[TableShipment]:

@@ -26,7 +26,7 @@ from exdbsql.database.reclaimer import Reclaimer
 from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.bulk.costs import spill_for_commit
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.ddl.violations import Reviews
+from exdbsql.engine.ddl.violations import ViolationScans
 from exdbsql.engine.durability.storage import Storage
 from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.engine.txn.integrity.constraints import unique_conflict, was_looked_for
@@ -115,7 +115,7 @@ class Database:
         self._sessions = self.pids.sessions.values()
         engine.hooks.on_database_removed = partial(_end_sessions, self._sessions)
         engine.hooks.has_other_writers = partial(_has_other_writers, self._sessions, replication is not None)
-        engine.hooks.on_late_constraint = Reviews(engine).request
+        engine.hooks.on_late_constraint = ViolationScans(engine).request
         reclaimer = Reclaimer(
             engine,
             self._release_stale_plans,

@@ -39,7 +39,7 @@ class ConflictFile:
         self._unsynced_entries = self._unsynced_bytes = 0
 
     def append(self, table: str, losers: Sequence[ResolvedConflict]) -> None:
-        """Write some losers of a table. They are synced before half of the view's limit has followed them."""
+        """Append losers. The file is synced after 500 entries or 512 kB, before ``exdb_conflicts`` can drop them."""
         database, schema, name = split_name(table)
         rows = ({"datname": database, **conflict_row(schema, name, one)} for one in losers)
         lines = "".join(f"{Jsonb.of_root(ordered((key, node_of(one)) for key, one in row.items()))}\n" for row in rows)

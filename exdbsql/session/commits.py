@@ -223,7 +223,7 @@ class Committer:
             if self._engine.history.is_recording:
                 self._await_history(transaction)
             if self._engine.late_dots.runs:
-                self._await_totals(transaction)
+                self._await_row_states(transaction)
             if transaction.needed_tables and self._engine.code.has_deferrable:
                 locks.lock_deferred_tables(transaction)
                 is_outdated = transaction.snapshot < self._engine.ddl_versions.rebuilt_at
@@ -263,8 +263,8 @@ class Committer:
         if self._engine.history.delays(rows):
             self._guard.running.run(wait)
 
-    def _await_totals(self, transaction: Transaction) -> None:
-        """Wait for the late totals of the written rows. The commit would otherwise record their whole run at once."""
+    def _await_row_states(self, transaction: Transaction) -> None:
+        """Wait for the late states of the written rows. The commit would otherwise record their whole run at once."""
         late, awaited = self._engine.late_dots, late_run_to_await(self._engine, transaction)
 
         def wait() -> None:

@@ -28,6 +28,9 @@ class ProvisionalLocks(TableLocks):
     def __eq__(self, other: object) -> bool:
         return type(other) is ProvisionalLocks and super().__eq__(other)
 
+    def __ne__(self, other: object) -> bool:
+        return not self == other
+
 
 SHARED: Final = 1
 """FOR SHARE."""

@@ -7,7 +7,7 @@ from exdbsim.runs import counts_of
 from exdbsim.ways_out import WaysOut
 from exdbsql.engine.distributed import exchange
 from exdbsql.engine.distributed.parking import Parking
-from exdbsql.engine.distributed.prepared_exchange import Aside
+from exdbsql.engine.distributed.prepared_exchange import QuarantineEffects
 from exdbsql.engine.distributed.sites import wrong_clock
 from exdbsql.schema.distribution.dot_set import NO_DOTS
 
@@ -29,7 +29,7 @@ def test_every_entry_has_a_way_out(kind, seeds):
 @pytest.mark.parametrize(
     "bug",
     [
-        (Aside, "note_source", lambda self, source, theirs: None),
+        (QuarantineEffects, "note_source", lambda self, source, theirs: None),
         (Parking, "parked", lambda self, store, dots: NO_DOTS),
         (exchange, "make_own", lambda incoming: ()),
         (exchange, "retract_some", lambda *arguments: False),

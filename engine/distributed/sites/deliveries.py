@@ -25,7 +25,7 @@ from exdbsql.engine.distributed import shipments
 from exdbsql.engine.distributed.pieces import read_slices
 from exdbsql.engine.distributed.sites import shown_keys
 from exdbsql.engine.distributed.sites.rights import Right, row_of_key
-from exdbsql.engine.distributed.sites.shown_keys import KeySet, Shown, ShownKeys, hash_of
+from exdbsql.engine.distributed.sites.shown_keys import KeySet, Shown, ShownKeys, keyed_hash
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots.version_vectors import Dots, covers, covers_all, node_of
 from exdbsql.engine.mvcc.tables.table import StoredTable
@@ -188,7 +188,7 @@ class Delivery:
     def _note(self, key: Key, is_shown: bool | None) -> None:
         """Remember that the site may have a key whose row is shown or hidden. With None, it has lost that key."""
         if self._changes is not None:
-            hashed = hash_of(key)
+            hashed = keyed_hash(key)
             self._has_news |= bool(self._former and self._former.get(hashed)) != bool(is_shown)
             self._changes[hashed] = is_shown
             if len(self._changes) > shown_keys.MAX_KEYS:
@@ -237,7 +237,7 @@ class Delivery:
             if wanted[at] is False and not self._former:
                 continue
             key, row, dot = changes.keys[at], changes.rows[at], (changes.origins[at], changes.counters[at])
-            was_shown = self._former.get(hash_of(key)) if self._former else None
+            was_shown = self._former.get(keyed_hash(key)) if self._former else None
             if wanted[at] is False:
                 if was_shown is not None and key not in present:
                     stays = row is not None and self._stays(dot)

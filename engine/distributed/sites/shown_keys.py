@@ -26,8 +26,8 @@ _FEW_CHANGES: Final = 64
 _SECRET: Final = os.urandom(16)
 
 
-def hash_of(key: Key) -> int:
-    """Return an even number that no site can predict."""
+def keyed_hash(key: Key) -> int:
+    """Return a hash that no site can predict. Its last bit is 0, because `KeySet` stores a flag there."""
     return int.from_bytes(blake2b(encode_key(key), digest_size=8, key=_SECRET).digest()) & ~1
 
 
@@ -46,7 +46,7 @@ class KeySet:
         return bool(self._entries[at] & 1) if at < len(self._entries) and self._entries[at] & ~1 == hashed else None
 
     def updated(self, changes: Mapping[int, bool | None]) -> "KeySet":
-        """Return the set with other results of `get`."""
+        """Return a copy with these changes. None removes a key."""
         added = [hashed | is_shown for hashed, is_shown in changes.items() if is_shown is not None]
         if len(changes) > _FEW_CHANGES:
             return KeySet(array("Q", sorted([one for one in self._entries if one & ~1 not in changes] + added)))

@@ -1,6 +1,6 @@
-"""Frees a confined site from the times that its clock has given while it was far ahead.
+"""Replaces the timestamps that a confined site has assigned while its clock was far ahead.
 
-The site's later counters follow such a time (schema/distribution/hybrid_clock.py), so the hub refuses all of them.
+The site's later counters follow such a timestamp (schema/distribution/hybrid_clock.py), so the hub refuses all of them.
 
 1. A voter that has refused an origin's time names that origin in its requests, with the *limit* that it has applied.
 2. The site *retracts* the dots that exceed both this limit and its own clock. Its clock alone proves nothing, because

@@ -16,7 +16,7 @@ from exdbsql.engine.mvcc.dots.quarantine_blocks import (
     Group,
     QuarantinedChange,
     blocks_of,
-    hash_of,
+    key_checksum,
     repacked,
 )
 from exdbsql.schema.distribution.dot_set import Dot, DotSet
@@ -151,7 +151,7 @@ class Quarantine:
         """Yield in batches the entries with one of the keys or dots, and perhaps others. `among` selects the blocks."""
         if not (blocks := [block for block in self.blocks if among(block.group)]):
             return iter(())
-        hashes, counters = set(map(hash_of, keys)), defaultdict[int, set[int]](set)
+        hashes, counters = set(map(key_checksum, keys)), defaultdict[int, set[int]](set)
         for dot in dots:
             counters[dot[0]].add(dot[1])
         spans = {origin: (min(some), max(some)) for origin, some in counters.items()}

@@ -145,7 +145,7 @@ class EntryBlock(NamedTuple):
         return self.without(set(self._counters()).difference(counters))
 
 
-def hash_of(key: Key) -> int:
+def key_checksum(key: Key) -> int:
     """Return a hash that is the same in every process."""
     return zlib.crc32(encode_key(key))
 
@@ -155,7 +155,7 @@ def blocks_of(entries: Iterable[QuarantinedChange]) -> list[EntryBlock]:
     groups = defaultdict[Group, list[_Packed]](list)
     for one in entries:
         group = Group(one.sender, one.dot[0], one.row_filter, one.action)
-        groups[group].append((one.dot[1], hash_of(one.key), pack(tuple(one))))
+        groups[group].append((one.dot[1], key_checksum(one.key), pack(tuple(one))))
     return [block for group, packed in groups.items() for block in _filled(group, packed)]
 
 

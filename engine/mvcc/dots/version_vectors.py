@@ -93,7 +93,7 @@ def branch_from(base: Dot) -> int:
 
 
 def _provenance(dot: Dot) -> int:
-    """The provenance of a dot, or 0. The column times from an earlier policy are none."""
+    """Return the provenance of a dot, or 0 if its third field is absent or a row state."""
     return dot[2] if len(dot) == 3 and isinstance(dot[2], int) else 0
 
 
@@ -203,7 +203,7 @@ class Dots:
             self.vector = {origin: min(at, limits.get(origin, at)) for origin, at in self.vector.items()}
             self.highest = max(self.vector.values())
         if self._knowledge.judged and self._knowledge.is_fragmented and not knowledge.is_fragmented:
-            self.epoch = os.urandom(8)  # Sites have judged earlier deliveries by knowledge that understated.
+            self.epoch = os.urandom(8)  # Void the bookmarks, because earlier deliveries reported too few received dots.
         self._knowledge = knowledge
 
     def advance(self, vector: Mapping[int, int]) -> None:
