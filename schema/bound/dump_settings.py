@@ -2,13 +2,10 @@
 
 from typing import Final
 
+from exdbsql.schema.model.objects.table_settings import DEFAULT_LITERALS, DEFAULT_SETTINGS
+
 DUMP_HEADER: Final = ("SET client_encoding = 'UTF8';", "SET search_path = public;", "SET TIME ZONE 'UTC';")
 """The dumps of all releases begin with these statements. Their first transaction creates all tables."""
 
-TABLE_SETTINGS: Final = (
-    "SET LOCAL exdbsql.default_table_kind = replicated;",
-    "SET LOCAL exdbsql.default_on_conflict = 'error';",
-    "SET LOCAL exdbsql.default_on_error = 'abort';",
-    "SET LOCAL exdbsql.default_strict_conflicts = off;",
-)
+TABLE_SETTINGS: Final = tuple(f"SET LOCAL {DEFAULT_SETTINGS[one]} = {sql};" for one, sql in DEFAULT_LITERALS.items())
 """The kind and the parameters that a printed table omits."""

@@ -11,8 +11,9 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import invalid_option
 from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.model.counters import parse_counters
-from exdbsql.schema.model.objects.conflict_policy import NO_POLICY, not_distributed, parse_policy
+from exdbsql.schema.model.objects.conflict_policy import not_distributed, parse_policy
 from exdbsql.schema.model.objects.table import ErrorAction, StorageOption
+from exdbsql.schema.model.objects.table_settings import DEFAULT_VALUES
 from exdbsql.schema.model.statements.ddl_actions import StorageSetting
 from exdbsql.schema.types.collations import is_collation
 from exdbsql.schema.types.sql_types import SqlType
@@ -20,22 +21,6 @@ from exdbsql.schema.types.utility_reader import UtilityReader
 
 TableParameters = dict[str, Any]
 """The parameters that a statement gives. Each is a field of `Table` and of `StorageSetting`."""
-
-_DEFAULTS: Final[TableParameters] = {
-    "storage": "auto",
-    "on_conflict": NO_POLICY,
-    "strict_conflicts": False,
-    "on_error": "abort",
-    "counters": (),
-}
-DEFAULT_SETTINGS: Final = {
-    "kind": "exdbsql.default_table_kind",
-    **{name: f"exdbsql.default_{name}" for name in ("on_conflict", "on_error", "strict_conflicts")},
-}
-"""For a field of `Table`, the setting that applies if CREATE TABLE omits it.
-
-With a dot in their names, servers that lack them still accept the settings in a dump.
-"""
 
 _PARAMETERS: Final = (
     "fillfactor", "toast_tuple_target", "parallel_workers", "user_catalog_table", "log_autovacuum_min_duration", "oids",
@@ -100,6 +85,16 @@ def _boolean(name: str, value: str) -> bool:
     if value not in ("true", "on", "yes", "1", "false", "off", "no", "0"):
         raise invalid_option(f'invalid value for boolean option "{name}": {value}')
     return value in ("true", "on", "yes", "1")
+
+
+_DEFAULTS: Final[TableParameters] = {
+    "storage": "auto",
+    **{
+        name: parse_table_parameter(name, DEFAULT_VALUES[name])
+        for name in ("on_conflict", "strict_conflicts", "on_error")
+    },
+    "counters": (),
+}
 
 
 def accept_table_parameters(reader: UtilityReader) -> TableParameters:

@@ -16,13 +16,14 @@ from exdbsql.schema.ddl.constraints import (
 from exdbsql.schema.ddl.exclusions import next_is_exclusion, read_exclusion
 from exdbsql.schema.ddl.names import read_if_not_exists, read_relation_name
 from exdbsql.schema.ddl.partitions import read_bound, read_partition_key, require_same_persistence
-from exdbsql.schema.ddl.storage import DEFAULT_SETTINGS, TableParameters, accept_table_parameters, accept_tablespace
+from exdbsql.schema.ddl.storage import TableParameters, accept_table_parameters, accept_tablespace
 from exdbsql.schema.errors import invalid_table
 from exdbsql.schema.lexer.stored_names import is_temporary_name, temporary_name
 from exdbsql.schema.lexer.tokens import Token
 from exdbsql.schema.model.objects.object_errors import undefined_column
 from exdbsql.schema.model.objects.sequences import SequenceOptions
 from exdbsql.schema.model.objects.table import Check, Column, OnCommit, Table, TableKind
+from exdbsql.schema.model.objects.table_settings import DEFAULT_SETTINGS
 from exdbsql.schema.model.statements.ddl_actions import (
     AddConstraint,
     AlterAction,

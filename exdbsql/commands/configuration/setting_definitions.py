@@ -33,6 +33,7 @@ from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED, REPEATABLE
 from exdbsql.schema.lexer.identifiers import quote_names, split_identifiers
 from exdbsql.schema.model.objects.conflict_policy import parse_policy
 from exdbsql.schema.model.objects.table import ErrorAction, TableKind
+from exdbsql.schema.model.objects.table_settings import DEFAULT_VALUES
 from exdbsql.schema.values.session_zone import parse_zone
 from exdbsql.schema.versioning.version import PACKAGE_VERSION
 
@@ -125,10 +126,10 @@ _HONOURED: Final = {
     ),
     "default_transaction_read_only": boolean("off"),
     "exdbsql.check_implied_operators": boolean("on"),  # With a dot, earlier releases accept it in a dump.
-    "exdbsql.default_on_conflict": text("error", lambda _, value: str(parse_policy(value))),
-    "exdbsql.default_on_error": enum("abort", *get_args(ErrorAction)),
-    "exdbsql.default_strict_conflicts": boolean("off"),
-    "exdbsql.default_table_kind": enum("replicated", *(kind.value.lower() for kind in TableKind)),
+    "exdbsql.default_on_conflict": text(DEFAULT_VALUES["on_conflict"], lambda _, value: str(parse_policy(value))),
+    "exdbsql.default_on_error": enum(DEFAULT_VALUES["on_error"], *get_args(ErrorAction)),
+    "exdbsql.default_strict_conflicts": boolean(DEFAULT_VALUES["strict_conflicts"]),
+    "exdbsql.default_table_kind": enum(DEFAULT_VALUES["kind"], *(kind.value.lower() for kind in TableKind)),
     "idle_in_transaction_session_timeout": _DURATION,
     "lock_timeout": _DURATION,
     LOG_DURATION: privileged(integer("-1", -1, unit="ms")),

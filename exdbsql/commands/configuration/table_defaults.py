@@ -8,8 +8,9 @@ from dataclasses import replace
 
 from exdbsql.commands.configuration.setting_definitions import SETTINGS
 from exdbsql.commands.configuration.settings import Settings
-from exdbsql.schema.ddl.storage import DEFAULT_SETTINGS, parse_table_parameter
+from exdbsql.schema.ddl.storage import parse_table_parameter
 from exdbsql.schema.model.objects.table import Table, TableKind
+from exdbsql.schema.model.objects.table_settings import DEFAULT_SETTINGS
 from exdbsql.schema.model.statements.ddl_statements import CreateTable
 
 
