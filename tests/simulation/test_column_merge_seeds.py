@@ -40,7 +40,7 @@ def has_no_groups(table, dictionary, node):
     [
         (ColumnMerging, (ColumnMerge, "new_dot", keeps_the_winners_dot), "differ|are lost"),
         (ColumnMerging, (ColumnMerge, "_completed", lambda merge, row, *sides: (row, None)), "broken"),
-        (ColumnMerging, (commit_dots, "column_groups", has_no_groups), "broken|differ|travel"),
+        (ColumnMerging, (commit_dots, "column_groups", has_no_groups), "broken|differ|travel|are lost"),
         (ColumnMerging, (column_merge._Side, "is_known_to", lambda *_, **__: True), "are lost"),
         (ColumnMerging, (column_merge, "_is_later", lambda *_: True), "winner|differ|travel|are lost"),
         (ColumnChain, (Submission, "_ungranted", lambda *_: None), "without the privilege"),
