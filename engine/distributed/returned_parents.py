@@ -8,19 +8,23 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, NamedTuple, cast
+from typing import TYPE_CHECKING, Final, NamedTuple, cast
 
-from exdbsql.engine.distributed.pieces import pieces, read_slices
+from exdbsql.engine.disk.key_space import Spaces
+from exdbsql.engine.disk.spilled_map import SpilledMap
+from exdbsql.engine.distributed.pieces import piece_rows, pieces, read_slices
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots.version_vectors import covers, covers_all
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.reading.reads import Reads
-from exdbsql.schema.distribution.dot_set import NO_DOTS, Dot, DotSet
+from exdbsql.schema.distribution.dot_set import NO_DOTS, DotSet
 from exdbsql.schema.distribution.knowledge import RETURNED, Knowledge
 from exdbsql.schema.distribution.shipment import Change, TableShipment
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.shared.state import EngineState
+
+_PIECES_IN_MEMORY: Final = 10
 
 
 class ShippedTable(NamedTuple):
@@ -35,6 +39,27 @@ class ShippedTable(NamedTuple):
     own: Knowledge
     target: Knowledge
     visible: Callable[[Sequence[Key], Sequence[Row | None]], Sequence[object]]
+
+
+class _Keys:
+    """Some keys of a table. If that table is on disk, they move there too when they become many."""
+
+    def __init__(self, store: StoredTable, disk: Spaces) -> None:
+        self._store, self._disk = store, disk
+        self._keys: dict[Key, Key] | SpilledMap = {}
+
+    def __contains__(self, key: Key) -> bool:
+        return key in self._keys
+
+    def __iter__(self) -> Iterator[Key]:
+        return iter(self._keys.values())
+
+    def update(self, keys: Iterable[Key]) -> None:
+        self._keys.update((key, key) for key in keys)
+        held = self._keys
+        if isinstance(held, dict) and self._store.is_on_disk and len(held) > _PIECES_IN_MEMORY * piece_rows():
+            self._keys = SpilledMap(self._disk)
+            self._keys.update(held.items())
 
 
 class ReturnedParents:
@@ -54,8 +79,9 @@ class ReturnedParents:
             ]
             for one in tables
         }
-        self._due = defaultdict[StoredTable, dict[Key, None]](dict)
-        self._seen = defaultdict[StoredTable, set[Key]](set)
+        self._disk = database.disk
+        self._due: dict[StoredTable, _Keys] = {}
+        self._seen = {store: _Keys(store, self._disk) for store in self._parents}
 
     def added_to(self, shipment: Iterator[TableShipment]) -> Iterator[TableShipment]:
         """Yield the pieces of all tables, and then those with the parents."""
@@ -63,37 +89,41 @@ class ReturnedParents:
             yield from shipment
             return
         evicted = {store.name: one.target.evicted for store, one in self._parents.items()}
-        last, sent = dict[str, TableShipment](), defaultdict[str, set[Key]](set)
+        last, sent = dict[str, TableShipment](), {store.name: _Keys(store, self._disk) for store in self._parents}
         for piece in shipment:
             self._follow(piece.table, piece.changes)
             if vector := evicted.get(piece.table):
                 sent[piece.table].update(one[0] for one in piece.changes if covers(vector, one[2:]))
                 last[piece.table] = replace(piece, changes=())
             yield piece
-        returned = defaultdict[str, list[Dot]](list)
+        returned = defaultdict[str, defaultdict[int, set[int]]](lambda: defaultdict(set))  # the edges of a `DotSet`
         while self._due:
             store, keys = self._due.popitem()
-            for changes in self._evicted_among(self._parents[store], list(keys)):
-                returned[store.name] += (one[2:] for one in changes)
+            for changes in self._evicted_among(self._parents[store], keys):
+                for origin, edges in DotSet.of(one[2:] for one in changes).edges.items():
+                    returned[store.name][origin].symmetric_difference_update(edges)  # No dot comes twice.
                 if changes := [one for one in changes if one[0] not in sent[store.name]]:
                     self._follow(store.name, changes)
                     yield replace(last[store.name], changes=changes, more=True)
-        for table, dots in returned.items():
+        for table, by_origin in returned.items():
             known = Knowledge.of(last[table].vector)
-            due = {**known.due, RETURNED: known.due.get(RETURNED, NO_DOTS) | DotSet.of(dots)}
-            if dots:
-                yield replace(last[table], vector=replace(known, due=due))
+            dots = DotSet({origin: tuple(sorted(found)) for origin, found in by_origin.items()})
+            due = {**known.due, RETURNED: known.due.get(RETURNED, NO_DOTS) | dots}
+            yield replace(last[table], vector=replace(known, due=due))
 
     def _follow(self, table: str, changes: Sequence[Change]) -> None:
+        found = defaultdict[StoredTable, dict[Key, None]](dict)
         for reference in self._references[table]:
             for value in dict.fromkeys(reference.child_value(one[1]) for one in changes if type(one[1]) is tuple):
                 if reference.is_null(value) or (parent := reference.for_value(value).parent) not in self._parents:
                     continue
                 if (key := reference.parent_key_seen(self._reads, value)) is not None and key not in self._seen[parent]:
-                    self._seen[parent].add(key)
-                    self._due[parent][key] = None
+                    found[parent][key] = None
+        for store, keys in found.items():
+            self._seen[store].update(keys)
+            self._due.setdefault(store, _Keys(store, self._disk)).update(keys)
 
-    def _evicted_among(self, table: ShippedTable, wanted: list[Key]) -> Iterator[list[Change]]:
+    def _evicted_among(self, table: ShippedTable, wanted: Iterable[Key]) -> Iterator[list[Change]]:
         """A dot that the receiver's evictions cover is older than the snapshot, if the snapshot has received it."""
         store, dots = table.store, table.store.distributed
         for some in pieces(wanted):

@@ -62,6 +62,15 @@ class Delivery:
 
     Attributes:
         unlisted: the dots that the site's list of keys may omit, or None if no list is needed.
+        _base: the state after the delivery that the site's bookmark confirms, if this voter still has it.
+        _former: the keys of `_base`, if rule 3 applies.
+        _changes: the changes of the remembered keys, for `KeySet.updated`. It is None if no keys will be remembered.
+        _old: the dots that earlier deliveries have covered, if rule 3 applies. Such a row is sent only if it has become
+            visible.
+        _unwanted: the dots that were offered to the site before, and are not sent again although it may lack their rows.
+            Rule 5 makes exceptions.
+        _has_news: whether the rows that the site's role sees may differ from those of `_base` (`Shown.content`).
+        _has_room: False if `_changes` was dropped to make room for other deliveries. The next one then tries again.
     """
 
     def __init__(
@@ -89,8 +98,8 @@ class Delivery:
         self._base = base = found if found is not None and found.basis == self._basis else None
         needs_memory = not (self._is_by_key and right.is_constant) and database.features.has_level_5()
         self._former = base.keys if base is not None and needs_memory else None
-        self._changes: dict[int, bool | None] | None = {} if needs_memory else None  # of the remembered keys
-        self._has_news, self._has_bookmark = base is None, True
+        self._changes: dict[int, bool | None] | None = {} if needs_memory else None
+        self._has_news, self._has_bookmark, self._has_room = base is None, True, True
         self._spared, self._returned = NO_DOTS, list[Dot]()
 
         offered = target.under(text)
@@ -98,18 +107,14 @@ class Delivery:
         self._unwanted, self._old = offered & dropped, NO_DOTS
         self.unlisted = NO_DOTS if target else None
         if last is not None and base is not None and self._former is not None:
-            due = target.due.get(text, NO_DOTS) | target.due.get(unlisted_for(self._node), NO_DOTS)
-            self._old = skipped = DotSet.up_to(last.vector) - due
-            examined = base.examined & skipped
-            is_same = last.vector == own.bound and not self._may_differ(base, {}) and examined == base.examined
-            self.unlisted = None if is_same else examined
+            skipped = self._continue_from_memory(last, base, text)
         elif last is not None and last.epoch.startswith(self._epoch) and (base is not None or not needs_memory):
-            self._unwanted, skipped = offered, DotSet.up_to(last.vector) - target.due.get(text, NO_DOTS)
-            self.unlisted = None if self._is_by_key or last.vector == own.bound else NO_DOTS
-            self._changes, self._has_news = None, self._has_news or not self._is_by_key
+            skipped = self._continue_from_bookmark(last, offered, text)
         elif covers_all(own.bound, {one: at for one, at in target.evicted.items() if node_of(one) == site_id}):
-            skipped, self._has_news = NO_DOTS, True
-        else:  # Rule 5 could bring back a version that the site has replaced and evicted.
+            skipped, self._has_news = NO_DOTS, True  # Rule 4: read all rows, and compare them with all the site's keys.
+        else:
+            # This voter lacks a change that the site has written and evicted, so rule 5 could bring back the version
+            # before it. Send only what was never offered, and give no bookmark, so that a later delivery reads all rows.
             self._unwanted, skipped, self._has_bookmark = offered, offered, False
         self._blocks = shipments.blocks_not_in(dots, skipped) if right.is_granted else iter(())
         may_read_all = base is not None and self._former is not None and self._may_differ(base, {})
@@ -117,6 +122,25 @@ class Delivery:
         knowledge = replace(own, filtered={}, bookmarks={}, due=target.due)
         form = shipments.form_of(store, database.dictionary)
         self._empty = TableShipment(store.name, knowledge, (), form, row_filter=text)
+
+    def _continue_from_memory(self, last: Bookmark, base: Shown, text: str) -> DotSet:
+        """Prepare rule 3, and return the dots to skip. The site lists only keys that this voter has not examined."""
+        due = self.target.due.get(text, NO_DOTS) | self.target.due.get(unlisted_for(self._node), NO_DOTS)
+        self._old = DotSet.up_to(last.vector) - due
+        examined = base.examined & self._old
+        is_same = last.vector == self.own.bound and not self._may_differ(base, {}) and examined == base.examined
+        self.unlisted = None if is_same else examined
+        return self._old
+
+    def _continue_from_bookmark(self, last: Bookmark, offered: DotSet, text: str) -> DotSet:
+        """Prepare rule 1 without remembered keys, and return the dots to skip.
+
+        The policies and their inputs are unchanged. After any change, the site lists all its keys unless the key decides.
+        """
+        self._unwanted, self._changes = offered, None
+        self._has_news |= not self._is_by_key
+        self.unlisted = None if self._is_by_key or last.vector == self.own.bound else NO_DOTS
+        return DotSet.up_to(last.vector) - self.target.due.get(text, NO_DOTS)
 
     def _may_differ(self, base: Shown, contents: dict[int, bytes]) -> bool:
         """Whether an unchanged row may have become visible or hidden. `contents` has those of some inputs."""
@@ -145,15 +169,19 @@ class Delivery:
         withdrawn = (some for piece in chain(first, rest) for some in self._withdrawn(view, piece, present))
         changes = shipments.changes_in(self.store, self._blocks, view)
         shown = (self._shown(view, one, present) for one in changes)
-        for piece in shipments.as_pieces(self._empty, chain(withdrawn, shown)):
-            yield piece if piece.more else replace(piece, vector=self._finished(contents))
+        try:
+            for piece in shipments.as_pieces(self._empty, chain(withdrawn, shown)):
+                yield piece if piece.more else replace(piece, vector=self._finished(contents))
+        finally:
+            self._drop_changes()
 
     def _finished(self, contents: dict[int, bytes]) -> Knowledge:
         """Remember the delivery, and return the knowledge of its last piece."""
         knowledge = Knowledge.of(self._empty.vector)
         if self._returned:
             knowledge = replace(knowledge, due={**knowledge.due, RETURNED: DotSet.of(self._returned)})
-        if not self._has_bookmark:
+        if not self._has_bookmark:  # The site keeps its former bookmark, whose state would miss these changes.
+            self._memory.forget(self._site_id, self.store.definition.id)
             return knowledge
         base, table = self._base, self.store.definition
         if base is not None and self._former is not None and self.unlisted is None:
@@ -171,7 +199,9 @@ class Delivery:
                 keys,
                 (DotSet.up_to((self.target or self.own).bound) & self.own.received).limited(_EXAMINED_RANGES),
             )
-            self._memory.keep(self._site_id, table.id, base, new)
+            if self._has_room:
+                self._memory.keep(self._site_id, table.id, base, new)
+            self._drop_changes()
         is_whole = self._basis[1] == site_filter(None) and not (self.own.evicted or self.own.filtered)
         if is_whole and self.right.is_granted and not table.is_in_partition_tree:
             contents[table.id] = new.content
@@ -191,8 +221,16 @@ class Delivery:
             hashed = keyed_hash(key)
             self._has_news |= bool(self._former and self._former.get(hashed)) != bool(is_shown)
             self._changes[hashed] = is_shown
-            if len(self._changes) > shown_keys.MAX_KEYS:
-                self._changes, self._has_news = None, True
+            count = len(self._changes)
+            if count % shown_keys.COUNTED_CHANGES == 0:
+                self._has_room = self._memory.reserve(self, count)
+            if count > shown_keys.MAX_KEYS or not self._has_room:
+                self._has_news = True
+                self._drop_changes()
+
+    def _drop_changes(self) -> None:
+        self._changes = None
+        self._memory.release(self)
 
     def _withdrawn(self, view: Transaction, piece: TableShipment, present: ScratchMap) -> Iterator[list[Change]]:
         """Apply rule 4 to the listed keys, and enter the dots of those that this node has too in `present`."""

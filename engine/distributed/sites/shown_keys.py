@@ -22,6 +22,10 @@ MAX_BYTES: Final = 64 << 20
 MEMORY_SHARE: Final = 16
 """The limit for all of them, and the fraction of a memory limit that they may take. A key takes 8 bytes."""
 
+COUNTED_CHANGES: Final = 1000
+"""A running delivery reserves memory for its changes of keys whenever it has gained this many."""
+
+_CHANGE_BYTES: Final = 100
 _FEW_CHANGES: Final = 64
 _SECRET: Final = os.urandom(16)
 
@@ -86,14 +90,32 @@ class ShownKeys:
         self._most_keys = min(MAX_BYTES, (memory_limit or MAX_BYTES * MEMORY_SHARE) // MEMORY_SHARE) // 8
         self._states: dict[tuple[int, int], list[Shown]] = {}  # by site and table ID, the least recently used first
         self._keys = 0
+        self._most_changes = self._most_keys * 8 // _CHANGE_BYTES
+        self._changes: dict[object, int] = {}  # by running delivery
+
+    def reserve(self, delivery: object, changes: int) -> bool:
+        """Count the changes of a running delivery. Return whether those of all deliveries fit.
+
+        They may take as much memory again as the remembered keys, and one delivery alone always fits.
+        """
+        self._changes[delivery] = changes
+        return len(self._changes) == 1 or sum(self._changes.values()) <= self._most_changes
+
+    def release(self, delivery: object) -> None:
+        """Stop counting the changes of a delivery."""
+        self._changes.pop(delivery, None)
 
     def find(self, site: int, table_id: int, bookmark: Bookmark | None) -> Shown | None:
         """Return the state that a bookmark confirms."""
         return next((one for one in self._states.get((site, table_id), ()) if one.bookmark == bookmark), None)
 
+    def forget(self, site: int, table_id: int) -> None:
+        """Drop the states of a site and table."""
+        self._keys -= _size(self._states.pop((site, table_id), []))
+
     def keep(self, site: int, table_id: int, confirmed: Shown | None, new: Shown) -> None:
         """Replace the states of a site and table. The others lose their keys if the limit is exceeded."""
-        self._keys -= _size(self._states.pop((site, table_id), []))
+        self.forget(site, table_id)
         states = self._states[site, table_id] = [new] if confirmed is None else [new, confirmed]
         self._keys += _size(states)
         for others in self._states.values() if self._keys > self._most_keys else ():

@@ -1,9 +1,13 @@
 """Rows follow their visibility to a confined site, also after evictions. Nodes 0 and 3 are voters."""
 
+from contextlib import closing
+
 import pytest
 from confined_network import ConfinedNetwork
 
 from exdbsql.cluster.exchange import frames
+from exdbsql.engine.disk.spilled_map import SpilledMap
+from exdbsql.engine.distributed import pieces, returned_parents
 from exdbsql.engine.distributed.sites import shown_keys
 from exdbsql.engine.distributed.sites.rights import Right
 from exdbsql.engine.mvcc.dots import conflict_log
@@ -134,6 +138,54 @@ def test_many_scattered_rows_of_the_site_return_with_their_parent(start, tmp_pat
     net.evict(1, 0)
     forget(net)
     assert not net.gather(1, 0).taken
+
+
+def test_the_keys_of_many_parents_on_disk_are_spilled(start, monkeypatch, tmp_path):
+    spilled, init = [], SpilledMap.__init__
+    monkeypatch.setattr(SpilledMap, "__init__", lambda self, disk: spilled.append(init(self, disk)))
+    monkeypatch.setattr(returned_parents, "_PIECES_IN_MEMORY", 0)
+    net = start(rule="storage = disk", folder=tmp_path, voters=(0, 1, 3), sites=())
+    net.evict(1, 0)
+    net.run(0, "INSERT INTO photo VALUES (1, 10), (2, 11), (3, 31), (4, 31)")
+    spilled.clear()
+    net.gather(1, 0)
+    assert spilled and [ids(net, table) for table in ("job", "step")] == [[1, 3], [10, 11, 31]]
+
+
+def test_running_deliveries_share_a_limit(start, monkeypatch):
+    monkeypatch.setattr(shown_keys, "COUNTED_CHANGES", 1)
+    monkeypatch.setattr(shown_keys, "_CHANGE_BYTES", shown_keys.MAX_BYTES // 10)
+    monkeypatch.setattr(pieces, "PIECE_ROWS", 4)
+    net = start(jobs=40)
+    forget(net)
+    hub, site = (net.hosts[node].engine.exchange for node in (0, 2))
+    with closing(hub.deliver(2, site.vectors(["job"]), {}, site.read_keys)) as stalled:
+        next(filter(None, stalled))
+        net.run(0, "UPDATE job SET owner = 'site2' WHERE id = 1")
+        net.gather(1, 0)
+        assert ids(net, "job") == list(range(3, 40, 2))
+        assert all(len(one.keys) < 10 for states in hub._shown_keys._states.values() for one in states)
+    assert not hub._shown_keys._changes
+    net.gather(1, 0)
+    net.heard[0].clear()
+    net.run(0, "UPDATE job SET owner = 'site1' WHERE id = 1")
+    net.gather(1, 0)
+    assert ids(net, "step")[:2] == [10, 11] and listed_keys(net) == 0
+
+
+def test_a_row_returns_that_a_delivery_without_a_bookmark_has_withdrawn(start):
+    net = start(jobs=6)
+    net.run(3, "INSERT INTO step VALUES (59, 5)")
+    net.gather(1, 3)
+    net.hosts[1].do("evict", {"step": lambda row: row[1] == 5}, [3])
+    net.gather(1, 0)
+    net.run(0, "UPDATE job SET owner = 'site' || id % 2 + 1 WHERE id IN (1, 2)")
+    net.gather(1, 0)
+    assert 10 not in ids(net, "step")
+    net.gather(0, 3)
+    net.run(0, "UPDATE job SET owner = 'site1' WHERE id = 1")
+    net.gather(1, 0)
+    assert ids(net, "step") == [10, 11, 20, 21, 30, 31]
 
 
 def test_a_hidden_parent_does_not_return(start):
