@@ -113,6 +113,10 @@ def _differing(left: Mapping[int, object], right: Mapping[int, object]) -> list[
 def _combined(left: Edges, right: Edges, includes: Callable[[bool, bool], bool]) -> Edges:
     if not left or not right:
         return (left or right) if includes(bool(left), bool(right)) else ()
+    if len(left) == len(right) == 2 and left[0] == right[0]:  # These are the entries of two version vectors.
+        low, high = sorted((left[1], right[1]))
+        has_rest = low < high and includes(left[1] == high, right[1] == high)
+        return (left[0], high if has_rest else low) if includes(True, True) else (low, high) if has_rest else ()
     is_left_short = len(left) <= len(right)
     short, long = (left, right) if is_left_short else (right, left)
     result: list[int] = []
