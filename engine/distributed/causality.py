@@ -26,8 +26,10 @@ class Causality:
         """Whether the node has received this version of a row, or a later one."""
         if dot in self.knowledge.received:
             return True
-        filtered = self.knowledge.filtered
-        return bool(filtered) and any(dot in dots and self.matches(text, row) for text, dots in filtered.items())
+        for text, dots in self.knowledge.filtered.items():  # noqa: SIM110  A generator would double the time.
+            if dot in dots and self.matches(text, row):
+                return True
+        return False
 
     def supersedes(self, dot: Dot, row: Row | None, other_dot: Dot, other_row: Row | None) -> bool:
         """Whether the version that the node holds replaces another version of that row.

@@ -65,13 +65,14 @@ class Joined(NamedTuple):
     error: Error | None = None
 
 
-class _Side(NamedTuple):
+class _Side:
     """A version, with the knowledge of the node that holds it."""
 
-    row: Row | None
-    dot: Dot
-    times: ColumnTimes
-    holder: Causality
+    __slots__ = ("dot", "holder", "row", "times")
+
+    def __init__(self, version: Version, times: ColumnTimes, holder: Causality) -> None:
+        self.row, self.dot = version
+        self.times, self.holder = times, holder
 
     def is_known_to(self, other: "_Side", stamp: Stamp) -> bool:
         """Whether the other node has received this whole version, or the stamp is unverified and so no change."""
@@ -100,11 +101,11 @@ class ColumnMerge:
         """Apply rules 1 to 4, and the stamps' parts of rules 6 and 7."""
         if target is None:
             return Joined(source.row, _normal(*self._verified(ColumnTimes.of(source.dot), None)))
-        ours = _Side(target.row, target.dot, ColumnTimes.of(target.dot), here)
-        sent = self._verified(ColumnTimes.of(source.dot), ours.times if target.row else None)
-        theirs = _Side(source.row, source.dot, sent, there)
+        ours = _Side(target, ColumnTimes.of(target.dot), here)
+        sent = self._verified(ColumnTimes.of(source.dot), ours.times if ours.row else None)
+        theirs = _Side(source, sent, there)
         if here.node_id in self._sites and not here.has_seen(source.dot, source.row):
-            ours = ours._replace(times=_without_dropped(ours.times, sent, here.node_id, there.knowledge.received))
+            ours.times = _without_dropped(ours.times, sent, here.node_id, there.knowledge.received)
         if ours.times.base[0] < sent.reinserted:
             return self._whole(theirs, ours, KEEP_TARGET)
         if sent.base[0] < ours.times.reinserted:
@@ -150,8 +151,11 @@ class ColumnMerge:
         (own_base, own_reinserted, own), (sent_base, sent_reinserted, sent) = ours.times, theirs.times
         assert ours.row and theirs.row
         mine, new = ours.row if self._counters is None else self._counters.like(ours.row, theirs.row), theirs.row
-        changed = {**own, **{one: stamp for one, stamp in sent.items() if stamp > own.get(one, _UNVERIFIED)}}
-        values, lost = list(mine), dict[tuple[bool, int, int], tuple[Version, Version, list[int]]]()
+        changed, values, is_strict = dict(own), list(mine), self._table.strict_conflicts
+        for column_id, stamp in sent.items():
+            if stamp > own.get(column_id, _UNVERIFIED):
+                changed[column_id] = stamp
+        lost: dict[tuple[bool, int, int], tuple[Version, Version, list[int]]] = {}
         for at, column_id in self.stamped:
             own_stamp, sent_stamp = own.get(column_id, own_base), sent.get(column_id, sent_base)
             if own_stamp == sent_stamp:  # The values differ only if a confined site has given them to a voter.
@@ -161,8 +165,7 @@ class ColumnMerge:
             winner, won, loser, lost_at = ours, own_stamp, theirs, sent_stamp
             if _is_later(theirs, sent_stamp, ours, own_stamp):
                 winner, won, loser, lost_at = theirs, sent_stamp, ours, own_stamp
-            is_loss = self._table.strict_conflicts or differ(mine[at], new[at])
-            if is_loss and self._is_overruled(loser, lost_at, winner, won):
+            if (is_strict or differ(mine[at], new[at])) and self._is_overruled(loser, lost_at, winner, won):
                 if self._keep == (KEEP_SOURCE if loser is theirs else KEEP_TARGET):
                     changed[column_id] = self._after(won)
                     winner, won, loser, lost_at = loser, lost_at, winner, won
@@ -170,10 +173,10 @@ class ColumnMerge:
                 lost.setdefault(entry, (loser.by(lost_at), winner.by(won), []))[2].append(at)
             if winner is theirs:
                 values[at] = new[at]
-        base = sent_base if _is_later(theirs, sent_base, ours, own_base) else own_base
+        base = sent_base if sent_base != own_base and _is_later(theirs, sent_base, ours, own_base) else own_base
         times = _normal(base, max(own_reinserted, sent_reinserted), changed)
         row, error = self._completed(tuple(values), mine, new)
-        return Joined(row, times, [Loss(*one) for one in lost.values()], error)
+        return Joined(row, times, [Loss(*one) for one in lost.values()] if lost else (), error)
 
     def _is_overruled(self, loser: _Side, lost_at: Stamp, winner: _Side, won: Stamp) -> bool:
         """Whether the winner's node may have lacked a change. In two cases, its knowledge of that stamp proves nothing.
@@ -209,7 +212,7 @@ class ColumnMerge:
         """Apply rule 5. Return the dot of a result without its times."""
         dot, sent = source.dot[:2], ColumnTimes.of(source.dot)
         is_theirs = made.times == sent and made.row == source.row
-        may_take = is_theirs and (self._site is None or all(node_of(by) == self._site for _, by in sent.stamps))
+        may_take = is_theirs and (self._site is None or _is_by(self._site, sent))
         if target is None:
             return dot if may_take else SETTLED_HERE
         is_ours = made.row == target.row and made.times == ColumnTimes.of(target.dot)
@@ -251,20 +254,26 @@ def _without_dropped(times: ColumnTimes, delivered: ColumnTimes, site: int, rece
     def is_dropped(stamp: Stamp, sent: Stamp) -> bool:
         return stamp > sent and node_of(stamp[1]) != site and (stamp[1], stamp[0]) in received
 
-    changed = {
-        one: _UNVERIFIED if is_dropped(stamp, delivered.changed.get(one, delivered.base)) else stamp
-        for one, stamp in times.changed.items()
-    }
-    if is_dropped(times.base, delivered.base):
+    base, reinserted, changed = times
+    for one, stamp in times.changed.items():
+        if is_dropped(stamp, delivered.changed.get(one, delivered.base)):
+            changed = {**changed, one: _UNVERIFIED}
+    if is_dropped(base, delivered.base):
         return ColumnTimes((delivered.reinserted, 0), delivered.reinserted, changed)
-    return times._replace(changed=changed)
+    return times if changed is times.changed else ColumnTimes(base, reinserted, changed)
+
+
+def _is_by(site: int, times: ColumnTimes) -> bool:
+    return node_of(times.base[1]) == site and {node_of(by) for _, by in times.changed.values()} <= {site}
 
 
 def has_news(times: ColumnTimes, delivered: Dot, site: int) -> bool:
     """Whether a confined site's result has a change of its own that the voter's version lacks (rule 7)."""
-    sent = ColumnTimes.of(delivered)
-    pairs = [(times.base, sent.base), *((stamp, sent.changed.get(one)) for one, stamp in times.changed.items())]
-    return any(node_of(stamp[1]) == site and stamp != other for stamp, other in pairs)
+    base, _, sent = ColumnTimes.of(delivered)
+    for one, stamp in times.changed.items():
+        if stamp != sent.get(one) and node_of(stamp[1]) == site:
+            return True
+    return times.base != base and node_of(times.base[1]) == site
 
 
 def by_insert(version: Version) -> Version:
@@ -282,4 +291,6 @@ def _is_later(side: _Side, stamp: Stamp, other: _Side, other_stamp: Stamp) -> bo
 
 
 def _normal(base: Stamp, reinserted: int, changed: Mapping[int, Stamp]) -> ColumnTimes:
-    return ColumnTimes(base, reinserted, {one: stamp for one, stamp in changed.items() if stamp > base})
+    if changed and min(changed.values()) <= base:
+        changed = {one: stamp for one, stamp in changed.items() if stamp > base}
+    return ColumnTimes(base, reinserted, changed)

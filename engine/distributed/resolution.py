@@ -65,7 +65,7 @@ class Resolver:
         self._rule = policy.rule if keep is None else None
         self._rule_text = str(policy) if keep is None else f"keep {keep}"
         self._position = None if policy.column is None else table.column_index(policy.column)
-        self._table = table
+        self._table, self._keys = table, table.key_positions
 
     def resolve(self, target: Version, source: Version, is_successor: bool = False) -> Resolution | None:
         """Return None if the user has to choose a side. A successor continues an alias of the target."""
@@ -100,9 +100,9 @@ class Resolver:
         With the positions of some `columns`, its rows have only those and the primary key, if the table has one.
         """
         (names, key_names, json_names), losing, winning = self._columns, loser.row, winner.row
-        if columns and losing and winning and (keys := self._table.key_positions):
-            shown = sorted({*keys, *columns})
-            names, losing, winning = (tuple(one[at] for at in shown) for one in (names, losing, winning))
+        if columns and losing and winning and self._keys:
+            shown = sorted({*self._keys, *columns})
+            names, losing, winning = [tuple(map(one.__getitem__, shown)) for one in (names, losing, winning)]
         losing_node, winning_node = node_of(loser.dot[0]), node_of(winner.dot[0])
         return ResolvedConflict(
             time_us, rule or self._rule_text, names, key_names, json_names, losing, losing_node, winning, winning_node

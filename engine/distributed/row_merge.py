@@ -501,10 +501,11 @@ class RowMerge:
 
     def _protected_insert(self, own: Version, theirs: Version, ours: Causality) -> Version | None:
         """Apply rule 11 to concurrent versions from different inserts or deletes. A voter has judged all others."""
+        if ColumnTimes.of(own.dot).base == ColumnTimes.of(theirs.dot).base:
+            return None
         if self._theirs.has_seen(own.dot, own.row) or ours.has_seen(theirs.dot, theirs.row):
             return None
-        first, second = by_insert(own), by_insert(theirs)
-        winner = self._protected(first, second) if first.dot != second.dot else None
+        winner = self._protected(first := by_insert(own), by_insert(theirs))
         return winner and (own if winner is first else theirs)
 
     def _take(

@@ -70,7 +70,8 @@ class ChangeColumns(Sequence[Change]):
         """Return the dot of each change."""
         if not self.provenances:
             return list(zip(self.origins, self.counters, strict=True))
-        return [dot if dot[2] else dot[:2] for dot in zip(self.origins, self.counters, self.provenances, strict=True)]
+        dots = zip(self.origins, self.counters, self.provenances, strict=True)
+        return list(dots) if all(self.provenances) else [dot if dot[2] else dot[:2] for dot in dots]
 
     def only(self, wanted: Sequence[object]) -> "ChangeColumns":
         """Return the changes whose flag is set."""
@@ -81,9 +82,10 @@ class ChangeColumns(Sequence[Change]):
         return len(self.keys)
 
     def __iter__(self) -> Iterator[Change]:
-        if self.provenances:
-            return map(self.__getitem__, range(len(self)))
-        return zip(self.keys, self.rows, self.origins, self.counters, strict=True)
+        if not self.provenances:
+            return zip(self.keys, self.rows, self.origins, self.counters, strict=True)
+        changes = zip(self.keys, self.rows, self.origins, self.counters, self.provenances, strict=True)
+        return changes if all(self.provenances) else (one if one[4] else one[:4] for one in changes)
 
     def __getitem__(self, at: Any) -> Any:
         parts = self.keys[at], self.rows[at], self.origins[at], self.counters[at]

@@ -167,12 +167,11 @@ class Submission:
     def _check_times(self, changes: ChangeColumns) -> None:
         """No stamp may be later than its dot, or the hub's next change of that column would lose against it."""
         check_times(self._store.definition, changes.provenances)
+        least, has_counters = self._latest if self._site.relays else FIRST_TIMESTAMP, self._store.definition.counters
         for dot in changes.dots() if changes.provenances else ():
-            if len(dot) == 3 and isinstance(dot[2], bytes):
+            if len(dot) == 3 and type(dot[2]) is bytes and (not has_counters or PnCounter.of(dot).times):
                 times = ColumnTimes.of(dot)
-                latest = max(dot[1], self._latest if self._site.relays else FIRST_TIMESTAMP)
-                is_timed = not self._store.definition.counters or PnCounter.of(dot).times
-                if is_timed and (max(times.stamps)[0] > latest or times.reinserted > times.base[0]):
+                if dot[1] < times.newest[0] > least or times.reinserted > times.base[0]:
                     raise ProtocolError(f"received a column time that is later than its change in {self._store.name}")
 
     def _names_other_rows(self, origin: int, counters: Sequence[int], keys: Sequence[Key]) -> bool:

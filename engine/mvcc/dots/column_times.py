@@ -6,7 +6,7 @@ columns. That holds for a new row, and for a version from before the table had t
 """
 
 from collections.abc import Iterable, Mapping
-from functools import lru_cache
+from functools import lru_cache, partial
 from struct import Struct
 from typing import Final, NamedTuple, TypeAlias
 
@@ -24,6 +24,7 @@ _TAG: Final = 1
 """The first byte. That of a packed PN-counter is above 127."""
 _HEAD: Final = Struct(">BQQQ")
 _COLUMN: Final = Struct(">IQQ")
+_UNCHANGED: Final[Mapping[int, Stamp]] = {}
 
 
 class ColumnTimes(NamedTuple):
@@ -38,13 +39,13 @@ class ColumnTimes(NamedTuple):
 
     base: Stamp
     reinserted: int = 0
-    changed: Mapping[int, Stamp] = {}
+    changed: Mapping[int, Stamp] = _UNCHANGED
 
     @staticmethod
     def of(dot: Dot) -> "ColumnTimes":
         """Return the times of a stored dot, or of a received one that has been checked."""
-        if len(dot) == 2 or not isinstance(packed := dot[2], bytes):
-            return ColumnTimes((dot[1], dot[0]))
+        if len(dot) == 2 or type(packed := dot[2]) is not bytes:
+            return _times(((dot[1], dot[0]), 0, _UNCHANGED))
         if packed[0] != _TAG:
             pn_counter = PnCounter.of(dot)
             if not (packed := pn_counter.times):
@@ -53,8 +54,12 @@ class ColumnTimes(NamedTuple):
 
     def to_bytes(self) -> bytes:
         """Encode the times. The result is longer than a provenance."""
-        columns = [_COLUMN.pack(one, *stamp) for one, stamp in sorted(self.changed.items())]
-        return _HEAD.pack(_TAG, *self.base, self.reinserted) + b"".join(columns)
+        (time, origin), reinserted, changed = self
+        packed = _HEAD.pack(_TAG, time, origin, reinserted)
+        for one in sorted(changed):
+            time, origin = changed[one]
+            packed += _COLUMN.pack(one, time, origin)
+        return packed
 
     def in_dot(self, dot: Dot) -> Dot:
         """Return a dot of a table without counters with these times."""
@@ -63,14 +68,18 @@ class ColumnTimes(NamedTuple):
 
     def includes(self, other: "ColumnTimes") -> bool:
         """Whether these are the times of the same insert, and no column is older than in the others."""
-        if self.base != other.base or self.reinserted < other.reinserted:
+        base, reinserted, changed = self
+        if base != other.base or reinserted < other.reinserted:
             return False
-        return all(stamp <= self.changed.get(one, self.base) for one, stamp in other.changed.items())
+        for one, stamp in other.changed.items():  # noqa: SIM110  A generator would double the time.
+            if stamp > changed.get(one, base):
+                return False
+        return True
 
     @property
     def newest(self) -> Stamp:
         """The stamp of the last change."""
-        return max(self.stamps)
+        return max(self.base, *self.changed.values()) if self.changed else self.base
 
     @property
     def stamps(self) -> list[Stamp]:
@@ -78,20 +87,26 @@ class ColumnTimes(NamedTuple):
         return [self.base, *self.changed.values()]
 
 
-@lru_cache(maxsize=2048)
+_times: Final = partial(tuple.__new__, ColumnTimes)
+"""Takes half the time of the constructor."""
+
+
+@lru_cache(maxsize=4)
 def _unpacked(packed: bytes) -> ColumnTimes:
-    """A merge reads the times of the two versions of each row in a piece several times."""
+    """A merge reads the times of the two versions of a row several times. A larger cache makes each miss slower."""
     _, time, origin, reinserted = _HEAD.unpack_from(packed)
-    changed = {one: (at, by) for one, at, by in _COLUMN.iter_unpack(packed[_HEAD.size :])}
-    return ColumnTimes((time, origin), reinserted, changed)
+    changed = {}
+    for one, at, by in _COLUMN.iter_unpack(packed[_HEAD.size :]):
+        changed[one] = at, by
+    return _times(((time, origin), reinserted, changed))
 
 
 def check_times(table: Table, third_fields: Iterable[object]) -> None:
     """Raise ProtocolError unless the column times of received dots can be read. They may stem from an earlier policy."""
-    for packed in third_fields:
-        if type(packed) is not bytes:
-            continue
-        if table.counters and not (packed := Counters(table).received((0, 0, packed)).times):
-            continue
-        if len(packed) < _HEAD.size or packed[0] != _TAG or (len(packed) - _HEAD.size) % _COLUMN.size:
+    fields = [one for one in third_fields if type(one) is bytes]
+    if fields and table.counters:
+        received = Counters(table).received
+        fields = [times for one in fields if (times := received((0, 0, one)).times)]
+    for size, tag in {(len(one), one[:1]) for one in fields}:
+        if size < _HEAD.size or tag[0] != _TAG or (size - _HEAD.size) % _COLUMN.size:
             raise ProtocolError(f"received counter totals or malformed column times for table {table.name}")

@@ -8,6 +8,7 @@ sets no bit.
 """
 
 from collections.abc import Callable, Iterable, Sequence
+from functools import lru_cache, partial
 from typing import Any, Final, TypeAlias
 
 from exdbsql.engine.mvcc.base.versions import Row
@@ -38,7 +39,7 @@ def _edit_mask(former: Row | None, row: Row | None) -> int:
     mask, bit = 0, 1
     for old, new in zip(former, row, strict=True):
         bit <<= 1
-        if old is not new and differ(old, new):
+        if old is not new and (old != new or differ(old, new)):
             mask |= bit
     return mask
 
@@ -56,6 +57,10 @@ def mask_bytes(table: Table) -> int:
     return len(table.columns) // 8 + 1
 
 
+def _stamped_by(column_ids: Sequence[int], groups: Groups, mask: int) -> set[int]:
+    return {column_ids[at] for bit, group in enumerate(groups, 1) if mask >> bit & 1 for at in group}
+
+
 class RowStates:
     """The rules of one definition of a table. Without the policy "newest_column", `groups` is None."""
 
@@ -63,6 +68,7 @@ class RowStates:
         self.table, self.column_ids, self.groups = table, tuple(column_ids), groups
         self.counters = Counters(table) if table.counters else None
         self.edit_mask = edit_masks(table)
+        self._stamped_by = lru_cache(maxsize=64)(partial(_stamped_by, self.column_ids, groups or ()))
 
     def next_dot(
         self, origin: int, counter: int, former: Dot | None, row: Row | None, mask: int, provenance: int
@@ -84,10 +90,8 @@ class RowStates:
         else:
             base, reinserted, changed = ColumnTimes.of(former)
             changed = dict(changed)
-            while mask:
-                mask ^= 1 << (bit := mask.bit_length() - 1)
-                for at in self.groups[bit - 1]:
-                    changed[self.column_ids[at]] = stamp
+            for column_id in self._stamped_by(mask):
+                changed[column_id] = stamp
             times = ColumnTimes(base, reinserted, changed)
         if self.counters is None:
             return times.in_dot((origin, counter))
