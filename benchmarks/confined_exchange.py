@@ -198,7 +198,7 @@ def main() -> None:
             "The nodes are durable servers with TLS. The policy is `shop = current_user`, on a part of the primary key.\n"
             "The trusted site gathers the same half of the rows with a row filter. Rates count the CPU time of both\n"
             "nodes. A job has the policy `owner = current_user`, and its steps have `job IN (SELECT id FROM job)`.\n"
-            "Bytes include TLS and the headers of packets. Figures are medians.",
+            "The hub has written all of them. Bytes include TLS and the headers of packets. Figures are medians.",
             policy_costs(chain, options.rows, options.rounds),
             column_rates(chain, options.merged, options.rounds),
             quiet_costs(chain, options.jobs),

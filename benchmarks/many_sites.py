@@ -44,6 +44,8 @@ from exdbsql.schema.model.statements.ddl_statements import AccessChange
 COMMITS_PER_S = 10
 JOIN_S = 300
 OWN_JOBS = 20
+ROUNDS_AT_ONCE = 20
+"""Without a limit, the rounds of an overloaded hub would time out."""
 SCHEMA = f"{JOBS} CREATE TABLE ticket (id integer PRIMARY KEY);"
 """The names are sorted, so that a cluster and a standalone database give the tables the same IDs."""
 
@@ -204,36 +206,43 @@ class Chain:
         return [1000 * (after[0] - cpu_s) / took_s, (after[1] - traffic) / took_s]
 
     async def scheduled(self, interval_s: float, rounds: int) -> list[str]:
-        """Return the cells for the rounds after the first two, which load the jobs and spread the origins."""
+        """Return the cells of a row. The first two rounds do not count, because the version vectors still grow."""
         for site in self.sites:
             await site.exchange("gather")
         await self._rounds(interval_s, 2)
         (cpu_s, traffic), began = await self.ask("counters"), time.monotonic()
-        durations, taken = zip(*await self._rounds(interval_s, rounds), strict=True)
+        taken = await self._rounds(interval_s, rounds)
         after, took_s = await self.ask("counters"), time.monotonic() - began
         return [
             f"{(await self.ask('sizes'))[0] / 1e6:,.0f}",
-            f"{1000 * (after[0] - cpu_s) / took_s:,.0f}",
+            f"{1000 * (after[0] - cpu_s) / len(taken):,.0f}",
             f"{(after[1] - traffic) / len(taken) / 1000:,.1f}",
             f"{mean(taken):.1f}",
-            f"{median(durations):.2f}",
             f"{took_s / rounds:.1f}",
+            f"{median([await self._quiet_bytes(self.sites[0]) for _ in range(5)]) / 1000:.1f}",
         ]
 
-    async def _rounds(self, interval_s: float, rounds: int) -> list[tuple[float, int]]:
-        """Return the duration and the rows of each site's rounds. The sites are spread over the interval."""
-        began, results = time.monotonic(), []
+    async def _quiet_bytes(self, site: Site) -> int:
+        """Return the payload of a GATHER after a change of the last job, which belongs to another site."""
+        await self.ask("execute", "UPDATE job SET due = due + 1 WHERE id = (SELECT max(id) FROM job)")
+        traffic = site.transport.traffic
+        before = traffic.sent + traffic.received
+        await site.exchange("gather")
+        return traffic.sent + traffic.received - before
+
+    async def _rounds(self, interval_s: float, rounds: int) -> list[int]:
+        """Return the number of rows that each round has moved. The sites are spread over the interval."""
+        began, results, turns = time.monotonic(), [], asyncio.Semaphore(ROUNDS_AT_ONCE)
 
         async def run(at: int, site: Site) -> None:
             for number in range(rounds):
                 await asyncio.sleep(began + (number + at / len(self.sites)) * interval_s - time.monotonic())
-                self._rows += 1
-                site.con.execute("INSERT INTO step VALUES (?, ?, 'a note')", (self._rows, job := at * OWN_JOBS))
-                site.con.execute("UPDATE job SET done = done + 1 WHERE id = ?", (job,))
-                await self.ask("execute", f"UPDATE job SET due = due + 1 WHERE id = {job + 1}")
-                start = time.monotonic()
-                taken = await site.exchange("scatter") + await site.exchange("gather")
-                results.append((time.monotonic() - start, taken))
+                async with turns:
+                    self._rows += 1
+                    site.con.execute("INSERT INTO step VALUES (?, ?, 'a note')", (self._rows, job := at * OWN_JOBS))
+                    site.con.execute("UPDATE job SET done = done + 1 WHERE id = ?", (job,))
+                    await self.ask("execute", f"UPDATE job SET due = due + 1 WHERE id = {job + 1}")
+                    results.append(await site.exchange("scatter") + await site.exchange("gather"))
 
         await asyncio.gather(asyncio.sleep(rounds * interval_s), *starmap(run, enumerate(self.sites)))
         return results
@@ -251,7 +260,7 @@ async def measure(chain: Chain, counts: list[int], seconds: float) -> list[str]:
             "Commits/s",
         )
     ]
-    titles = "Memory, MB", "CPU, ms/s", "Payload of a round, kB", "Its rows", "Its duration, s", "Interval reached, s"
+    titles = "Memory, MB", "A round: CPU, ms", "Payload, kB", "Rows", "Interval reached, s", "A quiet GATHER, kB"
     figures, exchanging = [], [header(f"Sites with a round every {seconds:g} s", *titles)]
     await chain.admit(counts[-1])
     for count in (0, *counts):
@@ -260,7 +269,7 @@ async def measure(chain: Chain, counts: list[int], seconds: float) -> list[str]:
         figures.append([(await chain.ask("sizes"))[0] / 1e6, idle[0], idle[1] / 1000, busy[0], busy[1] / 1000])
         lines.append(row(count, *(f"{one:,.0f}" for one in figures[-1]), f"{chain.commit_rate:.1f}"))
         if count:
-            exchanging.append(row(count, *await chain.scheduled(seconds, 3)))
+            exchanging.append(row(count, *await chain.scheduled(seconds, 2)))
     await asyncio.gather(*(site.transport.close() for site in chain.sites))
     shares = ((last - first) / counts[-1] for first, last in zip(figures[0], figures[-1], strict=True))
     return [*lines, row(f"Each of {counts[-1]}", *(f"{one:.2f}" for one in shares), ""), *exchanging]
@@ -283,7 +292,8 @@ def main() -> None:
             f"At first the hub is idle, or commits up to {COMMITS_PER_S} replicated rows a second. Then the sites exchange rows.\n"
             f"Each has {OWN_JOBS} jobs under `owner = current_user`, and their steps under `job IN (SELECT id FROM job)`.\n"
             "In a round, a site changes a job and adds a step, the hub changes another of its jobs, and the site runs\n"
-            "SCATTER and GATHER. All sites share one process, which can prolong a round.",
+            f"SCATTER and GATHER. The sites share one process and run at most {ROUNDS_AT_ONCE} rounds at once, which can\n"
+            "prolong the interval. A quiet GATHER follows one change of another site's job, after all sites have written.",
             asyncio.run(measure(Chain(stack), sorted(options.sites), options.seconds)),
         )
 

@@ -179,8 +179,7 @@ def idle_costs(star: Star, seconds: float) -> Iterator[str]:
 
 
 def daily_traffic(hubs: list[int], interval_s: float) -> Iterator[str]:
-    """An idle confined site scatters to each voter and gathers from it."""
-    title = f"Idle confined site with {len(SCHEDULED_TABLES)} tables and schedules of {interval_s:g} s, MB a day"
+    title = f"Idle confined site with {len(SCHEDULED_TABLES)} tables and schedules of {interval_s:g} s, MB a day (target: 10)"
     yield header("Voters", title)
     for voters in hubs:
         with ExitStack() as stack:
@@ -249,8 +248,15 @@ def main() -> None:
     parser.add_argument("--history", type=int, default=10_000, help="the rows of each table at the smaller size")
     parser.add_argument("--collected", type=int, default=500_000, help="the rows that one site collects and evicts")
     parser.add_argument("--idle-seconds", type=float, default=10)
-    parser.add_argument("--voters", type=int, nargs="*", default=[1, 3], help="the hubs for the daily traffic")
+    parser.add_argument("--traffic", type=int, nargs="+", metavar="VOTERS", help="measure only the daily traffic")
     options = parser.parse_args()
+    if options.traffic:
+        report(
+            "The site scatters to each voter and gathers from it, and each table has a policy. The traffic of 12 intervals\n"
+            "is scaled to a day. It includes both directions, TLS, and the IPv4 and TCP headers.",
+            daily_traffic(options.traffic, options.idle_seconds),
+        )
+        return
     with ExitStack() as stack:
         star = Star(options.sites, stack)
         report(
@@ -259,7 +265,6 @@ def main() -> None:
             idle_costs(star, options.idle_seconds),
             exchange_costs(star, options.history),
             steady_sizes(star, options.collected),
-            daily_traffic(options.voters, options.idle_seconds),
         )
 
 
