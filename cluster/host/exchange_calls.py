@@ -3,6 +3,9 @@
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
+from random import uniform
+from threading import Event
+from time import monotonic
 from typing import Any, Final, cast
 
 from exdbsql.cluster.exchange.coordinator import ExchangeCoordinator
@@ -12,10 +15,10 @@ from exdbsql.cluster.information import ExchangeReport
 from exdbsql.cluster.parameters import wrong
 from exdbsql.cluster.state_machine import Vector
 from exdbsql.cluster.threads.request_queue import Request
-from exdbsql.cluster.threads.waits import Wait, cancelled
+from exdbsql.cluster.threads.waits import Wait, cancelled, wait_checking
 from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.distribution.shipment import RELOAD, Progress
-from exdbsql.schema.errors import ClusterError, Error, OperationalError
+from exdbsql.schema.errors import ClusterError, ConflictError, Error, OperationalError
 
 SURVEY_S: Final = 5.0
 """The longest wait for the listener to run a survey of version vectors."""
@@ -23,6 +26,9 @@ SURVEY_S: Final = 5.0
 DEFINED_S: Final = 1.0
 """For how long an exchange waits, in s, until the other active nodes know the tables that this one knows: a commit is on a quorum when
 it returns, and a CREATE TABLE just before the exchange may not be everywhere."""
+
+_HELD_ROWS_S: Final = 60.0
+"""For how long a QUARANTINE statement is repeated."""
 
 
 Start = Callable[[ExchangeCoordinator, Request], None]
@@ -111,12 +117,22 @@ class ExchangeCalls:
         check: Callable[[], None],
         wait: Wait,
     ) -> ExchangeReport:
-        """Retry, accept or discard the entries that meet their table's condition. `check` is that of `evict`."""
+        """Retry, accept or discard the entries that meet their table's condition. `check` is that of `evict`.
+
+        Schedules bring the same rows again and again, so the call is repeated while another exchange holds one of them.
+        """
 
         def start(coordinator: ExchangeCoordinator, request: Request) -> None:
             coordinator.resolve_quarantined(conditions, senders, request.settle, keep)
 
-        return self._run("quarantine()", _checked(check, start), (), None, wait)
+        end = monotonic() + _HELD_ROWS_S
+        while True:
+            try:
+                return self._run("quarantine()", _checked(check, start), (), None, wait)
+            except ConflictError as error:
+                if error.key is None or error.winner is not None or monotonic() > end:
+                    raise
+            wait_checking(Event().wait, uniform(0.05, 0.5), wait.check)
 
     def running(self) -> list[tuple[Wait, str, Progress]]:
         """The exchanges that this node has started and not finished, oldest first, each with its command."""

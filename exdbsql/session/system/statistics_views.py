@@ -259,7 +259,7 @@ def _quarantine_rows(engine: Engine, database: str, user: str) -> Iterator[dict[
                 "key": document_of(one, one.row, one.key_columns),
                 "row_data": document_of(one, one.row, one.columns),
                 "sqlstate": one.sqlstate,
-                "reason": f"{one.reason}; it waits for {one.cause}" if one.cause else one.reason,
+                "reason": f"{one.reason.removesuffix('.')}; it waits for {one.cause}" if one.cause else one.reason,
             }
 
 

@@ -5,8 +5,10 @@ import pytest
 
 import exdbsql
 from exdbsql.engine.distributed import pieces, quotas
+from exdbsql.engine.distributed.merge_target import MergeTarget
 from exdbsql.engine.distributed.rejections import Rejections
 from exdbsql.engine.placement import settings
+from exdbsql.engine.txn.integrity.constraints import pending_conflict
 
 from ..auth.test_login_in_cluster import serving
 from ..real_nodes import nodes
@@ -191,3 +193,17 @@ def test_a_rejected_row_takes_no_unique_value_from_another_sender(tmp_path):
         for node, row in enumerate([(0, 0, 0), (1, 1, 0), (2, 1, 2)]):
             run(made.connect(node), f"INSERT INTO r VALUES {row}")
         assert run(made.connect(0), "GATHER r FROM 1, 2; SELECT id FROM r ORDER BY 1") == [(0,), (2,)]
+
+
+def test_a_statement_is_repeated_while_an_exchange_holds_its_rows(chain, monkeypatch):
+    _, hub, _ = chain
+    holds = [True, True]
+
+    def reserve(target, keys, reserve=MergeTarget.reserve):
+        if holds and holds.pop():
+            target._conflicts.reserved = pending_conflict(target._store, "a row")
+        reserve(target, keys)
+
+    monkeypatch.setattr(MergeTarget, "reserve", reserve)
+    assert [kept for _, _, kept in run(hub, "QUARANTINE RETRY ALL")] == [1, 1, 1]
+    assert not holds
