@@ -44,10 +44,12 @@ from exdbsql.engine.distributed.sites.submissions import Submission
 from exdbsql.engine.distributed.sites.wrong_clock import retract_some
 from exdbsql.engine.distributed.tombstones import Clearances
 from exdbsql.engine.log.redo import take_in
+from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.dots.conflict_log import DISCARD, ResolvedConflict
 from exdbsql.engine.mvcc.dots.version_vectors import Dots, node_of, resolution_origin
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.commits import release
+from exdbsql.engine.txn.row_locker import Space
 from exdbsql.schema.distribution.dot_set import DotSet
 from exdbsql.schema.distribution.knowledge import Knowledge, site_filter
 from exdbsql.schema.distribution.shipment import Condition, Inventory, Phase, Progress, RowFilter, TableShipment
@@ -80,12 +82,14 @@ class Exchange:
         log: writes and replays the records of prepared exchanges.
         compile_filter: compiles the text of a row filter for a table, under the commit lock.
         lock_free_rows: locks those of some rows that no session has locked. The session layer sets it.
+        first_locked_row: finds a row that a session has locked. The session layer sets it too.
         save_losers: gets the name of a table and some of its losing rows, before their exchange commits.
     """
 
     def __init__(self, database: "EngineState") -> None:
         self.compile_filter: Callable[[StoredTable, str], RowFilter] = FilterCache(database).compile
         self.lock_free_rows: LockFreeRows = lambda space, keys: nullcontext(keys)
+        self.first_locked_row: Callable[[Space, Sequence[Key]], Key | None] = lambda space, keys: None
         self.save_losers: Callable[[str, Sequence[ResolvedConflict]], None] | None = None
         self.site_rights = SiteRights(database)
         self._database = database
@@ -349,7 +353,7 @@ class Exchange:
         return taken
 
     def _validate(self, pending: PreparedExchange, shipped: Shipped, keep: str | None) -> Steps[list[dict[str, int]]]:
-        conflicts = Conflicts(node_of(self._database.origin))
+        conflicts = Conflicts(node_of(self._database.origin), self.first_locked_row)
         check, submissions = partial(_check_tables, pending), list[Submission]()
         steps = self._merge(pending, shipped, keep, conflicts, submissions)
         taken = yield from self._locked(steps, check, lambda: submissions[-1].test_ahead() if submissions else None)

@@ -7,7 +7,7 @@ an operation, so the error reports their number.
 """
 
 from collections import deque
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import field
 from itertools import chain
 from typing import TYPE_CHECKING, Final
@@ -20,6 +20,8 @@ from exdbsql.engine.mvcc.dots.version_vectors import Dots, node_of
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.integrity import constraints
 from exdbsql.engine.txn.integrity.constraints import key_text
+from exdbsql.engine.txn.lock_needs import rows_of
+from exdbsql.engine.txn.row_locker import Space
 from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.distribution.shipment import ChangeColumns
@@ -42,11 +44,13 @@ class Conflicts:
 
     Attributes:
         node_id: the node that receives.
+        first_locked_row: finds a row that a session of that node has locked.
         count: how many there are.
-        reserved: the retryable error for a row that another commit has reserved. It counts if no row conflicts.
+        reserved: the retryable error for a row that another commit has reserved or locked. It counts if no row conflicts.
     """
 
     node_id: int
+    first_locked_row: Callable[[Space, Sequence[Key]], Key | None] = lambda space, keys: None
     count: int = 0
     reserved: ConflictError | None = None
     _named: list[tuple[str, str, int, Dot, Dot, bool]] = field(default_factory=list)
@@ -167,7 +171,11 @@ class MergeTarget:
         return len(stored)
 
     def reserve(self, keys: Sequence[Key]) -> None:
-        """Reserve keys for this exchange, or note the conflict with their holder."""
+        """Reserve keys for this exchange, or note the conflict with their holder.
+
+        Under "newest_column" the exchange also yields to row locks, because an ordinary application does not retry. A
+        session that locks a row later waits for the reservation, so the locks are read after it.
+        """
         store, pending = self._store, self._pending
         if store.reserved.has_other_holder(pending):
             for key in keys:
@@ -175,3 +183,14 @@ class MergeTarget:
                     self._conflicts.reserved = constraints.pending_conflict(store, constraints.key_text(store, key))
                     return
         pending.reservations_in(store).take(pending, keys, ())
+        if (
+            store.definition.merges_columns
+            and (key := self._conflicts.first_locked_row(rows_of(store), keys)) is not None
+        ):
+            named = key_text(store, key)
+            self._conflicts.reserved = ConflictError(
+                f"{named} of table {store.name} is locked by a transaction on node {self._conflicts.node_id}",
+                hint="Run the exchange again.",
+                table=store.name,
+                key=named,
+            )

@@ -97,6 +97,7 @@ class Database:
         )
         self.locks = LockManager(replication)
         engine.exchange.lock_free_rows = self.locks.local.lock_free_rows
+        engine.exchange.first_locked_row = self.locks.local.first_locked_row
         self.broker = NotificationBroker() if replication is None else replication.log.broker
         self.statistics = Statistics()
         self.certificates = CertificateWatch(engine.supervisor)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Collection, Hashable, Iterator, Sequence
 from contextlib import contextmanager
-from itertools import count
+from itertools import count, filterfalse
 from math import inf
 from time import monotonic
 from typing import TYPE_CHECKING, Final, Protocol
@@ -104,6 +104,12 @@ class LocalLocks:
             yield free
         finally:
             self.release(_NO_SESSION)
+
+    def first_locked_row(self, space: Space, keys: Sequence[Hashable]) -> Hashable | None:
+        """The first of these rows that a session has locked, or None."""
+        with self.mutex:
+            free = self._table.free_keys(space, keys)
+        return None if len(free) == len(keys) else next(filterfalse(set(free).__contains__, keys))
 
     def _end_contests(self) -> None:
         tables = self._table.strong_tables()

@@ -99,9 +99,12 @@ class StatementLocks(LockOwner):
             self.settle()
         local: list[LockRequest] = []
         remote: list[LockRequest] = []
+        merged: list[tuple[StoredTable, Collection[Key]]] = []
         cluster = self.manager.cluster
         for space, keys, wanted in needs:
             store, mode = self._engine.tables_by_id.get(space[1]), modes.REPLACED if wanted == NEW_KEY else wanted
+            if store is not None and store.distributed is not None and space == rows_of(store) and ALL not in keys:
+                merged.append((store, keys))
             if store is not None and (missing := self._missing(store, space, keys, mode) if self._held else (*keys,)):
                 self._key_count += len(missing)
                 if (
@@ -119,6 +122,11 @@ class StatementLocks(LockOwner):
                 request.is_new = wanted == NEW_KEY and self._engine.features.has_level_5()
         if local and not self._acquire(self._local, local):
             return False
+        for store, keys in merged:  # Later exchanges yield to these locks (distributed/merge_target.py).
+            if self.waits and store.definition.merges_columns and (reserved := self._reserved(store, keys)):
+                if not waits:
+                    return False
+                self.await_reservations(store, reserved)
         if cluster is None or not remote:
             return True
         if self._key_count > KEYS_PER_REQUEST and any(len(one.keys) > KEYS_PER_REQUEST for one in remote):
@@ -341,7 +349,7 @@ class StatementLocks(LockOwner):
         cluster = self.manager.cluster
         return 0.0 if cluster is None else cluster.round_trip_ms
 
-    def _reserved(self, store: StoredTable, keys: Sequence[Key]) -> list[Key]:
+    def _reserved(self, store: StoredTable, keys: Collection[Key]) -> list[Key]:
         """The keys that an exchange or a pending commit is changing."""
         if not (store.reserved.keys or store.reserved.spilled):
             return []

@@ -79,6 +79,55 @@ def test_an_incoming_row_is_locked_until_its_exchange_ends(cluster):
     run(con, "UPDATE x SET v = v + 1; COMMIT")
 
 
+@pytest.fixture
+def merging(cluster):
+    """Tables under newest_column, in which the site lacks the hub's change of a parent."""
+    create = "CREATE DISTRIBUTED TABLE {} (id int PRIMARY KEY, {}) WITH (on_conflict = newest_column)".format
+    hub, site = cluster.connect(HUB), cluster.connect(SITE)
+    run(site, create("job", "a int, b int"))
+    run(site, create("step", "job int REFERENCES job DEFERRABLE INITIALLY DEFERRED"))
+    run(site, "INSERT INTO job VALUES (1, 0, 0), (2, 0, 0)")
+    site.execute("SCATTER job TO 0")
+    eventually(lambda: hub.execute("TABLE job").fetchall())
+    run(hub, "UPDATE job SET a = 5 WHERE id = 1")
+    return cluster
+
+
+@pytest.mark.parametrize("sql", ["SELECT FROM job WHERE id = 1 FOR UPDATE", "UPDATE job SET b = 1"])
+def test_an_exchange_of_merged_columns_yields_to_a_lock(merging, sql):
+    con, other = begin(merging, "wait"), begin(merging, "wait")
+    con.execute(sql)
+    with pytest.raises(exdbsql.ConflictError, match=r"\(id\)=\(1\) of table job is locked") as caught:
+        merging.connect(SITE).execute("GATHER job FROM 0")
+    assert caught.value.retryable
+    run(con, "UPDATE job SET b = 2; COMMIT")
+    other.execute("SELECT FROM job WHERE id = 2 FOR UPDATE")
+    merging.connect(SITE).execute("GATHER job FROM 0")
+    assert con.execute("SELECT a, b FROM job WHERE id = 1").fetchall() == [(5, 2)]
+
+
+@pytest.mark.parametrize(
+    ("sql", "rows"),
+    [
+        ("UPDATE job SET b = a", [(5, 5)]),
+        ("DELETE FROM job", []),
+        ("INSERT INTO job VALUES (1, 0, 0) ON CONFLICT (id) DO UPDATE SET b = job.a", [(5, 5)]),
+        ("INSERT INTO step VALUES (1, 1)", [(5, 0)]),
+    ],
+)
+def test_a_write_waits_for_an_incoming_row_of_merged_columns(merging, sql, rows):
+    source, target = (merging.databases[node].engine.exchange for node in (HUB, SITE))
+    list(target.prepare("incoming", [(HUB, list(source.read_changes(target.vectors(["job"]))))]))
+    con, waits = begin(merging, "wait"), []
+    con.session.block.locks.on_wait = lambda: waits.append(True)
+    with ThreadPoolExecutor(1) as pool:
+        write = pool.submit(run, con, f"{sql}; COMMIT")
+        eventually(lambda: waits or write.done())
+        list(target.finish("incoming", True))
+        write.result(DEADLINE_S)
+    assert con.execute("SELECT a, b FROM job WHERE id = 1").fetchall() == rows
+
+
 @pytest.mark.parametrize("seed", range(3))
 def test_an_unchanged_row_orders_optimistic_transactions(cluster, seed):
     rng, script = (
