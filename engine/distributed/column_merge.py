@@ -182,14 +182,15 @@ class ColumnMerge:
         """Whether the winner's node may have lacked a change. In two cases, its knowledge of that stamp proves nothing.
 
         The rows may stem from different inserts. And a voter hears of a site's change without getting it, if the site has
-        already taken the row back from another voter.
+        already taken the row back from another voter. So does each site that fetches from the first voter.
         """
         if loser.is_known_to(winner, lost_at):
             return False
-        author, holders = node_of(lost_at[1]), (loser.holder.node_id, winner.holder.node_id)
+        author, rival, holder = node_of(lost_at[1]), node_of(won[1]), winner.holder.node_id
         is_other_row = bool(loser.row and winner.row) and winner.times.reinserted <= loser.times.base[0]
         is_other_row = is_other_row and loser.times.base != winner.times.base
-        is_relayed = author in self._sites and author != node_of(won[1]) and not any(map(self._sites.get, holders))
+        is_hearsay = holder == rival if holder in self._sites else loser.holder.node_id not in self._sites
+        is_relayed = author in self._sites and author != rival and is_hearsay
         return is_other_row or is_relayed or not loser.is_heard_by(winner, lost_at)
 
     def _completed(self, row: Row, *sides: Row) -> tuple[Row, Error | None]:

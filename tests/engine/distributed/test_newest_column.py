@@ -219,6 +219,23 @@ def test_a_site_leaves_the_ungranted_columns_of_a_group_to_the_hub(start, voter)
     assert agreed(net) == [(1, 1, 0, 2)]
 
 
+@pytest.mark.parametrize("finds_out", ["scatter", "gather"])
+def test_a_value_that_the_winning_site_has_only_heard_of_is_listed(start, finds_out):
+    net = start()
+    net.run(1, "UPDATE t SET a = 1")
+    net.scatter(1, 0)
+    net.run(0, "UPDATE t SET b = 1")
+    net.gather(1, 0)
+    net.scatter(1, 3)  # The row has the dot of voter 0, so only the site's vector travels.
+    net.gather(2, 3)
+    net.run(2, "UPDATE t SET a = 2")
+    getattr(net, finds_out)(2, 0)
+    assert agreed(net) == [(1, 2, 1, 0)]
+    assert ("1",) in [
+        one for node in net.hosts for one in net.run(node, "SELECT losing_row ->> 'a' FROM exdb_conflicts")
+    ]
+
+
 def test_a_privilege_on_a_column_is_not_enough_under_another_policy(start):
     net = start(rule="newest", grant="SELECT, UPDATE (c)")
     net.run(1, "UPDATE t SET c = 2")
