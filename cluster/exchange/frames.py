@@ -47,6 +47,7 @@ from exdbsql.schema.distribution.dot_set import DotSet
 from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.distribution.shipment import (
     EXCLUDED,
+    SIDES,
     ChangeColumns,
     Inventory,
     Phase,
@@ -250,7 +251,7 @@ def tables_from_wire(wire: object) -> list[str]:
 def keep_from_wire(fields: Sequence[Any]) -> str | None:
     """Which side's row stays where both changed it: the first field of SHIPPED. Raises ProtocolError."""
     keep = fields[0] if fields else None
-    if keep not in (None, "source", "target"):
+    if keep not in (None, *SIDES):
         raise ProtocolError("unknown conflict option in an exchange frame")
     return None if keep is None else str(keep)
 

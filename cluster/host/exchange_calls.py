@@ -17,7 +17,7 @@ from exdbsql.cluster.state_machine import Vector
 from exdbsql.cluster.threads.request_queue import Request
 from exdbsql.cluster.threads.waits import Wait, cancelled, wait_checking
 from exdbsql.schema.distribution.knowledge import Knowledge
-from exdbsql.schema.distribution.shipment import RELOAD, Progress
+from exdbsql.schema.distribution.shipment import RELOAD, SIDES, Progress
 from exdbsql.schema.errors import ClusterError, ConflictError, Error, OperationalError
 
 SURVEY_S: Final = 5.0
@@ -83,7 +83,7 @@ class ExchangeCalls:
             ClusterError: a node cannot be reached.
             NoQuorumError: the verdict cannot be written.
         """
-        if keep not in (None, "source", "target") and (command, keep) != ("gather", RELOAD):
+        if keep not in (None, *SIDES) and (command, keep) != ("gather", RELOAD):
             raise wrong("keep", f"{keep!r} is not a valid side", '"source" or "target"')
         if may_skip and self._listener.runtime.coordinator.is_idle(command, tables, nodes, keep, filters):
             return ExchangeReport()

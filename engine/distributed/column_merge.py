@@ -7,8 +7,8 @@ These rules replace rules 2 to 4 of row_merge.py. They compare stamps, so they a
 3. Two rows give each column the value with the later stamp. Generated columns are computed again.
 4. A value is *overruled* if the winner's node has not received its change. ON CONFLICT KEEP chooses among such values.
    The kept one gets a stamp just after that of its rival, so it beats no later change.
-5. The result keeps the dot of a version only if it equals that version, and that version has succeeded or equals the
-   other. A node that has evicted the winner and then gets the loser must hear of the row again.
+5. The result keeps a version's dot only if it equals that version, and that version supersedes or equals the other.
+   Otherwise a node that has evicted the winner would keep the loser.
 6. Only a confined site's own stamps count on the hub. Its other columns lose, or count as the oldest where the hub lacks
    the row. Voters may thus keep different parts of its version, which therefore needs a new dot.
 7. A confined site makes no change of its own by combining what voters have delivered. It gives up the foreign stamps
@@ -23,7 +23,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from exdbsql.engine.distributed.causality import Causality
 from exdbsql.engine.distributed.prepared_exchange import SETTLED_HERE
-from exdbsql.engine.distributed.resolution import KEEP_SOURCE, KEEP_TARGET, Version
+from exdbsql.engine.distributed.resolution import Version
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.dots.column_times import KEPT, ColumnTimes, Stamp
 from exdbsql.engine.mvcc.dots.row_states import RowStates, differ
@@ -32,6 +32,7 @@ from exdbsql.engine.mvcc.tables.catalog import definitions_in_force
 from exdbsql.engine.mvcc.tables.definition_compiler import compiler
 from exdbsql.schema.distribution.dot_set import Dot, DotSet
 from exdbsql.schema.distribution.hybrid_clock import FIRST_TIMESTAMP
+from exdbsql.schema.distribution.shipment import KEEP_SOURCE, KEEP_TARGET
 from exdbsql.schema.errors import DataError, Error, IntegrityError
 from exdbsql.schema.types.codec import pack
 
@@ -284,7 +285,7 @@ def by_insert(version: Version) -> Version:
 
 
 def _is_later(side: _Side, stamp: Stamp, other: _Side, other_stamp: Stamp) -> bool:
-    if stamp[0] < FIRST_TIMESTAMP > other_stamp[0]:
+    if max(stamp[0], other_stamp[0]) < FIRST_TIMESTAMP:
         has_seen = other.is_heard_by(side, other_stamp)
         if has_seen != side.is_heard_by(other, stamp):
             return has_seen

@@ -34,7 +34,6 @@ from exdbsql.engine.distributed.prepared_exchange import Incoming, PreparedExcha
 from exdbsql.engine.distributed.quarantine_selection import SelectedEntries
 from exdbsql.engine.distributed.quotas import Quotas
 from exdbsql.engine.distributed.rejections import Rejections, report_quarantined
-from exdbsql.engine.distributed.resolution import ACCEPT, KEEP_SOURCE
 from exdbsql.engine.distributed.returned_parents import ReturnedParents, ShippedTable
 from exdbsql.engine.distributed.row_merge import RowMerge
 from exdbsql.engine.distributed.sites.deliveries import Delivery
@@ -45,14 +44,24 @@ from exdbsql.engine.distributed.sites.wrong_clock import retract_some
 from exdbsql.engine.distributed.tombstones import Clearances
 from exdbsql.engine.log.redo import take_in
 from exdbsql.engine.mvcc.base.versions import Key
-from exdbsql.engine.mvcc.dots.conflict_log import DISCARD, ResolvedConflict
+from exdbsql.engine.mvcc.dots.conflict_log import ResolvedConflict
 from exdbsql.engine.mvcc.dots.version_vectors import Dots, node_of, resolution_origin
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.commits import release
 from exdbsql.engine.txn.row_locker import Space
 from exdbsql.schema.distribution.dot_set import DotSet
 from exdbsql.schema.distribution.knowledge import Knowledge, site_filter
-from exdbsql.schema.distribution.shipment import Condition, Inventory, Phase, Progress, RowFilter, TableShipment
+from exdbsql.schema.distribution.shipment import (
+    ACCEPT,
+    DISCARD,
+    KEEP_SOURCE,
+    Condition,
+    Inventory,
+    Phase,
+    Progress,
+    RowFilter,
+    TableShipment,
+)
 from exdbsql.schema.errors import IntegrityError, OperationalError, ProgrammingError
 from exdbsql.schema.model.objects.admissions import Admission
 from exdbsql.schema.sqlstate import FOREIGN_KEY_VIOLATION, UNIQUE_VIOLATION, WRONG_OBJECT_TYPE

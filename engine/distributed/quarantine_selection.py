@@ -13,17 +13,17 @@ from typing import TYPE_CHECKING, Any
 from exdbsql.engine.distributed.pieces import piece_rows
 from exdbsql.engine.distributed.prepared_exchange import PreparedExchange
 from exdbsql.engine.distributed.quarantine import layout_of
-from exdbsql.engine.distributed.resolution import ACCEPT, column_names
+from exdbsql.engine.distributed.resolution import column_names
 from exdbsql.engine.distributed.shipments import form_of
 from exdbsql.engine.mvcc.base.versions import Row
-from exdbsql.engine.mvcc.dots.conflict_log import DISCARD, ResolvedConflict
+from exdbsql.engine.mvcc.dots.conflict_log import ResolvedConflict
 from exdbsql.engine.mvcc.dots.quarantine_blocks import BLOCK_BYTES, EntryBlock, QuarantinedChange, key_checksum
 from exdbsql.engine.mvcc.dots.version_vectors import Dots, node_of
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.distribution.dot_set import DotSet
 from exdbsql.schema.distribution.hybrid_clock import latest_plausible
 from exdbsql.schema.distribution.knowledge import Knowledge
-from exdbsql.schema.distribution.shipment import EXCLUDED, Condition, TableShipment
+from exdbsql.schema.distribution.shipment import ACCEPT, DISCARD, EXCLUDED, Condition, TableShipment
 from exdbsql.schema.errors import Error
 from exdbsql.schema.threads.steps import Steps
 from exdbsql.schema.types.codec import is_identical

@@ -16,21 +16,18 @@ resolve each other's resolutions for ever.
 
 from collections.abc import Sequence
 from functools import cached_property
-from typing import Any, Final, NamedTuple
+from typing import Any, NamedTuple
 
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.dots.conflict_log import ResolvedConflict
 from exdbsql.engine.mvcc.dots.version_vectors import is_resolution, node_of
 from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.distribution.hybrid_clock import is_timestamp
+from exdbsql.schema.distribution.shipment import KEEP_SOURCE
 from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.types.codec import is_identical, pack
 from exdbsql.schema.types.key_encoding import encode_key
 from exdbsql.schema.types.sql_types import JSON
-
-KEEP_SOURCE: Final = "source"
-KEEP_TARGET: Final = "target"
-ACCEPT: Final = "accept"
 
 
 class Version(NamedTuple):
@@ -57,7 +54,7 @@ class ColumnNames(NamedTuple):
 
 
 class Resolver:
-    """Resolves the conflicts of one table in one exchange. `keep` is "source", "target" or None."""
+    """Resolves the conflicts of one table in one exchange. `keep` is one of `SIDES`, or None."""
 
     def __init__(self, table: Table, keep: str | None) -> None:
         policy = table.on_conflict

@@ -29,7 +29,7 @@ Other commits run between the pieces. A decision to take a row stays valid becau
 A decision to skip one stays valid because T's knowledge only grows.
 """
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Final, Protocol
@@ -43,13 +43,13 @@ from exdbsql.engine.distributed.missed_changes import doubtful_dots, evicted_unh
 from exdbsql.engine.distributed.pieces import cost_of, piece_rows, pieces
 from exdbsql.engine.distributed.prepared_exchange import SETTLED_HERE, Incoming, PreparedExchange
 from exdbsql.engine.distributed.quarantine import Withholding
-from exdbsql.engine.distributed.resolution import KEEP_SOURCE, Resolution, Resolver, Version, are_separate_writes
+from exdbsql.engine.distributed.resolution import Resolution, Resolver, Version, are_separate_writes
 from exdbsql.engine.distributed.sites.rights import SiteRights, row_of_key
 from exdbsql.engine.distributed.sites.submissions import Preview, Submission
 from exdbsql.engine.distributed.spilled_changes import Piece
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots.column_times import ColumnTimes, check_times
-from exdbsql.engine.mvcc.dots.conflict_log import AMOUNT, DISCARD, EVICTED, MERGE, POLICY, REINSERT
+from exdbsql.engine.mvcc.dots.conflict_log import AMOUNT, EVICTED, MERGE, POLICY, REINSERT
 from exdbsql.engine.mvcc.dots.pn_counters import PnCounter
 from exdbsql.engine.mvcc.dots.version_vectors import (
     Dots,
@@ -76,7 +76,9 @@ from exdbsql.schema.distribution.knowledge import (
     merged,
 )
 from exdbsql.schema.distribution.shipment import (
+    DISCARD,
     EXCLUDED,
+    KEEP_SOURCE,
     RELOAD,
     Change,
     ChangeColumns,
@@ -201,7 +203,8 @@ class RowMerge:
         yield from self._target.add_dots()
         if self._present is not None:
             yield from self._remove_absent(self._present)
-        if self._is_reload and is_site_filter(self._filter):  # The voter has not learned which other keys the site has.
+        if self._is_reload and is_site_filter(self._filter):
+            # An empty bookmark makes the site list all its keys in the next delivery.
             incoming.gained = replace(incoming.gained, bookmarks={self._source: Bookmark(b"", {})})
         return self._count
 
@@ -334,15 +337,18 @@ class RowMerge:
         if self._counting is not None:
             _check_dots(min(*origins, *counters))
             keys = self._merge_counters(self._counting, changes, ours)
+            self._count += len(keys)
         elif is_new_run and not self._returns((origin, counters[0]), ours) and self._replaces(changes):
             _check_dots(origin)
             self._target.add_run(changes)
             self._count += len(keys)
+        elif self._columns is not None:
+            _check_dots(min(*origins, *counters))
+            keys = self._merge_columns(self._columns, changes, ours)
+            self._count += len(keys)
         else:
             _check_dots(min(*origins, *counters))
-            keys = (
-                self._merge_columns(self._columns, changes, ours) if self._columns else self._merge_each(changes, ours)
-            )
+            keys = self._merge_each(changes, ours)
         self._target.reserve(keys)
         if keys and self._newest_wins:
             others = [other for other in self._exchanges.incoming_to(store) if other is not incoming]
@@ -401,7 +407,7 @@ class RowMerge:
 
     def _merge_each(self, changes: ChangeColumns, ours: Causality) -> Sequence[Key]:
         """Apply the rules row by row. Return the keys that get a new row or dot."""
-        incoming, theirs = self._incoming, self._theirs
+        theirs = self._theirs
         needs_rows = bool(ours.knowledge.filtered or theirs.knowledge.filtered)
         taken: list[tuple[Key, Row | None, Dot]] = []
         absent: list[Dot] = []
@@ -427,16 +433,10 @@ class RowMerge:
                     self._settle(key, Version(row, dot), mine, taken, blind=mine)
             else:
                 self._settle(key, Version(row, dot), mine, taken)
-        if self._filter is None:
-            self._note_evicted(DotSet.of(absent) - ours.knowledge.received)
-        if not taken:
-            return ()
         for at, (key, row, dot) in enumerate(taken):
             if self._returns(dot, ours):
                 taken[at] = key, row, (*dot[:2], branch_from(dot))
-        piece = Piece(*zip(*taken, strict=True))
-        incoming.add(piece)
-        return piece.keys
+        return self._take(taken, absent, ours)
 
     def _previews(self) -> Preview | None:
         """Return the function with which a submission gets the merged rows. The merge then takes the same results."""
@@ -466,17 +466,24 @@ class RowMerge:
             rejections.add(self._store, key, made.error, depends=is_of_site)  # The next attempt omits it.
         return made
 
-    def _merge_columns(self, columns: ColumnMerge, changes: ChangeColumns, ours: Causality) -> Sequence[Key]:
-        """Apply rule 10 to a table without counters. Return the keys that get a new row or dot."""
-        incoming, taken, absent = self._incoming, [], []
-        is_delivered = is_site_filter(self._filter)
-        has_unjudged = self._database.dictionary.access.admissions and not self._submission
+    def _versions(
+        self, changes: ChangeColumns, ours: Causality, absent: list[Dot]
+    ) -> Iterator[tuple[Key, Version | None, Version]]:
+        """Yield each key with this node's version and the incoming one. Dots that it has dropped go to `absent`."""
         own_dots = self._target.dots_of(changes.keys)
         for key, row, dot, mine in zip(changes.keys, changes.rows, changes.dots(), own_dots, strict=True):
             if mine is None and self._has_dropped(ours, dot, row):
                 absent.append(dot)
-                continue
-            own, theirs = mine and Version(self._target.row_of(key), mine), Version(row, dot)
+            else:
+                yield key, mine and Version(self._target.row_of(key), mine), Version(row, dot)
+
+    def _merge_columns(self, columns: ColumnMerge, changes: ChangeColumns, ours: Causality) -> Sequence[Key]:
+        """Apply rule 10 to a table without counters. Return the keys that get a new row or dot."""
+        incoming, taken, absent = self._incoming, [], list[Dot]()
+        is_delivered = is_site_filter(self._filter)
+        has_unjudged = self._database.dictionary.access.admissions and not self._submission
+        for key, own, theirs in self._versions(changes, ours, absent):
+            mine, dot = own.dot if own else None, theirs.dot
             was_settled = mine is not None and mine[:2] == SETTLED_HERE
             if own and self._is_repeated_discard(own, theirs):
                 continue
@@ -514,20 +521,16 @@ class RowMerge:
         """Add the results of a piece, and return their keys. `absent` are the dots that this node has dropped."""
         if self._filter is None:
             self._note_evicted(DotSet.of(absent) - ours.knowledge.received)
-        if taken:
-            self._incoming.add(Piece(*zip(*taken, strict=True)))
-        self._count += len(taken)
-        return [key for key, _, _ in taken]
+        if not taken:
+            return ()
+        self._incoming.add(piece := Piece(*zip(*taken, strict=True)))
+        return piece.keys
 
     def _merge_counters(self, counting: CounterMerge, changes: ChangeColumns, ours: Causality) -> Sequence[Key]:
         """Apply rule 10. Return the keys that get a new row or dot."""
-        incoming, taken, absent = self._incoming, [], []
-        own_dots = self._target.dots_of(changes.keys)
-        for key, row, dot, mine in zip(changes.keys, changes.rows, changes.dots(), own_dots, strict=True):
-            if mine is None and self._has_dropped(ours, dot, row):
-                absent.append(dot)
-                continue
-            own, theirs = mine and Version(self._target.row_of(key), mine), Version(row, dot)
+        incoming, taken, absent = self._incoming, [], list[Dot]()
+        for key, own, theirs in self._versions(changes, ours, absent):
+            mine, dot = own.dot if own else None, theirs.dot
             if own and counting.are_unrelated(own.dot, dot):
                 authored = by_author(own)
                 if (winner := self._protected(authored, by_author(theirs))) is not None:

@@ -22,7 +22,7 @@ from exdbsql.common.interface import Where
 from exdbsql.engine.distributed.missed_changes import overruled_warning, replaced_warning, report_replaced
 from exdbsql.engine.distributed.rejections import quarantine_warning
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.distribution.shipment import RELOAD
+from exdbsql.schema.distribution.shipment import ACCEPT, RELOAD, SIDES
 from exdbsql.schema.errors import BusyError, ClusterError, NotClusterError, OperationalError
 from exdbsql.schema.model.names.routine_lookup import written_name
 from exdbsql.schema.model.objects.admissions import Admission
@@ -279,7 +279,7 @@ class NodeCalls:
                 chosen.require_deliverable()
             if filters := chosen.filters():
                 self._prepare_partial_replica("a row filter")
-            keep = _kept_side(on_conflict)
+            keep = _keep_of(call, on_conflict)
             report = self.node.exchange.ship(
                 call, chosen.names, nodes, keep=keep, wait=wait, filters=filters, may_skip=self.is_scheduled
             )
@@ -298,10 +298,10 @@ class NodeCalls:
     def resolve_quarantined(
         self, tables: Sequence[str] | None, senders: Sequence[int] | None, keep: str | None, where: Where
     ) -> ExchangeReport:
-        """Retry the matching quarantined changes, unless `keep` is "accept" or "discard"."""
+        """Retry the matching quarantined changes, unless `keep` is `ACCEPT` or `DISCARD`."""
         with self._exchanging("quarantine") as wait:
             chosen = ExchangeTables(self._session, tables, where)
-            if keep == "accept":
+            if keep == ACCEPT:
                 chosen.require_owner()
             chosen.require("SELECT", "INSERT", "UPDATE", "DELETE")
             predicates = chosen.predicates()
@@ -400,7 +400,9 @@ def _shown(counts: dict[tuple[str, int, int], int]) -> dict[tuple[str, int, int]
     return {(written_name(table), source, target): count for (table, source, target), count in counts.items()}
 
 
-def _kept_side(on_conflict: str) -> str | None:
-    if on_conflict not in ("error", "source", "target", RELOAD):
-        raise wrong("on_conflict", f"{on_conflict!r} is unknown", '"error", "source" or "target"')
+def _keep_of(call: str, on_conflict: str) -> str | None:
+    valid = ("error", *SIDES, RELOAD) if call == "gather" else ("error", *SIDES)
+    if on_conflict not in valid:
+        *others, last = (f'"{one}"' for one in valid)
+        raise wrong("on_conflict", f"{on_conflict!r} is unknown", f"{', '.join(others)} or {last}")
     return None if on_conflict == "error" else on_conflict

@@ -466,7 +466,10 @@ class Connection:
         on_conflict: str = "error",
         where: Where = None,
     ) -> ExchangeReport:
-        """Atomically fetch changes of DISTRIBUTED tables from other nodes; see `scatter`."""
+        """Atomically fetch changes of DISTRIBUTED tables from other nodes; see `scatter`.
+
+        `on_conflict` can also be "reload", which fetches all rows of one node again.
+        """
         return self.session.cluster.gather(check_tables(tables), check_nodes(nodes), on_conflict, check_where(where))
 
     def evict(

@@ -19,8 +19,17 @@ Condition: TypeAlias = Callable[[Any], bool]
 EXCLUDED: Final = False
 """Takes the place of a changed row that a filter rejects. The receiver may hold an earlier version that passed."""
 
+# The values of an operation's `keep`. With None, the policy of each table decides a conflict.
+KEEP_SOURCE: Final = "source"
+KEEP_TARGET: Final = "target"
+SIDES: Final = KEEP_SOURCE, KEEP_TARGET
+"""The side whose row wins a conflict."""
 RELOAD: Final = "reload"
-"""Takes the place of the side to keep in a GATHER that fetches all rows again."""
+"""A GATHER fetches all rows again."""
+ACCEPT: Final = "accept"
+"""QUARANTINE applies entries as changes of the table's owner."""
+DISCARD: Final = "discard"
+"""QUARANTINE undoes entries. It is also their rule in the conflict log."""
 
 MAX_PIECE_BYTES: Final = 2 << 20
 """The decoded size of a piece that a confined site sends. EXCLUDED takes the place of a larger row."""

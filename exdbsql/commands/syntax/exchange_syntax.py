@@ -17,7 +17,7 @@ from typing import Any
 from exdbsql.commands.statement import Control
 from exdbsql.engine.query.filters.constants import with_parameters
 from exdbsql.engine.query.semantics.parameters import in_order
-from exdbsql.schema.distribution.shipment import RELOAD
+from exdbsql.schema.distribution.shipment import ACCEPT, DISCARD, RELOAD, SIDES
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax.nodes import Expression
 from exdbsql.schema.syntax.operators import read_expression
@@ -45,7 +45,7 @@ class Conditions:
 
 @lazy_dataclass(frozen=True)
 class Exchange(Control):
-    """SCATTER (`push`) or GATHER; None means all. `keep` is "source", "target", `RELOAD` or None."""
+    """SCATTER (`push`) or GATHER; None means all. `keep` is one of `SIDES`, `RELOAD` or None."""
 
     push: bool
     tables: tuple[str, ...] | None
@@ -68,7 +68,7 @@ class Evict(Control):
 
 @lazy_dataclass(frozen=True)
 class Quarantine(Control):
-    """QUARANTINE; None means all. `keep` is "accept", "discard", or that of an `Exchange` for a retry."""
+    """QUARANTINE; None means all. `keep` is `ACCEPT`, `DISCARD`, or that of an `Exchange` for a retry."""
 
     tables: tuple[str, ...] | None
     nodes: tuple[int, ...] | None
@@ -87,7 +87,7 @@ def read_exchange(reader: UtilityReader, *, push: bool) -> Exchange:
     reader.expect("to" if push else "from")
     nodes = None if reader.accept("all") else _nodes(reader)
     _refuse_where(reader)
-    if push or not reader.next_is("reload"):
+    if push or not reader.next_is(RELOAD):
         return Exchange(push, tables, nodes, _keep(reader), where)
     if nodes is None or len(nodes) > 1:
         raise reader.error(hint="RELOAD takes the rows of one node.")
@@ -107,7 +107,7 @@ def read_evict(reader: UtilityReader) -> Evict:
 
 def read_quarantine(reader: UtilityReader) -> Quarantine:
     """Read what follows QUARANTINE."""
-    action = reader.expect_one_of("retry", "accept", "discard")
+    action = reader.expect_one_of("retry", ACCEPT, DISCARD)
     reader.accept_one_of("table", "tables")
     tables, where = (None, Conditions()) if reader.accept("all") else _tables(reader)
     nodes = _nodes(reader) if reader.accept("from") and not reader.accept("all") else None
@@ -155,7 +155,7 @@ def _keep(reader: UtilityReader) -> str | None:
         return None
     reader.expect("conflict")
     reader.expect("keep")
-    return reader.expect_one_of("source", "target", expected="SOURCE or TARGET")
+    return reader.expect_one_of(*SIDES, expected="SOURCE or TARGET")
 
 
 def _nodes(reader: UtilityReader) -> tuple[int, ...]:

@@ -17,12 +17,12 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from exdbsql.engine.database import Database
-from exdbsql.engine.distributed.resolution import KEEP_SOURCE
 from exdbsql.engine.durability.replay import Replay
 from exdbsql.engine.log.redo import read
 from exdbsql.engine.mvcc.dots.version_vectors import merged
 from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.distribution.shipment import KEEP_SOURCE
 from exdbsql.schema.errors import ConflictError
 from exdbsql.schema.threads.steps import run_steps
 from tests.row_writes import writing

@@ -83,8 +83,12 @@ def test_the_same_from_python_and_what_is_wrong_is_said(tmp_path: Path) -> None:
             con.execute("INSERT INTO x VALUES ('k', ?)", (value,))
         assert a.scatter(["x"], on_conflict="source").taken == {("x", 0, 1): 1}
         assert rows(b, "SELECT v FROM x") == [(1,)]
-        with pytest.raises(exdb.InvalidParameterError, match="on_conflict"):
+        with pytest.raises(exdb.InvalidParameterError, match="on_conflict") as refused:
             a.gather(on_conflict="mine")
+        assert refused.value.hint == '"error", "source", "target" or "reload"'
+        with pytest.raises(exdb.InvalidParameterError, match="on_conflict") as refused:
+            a.scatter(on_conflict="reload")
+        assert refused.value.hint == '"error", "source" or "target"'
         with pytest.raises(exdb.ProgrammingError):
             a.execute("SCATTER x TO 1 ON CONFLICT KEEP MINE")
         with pytest.raises(exdb.ClusterError, match="cannot be reached") as caught:
