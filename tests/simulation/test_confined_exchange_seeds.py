@@ -32,7 +32,7 @@ def test_confined_sites_converge(mode, seeds):
     "bug",
     [
         (Submission, "limited", lambda self, gain: gain),
-        (Submission, "permitted", lambda self, changes, target: (changes, ())),
+        (Submission, "permitted", lambda self, changes, target, preview: (changes, ())),
         (Delivery, "_withdraws", lambda self, dot, mine: False),
         (Delivery, "_withdraws", lambda self, dot, mine: True),
         (Rejections, "is_by_site", lambda *arguments: False),
