@@ -34,7 +34,7 @@ def refuse_narrowing(leaf: Table) -> DdlNotSupportedError:
     return DdlNotSupportedError(
         f"a partition constraint on {leaf.kind.value} table {leaf.name} cannot be made in a cluster: "
         "existing rows could violate it on some nodes only",
-        hint="Use CREATE TABLE ... PARTITION OF, and no default partition.",
+        hint="CREATE TABLE ... PARTITION OF can add a partition if the table has no default partition.",
     )
 
 
