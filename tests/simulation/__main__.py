@@ -36,6 +36,7 @@ A mode can follow the seeds. Without one, soak runs every mode for each hundredt
   column-merges, column-chain: The policy newest_column under those faults, and on a hub with confined sites
   visibility: Rows move between confined sites that evict them and fetch from two voters.
   evictions, cascades: No eviction loses the last copy or the parent of a row, through cuts and power failures.
+  locked-rows: Under newest_column, a transaction that holds a row lock commits although exchanges run.
   ways-out, ways-out-by-column: Large quarantines, their statements and wrong clocks on confined sites leave nothing stuck.
   chain: Two voters exchange rows with confined sites, one of which forges its shipments.
   chain-deletes: The same hub meets refused cascades, old tombstones and counter rows that a site inserts again.

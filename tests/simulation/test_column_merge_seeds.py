@@ -4,11 +4,13 @@ import pytest
 
 from exdbsim.checks import Violation
 from exdbsim.column_merging import ColumnChain, ColumnMerging
+from exdbsim.locked_rows import LockedRows
 from exdbsim.runs import counts_of
 from exdbsql.engine.distributed import column_merge
 from exdbsql.engine.distributed.column_merge import ColumnMerge
 from exdbsql.engine.distributed.sites.submissions import Submission
 from exdbsql.engine.mvcc.tables import commit_dots
+from exdbsql.session.locking.lock_manager import LocalLocks
 
 
 def seeds_of(*regressions):
@@ -26,6 +28,11 @@ def test_columns_merge_on_confined_sites(seeds):
     assert counts_of("column-chain", seeds).keys() >= {"discarded"}
 
 
+@pytest.mark.parametrize("seeds", seeds_of()[1:])
+def test_exchanges_yield_to_row_locks(seeds):
+    assert counts_of("locked-rows", seeds)["reserved"]
+
+
 def keeps_the_winners_dot(merge, made, target, *others, new_dot=ColumnMerge.new_dot):
     return target.dot[:2] if target and made.row == target.row else new_dot(merge, made, target, *others)
 
@@ -39,6 +46,7 @@ def has_no_groups(table, dictionary, node):
     ("world", "bug", "says"),
     [
         (ColumnMerging, (ColumnMerge, "new_dot", keeps_the_winners_dot), "differ|are lost"),
+        (LockedRows, (LocalLocks, "first_locked_row", lambda *_: None), "holder of a lock fails|are lost"),
         (ColumnMerging, (ColumnMerge, "_completed", lambda merge, row, *sides: (row, None)), "broken"),
         (ColumnMerging, (commit_dots, "column_groups", has_no_groups), "broken|differ|travel|are lost"),
         (ColumnMerging, (column_merge._Side, "is_known_to", lambda *_, **__: True), "are lost"),

@@ -31,6 +31,7 @@ from exdbsim.flapping import Flapping
 from exdbsim.histories import Histories, PlacedHistories
 from exdbsim.interrupted_exchanges import InterruptedExchanges
 from exdbsim.lock_world import LockWorld
+from exdbsim.locked_rows import LockedRows
 from exdbsim.long_snapshots import Backlogged, Cramped, MixedPlaces, Paced
 from exdbsim.machine import Machine, Model
 from exdbsim.migration_machine import MigrationMachine
@@ -126,6 +127,7 @@ KINDS: dict[str, Callable[[int, bool], Life]] = {
     "counters": lambda seed, trace: Counting(seed),
     "column-merges": lambda seed, trace: ColumnMerging(seed),
     "column-chain": lambda seed, trace: ColumnChain(seed),
+    "locked-rows": lambda seed, trace: LockedRows(seed),
     "visibility": lambda seed, trace: Visibility(seed),
     "evictions": lambda seed, trace: EvictionWorld(seed),
     "cascades": lambda seed, trace: CascadeWorld(seed),
