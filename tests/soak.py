@@ -5,7 +5,8 @@ python -m tests.soak SEED       from this one on
 python -m tests.soak SEED 3     so many rounds of it
 
 A round runs the simulated cluster, the property tests (hypothesis, with the profile ``soak``), random SQL, hostile
-statements and, with EXDBSQL_POSTGRESQL, whole programs. A failure prints its command, and sets the exit code to 1.
+statements, programs on sites and, with EXDBSQL_POSTGRESQL, the other whole programs. A failure prints its command, and
+sets the exit code to 1.
 """
 
 import itertools
@@ -39,6 +40,8 @@ def commands(seed: int) -> Iterator[list[str]]:
     yield [*python, "tests.differential", str(seed), str(seed + DIFFERENTIAL - 1)]
     yield [*python, "tests.hostile", str(seed), str(seed + HOSTILE - 1)]
     for target in ("node", "disk", "cluster", "releases") if os.environ.get("EXDBSQL_POSTGRESQL") else ():
+        yield [*python, "tests.programs", str(seed), str(seed + PROGRAMS - 1), "--target", target]
+    for target in ("sites", "hub"):
         yield [*python, "tests.programs", str(seed), str(seed + PROGRAMS - 1), "--target", target]
 
 

@@ -26,15 +26,15 @@ class Layout:
 
 
 class Chain(Nodes):
-    """What `exdbsql init --sites` writes, without schedules. `fault` names a function of faults.py."""
+    """What `exdbsql init --sites` writes, without schedules. The file `switch` names a fault of faults.py."""
 
-    fault = None
+    switch = None
 
     @classmethod
-    def configure(cls, layout, fault=None):
+    def configure(cls, layout, switch=None):
         chain, size = cls(temporary_folder()), len(layout.nodes)
         chain.use(None)
-        chain.fault = fault
+        chain.switch = switch
         port = reserve_ports(2 * size, chain._reservations).start
         schedules = chain.folder / "schedules.toml"
         schedules.write_text('[[scatter]]\nnodes = [0]\ninterval = "1d"\n')
@@ -62,9 +62,9 @@ class Chain(Nodes):
 
     def command(self, node):
         command = super().command(node)
-        if self.fault:
+        if self.switch:
             faults = str(Path(__file__).with_name("faults.py"))
-            return [sys.executable, "-P", faults, self.fault, *command[command.index("serve") :]]
+            return [sys.executable, "-P", faults, str(self.switch), *command[command.index("serve") :]]
         return command
 
     def is_ready(self, node):

@@ -87,7 +87,7 @@ class Generator(random.Random):
         for table in self._tables:
             for _ in range(3):
                 yield from self.insert(0, table)
-        yield from self.settle()
+        yield f"0: SCATTER ALL TO {listed(self._layout.nodes[1:])}"
 
     def _create(self, table, default):
         table.types = {f"c{next(self._names)}": self.choice(TYPES) for _ in range(3)}

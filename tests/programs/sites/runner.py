@@ -34,6 +34,7 @@ from .model import Model
 
 ROUNDS = 12
 """Rounds of exchanges in which the nodes must come to rest, and decisions with which all quarantines must be empty."""
+DDL = ("0: SET", "0: CREATE", "0: GRANT", "0: ALTER")
 WRITES = ("INSERT", "UPDATE", "DELETE")
 EXCHANGES = ("SCATTER", "GATHER", "EVICT", "QUARANTINE")
 DEFINITIONS = """SELECT c.relname, a.attname, has_column_privilege('sites', c.oid, a.attnum, 'UPDATE')
@@ -60,7 +61,7 @@ class Runner:
         self.steps, self.stopped, self.detached = [], set(), set()
         self._model, self._sessions, self._rules, self._rows = Model(), {}, {}, {}
         self._evicted = defaultdict(list)
-        self._marks = itertools.count()
+        self._marks, self._has_new_definitions = itertools.count(), False
 
     def run(self, steps):
         """Return the first Failure, or None."""
@@ -106,6 +107,7 @@ class Runner:
         return [json.loads(text) for (text,) in self._texts(node, f"SELECT to_jsonb(v) FROM {view} v")]
 
     def _tables(self, node):
+        self._await_definitions()
         if node not in self._rules:
             tables = self._rules[node] = {}
             for table, column, is_granted in self._texts(node, DEFINITIONS):
@@ -133,6 +135,7 @@ class Runner:
 
     def rows(self, node):
         """The rows of each table, by key."""
+        self._await_definitions()
         if node not in self._rows:
             self._rows[node] = self._read(node)
         return self._rows[node]
@@ -144,6 +147,8 @@ class Runner:
 
     def _step(self, step):
         self.steps.append(step)
+        if not step.startswith(DDL):
+            self._await_definitions()
         if step.startswith("\\"):
             command, _, argument = step[1:].partition(" ")
             self._counts[f"\\{command}"] += 1
@@ -157,8 +162,7 @@ class Runner:
     def _is_possible(self, node, statement):
         if not statement.startswith(EXCHANGES):
             return node not in self.stopped
-        peers = re.findall(r"\d+", "".join(re.findall(r"(?:TO|FROM|BY) [\d, ]+", statement)))
-        return not {node, *map(int, peers)} & (self.stopped | self.detached)
+        return not {node, *_peers(statement)} & (self.stopped | self.detached)
 
     def _statement(self, node, statement):
         """Return whether it has succeeded."""
@@ -167,7 +171,7 @@ class Runner:
         if statement.startswith(EXCHANGES):
             return self._exchange(node, statement)
         has_succeeded = self._execute(node, statement, "23", "42")
-        self._await_definitions()
+        self._has_new_definitions = True
         return has_succeeded
 
     def _execute(self, node, statement, *allowed):
@@ -192,10 +196,11 @@ class Runner:
         verb, action, *_ = statement.split()
         rows = self.rows(node) if verb == "EVICT" else {}
         entries = self.quarantine(node) if action in ("ACCEPT", "DISCARD") else []
-        has_succeeded = self._execute(node, statement, "42P01")
-        self._rows.clear()
+        has_succeeded = self._execute(node, statement, "42P01", *["40001"] * statement.endswith("RELOAD"))
+        for receiver in _peers(statement) if verb == "SCATTER" else [node]:
+            self._rows.pop(receiver, None)
         for table, before in rows.items():
-            self._evicted[node, table] += [row for key, row in before.items() if key not in self.rows(node)[table]]
+            self._evicted[node] += [row for key, row in before.items() if key not in self.rows(node)[table]]
         remaining = self.quarantine(node) if entries else []
         for entry in entries:
             if entry not in remaining:
@@ -205,6 +210,9 @@ class Runner:
 
     def _await_definitions(self):
         """Wait until the connected nodes have applied all DDL. Nothing else waits for a confined site."""
+        if not self._has_new_definitions:
+            return
+        self._has_new_definitions = False
         mark = str(next(self._marks))
         self._until(lambda: self._execute(0, f"COMMENT ON SCHEMA public IS '{mark}'", "57P03", "40", "25006"))
         query = "SELECT obj_description('public'::regnamespace, 'pg_namespace')"
@@ -248,6 +256,7 @@ class Runner:
             self._disconnect(node)
             self._administer("ALTER CLUSTER ATTACH", node)
             self.detached.remove(node)
+        self._has_new_definitions = True
         self._await_definitions()
         self._await_links()
 
@@ -298,6 +307,9 @@ class Runner:
             raise Failure("a quarantine does not end", f"node {nodes[0]}: {self.quarantine(nodes[0])}")
         for node in self._layout.nodes[1:]:
             self._compare(node)
+            if self._evicted.pop(node, None):
+                self._exchange(node, "GATHER ALL FROM 0 RELOAD")
+                self._compare(node)
         for node in self._layout.nodes:
             for entry in self._objects(node, "exdb_conflicts") + self._chain.saved_conflicts(node, self._database):
                 self._model.note_conflict(entry)
@@ -327,7 +339,7 @@ class Runner:
         for table, rows in self.rows(node).items():
             for key in sorted(rows.keys() | expected[table].keys()):
                 row, wanted = rows.get(key), expected[table].get(key)
-                if row == wanted or (row is None and any(_is_part(one, wanted) for one in self._evicted[node, table])):
+                if row == wanted or (row is None and any(_is_part(one, wanted) for one in self._evicted[node])):
                     continue
                 kind = "lacks a row" if row is None else "has a surplus row" if wanted is None else "has another row"
                 role = (
@@ -341,6 +353,11 @@ class Runner:
                 raise Failure(f"a {role} {kind}", detail)
 
 
+def _peers(statement):
+    named = re.search(r"(?:TO|FROM|BY) ([\d, ]+)", statement)
+    return list(map(int, named[1].split(","))) if named else []
+
+
 def _is_part(earlier, row):
     """Whether a row differs from an earlier one only by added columns."""
     return earlier.items() <= row.items()
@@ -349,8 +366,8 @@ def _is_part(earlier, row):
 class Accounting:
     """Runs programs on a chain. `generate` and `replay` return the steps that ran, and the Failure or None."""
 
-    def __init__(self, target, fault=None):
-        self._layout, self._fault, self._chain = Layout(target), fault, None
+    def __init__(self, target, switch=None):
+        self._layout, self._switch, self._chain = Layout(target), switch, None
         self._databases = (f"program{number}" for number in itertools.count())
         self.counts = Counter()
 
@@ -364,7 +381,7 @@ class Accounting:
 
     def _run(self, steps_of, counts):
         if self._chain is None:
-            self._chain = Chain.configure(self._layout, self._fault)
+            self._chain = Chain.configure(self._layout, self._switch)
             self._chain.__enter__()
         runner = Runner(self._chain, self._layout, next(self._databases), counts)
         failure = runner.run(steps_of(runner))
