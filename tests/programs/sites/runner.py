@@ -196,7 +196,8 @@ class Runner:
         verb, action, *_ = statement.split()
         rows = self.rows(node) if verb == "EVICT" else {}
         entries = self.quarantine(node) if action in ("ACCEPT", "DISCARD") else []
-        has_succeeded = self._execute(node, statement, "42P01", *["40001"] * statement.endswith("RELOAD"))
+        # A reload fails if its source lags, or lacks a row that is still referenced here.
+        has_succeeded = self._execute(node, statement, "42P01", *["40001", "23503"] * statement.endswith("RELOAD"))
         for receiver in _peers(statement) if verb == "SCATTER" else [node]:
             self._rows.pop(receiver, None)
         for table, before in rows.items():
