@@ -35,6 +35,8 @@ from .model import Model
 ROUNDS = 12
 """Rounds of exchanges in which the nodes must come to rest, and decisions with which all quarantines must be empty."""
 DDL = ("0: SET", "0: CREATE", "0: GRANT", "0: ALTER")
+TRANSIENT = ("55000", "57P03", "40001")
+"""A busy machine can cost a node its links or its quorum for a moment."""
 WRITES = ("INSERT", "UPDATE", "DELETE")
 EXCHANGES = ("SCATTER", "GATHER", "EVICT", "QUARANTINE")
 DEFINITIONS = """SELECT c.relname, a.attname, has_column_privilege('sites', c.oid, a.attnum, 'UPDATE')
@@ -197,7 +199,11 @@ class Runner:
         rows = self.rows(node) if verb == "EVICT" else {}
         entries = self.quarantine(node) if action in ("ACCEPT", "DISCARD") else []
         # A reload fails if its source lags, or lacks a row that is still referenced here.
-        has_succeeded = self._execute(node, statement, "42P01", *["40001", "23503"] * statement.endswith("RELOAD"))
+        allowed = ["42P01", *["40001", "23503"] * statement.endswith("RELOAD")]
+        if not (has_succeeded := self._execute(node, statement, *allowed, *TRANSIENT)):
+            self._counts["repeated exchanges"] += 1
+            self._await_links()
+            has_succeeded = self._execute(node, statement, *allowed)
         for receiver in _peers(statement) if verb == "SCATTER" else [node]:
             self._rows.pop(receiver, None)
         for table, before in rows.items():
@@ -266,6 +272,7 @@ class Runner:
         for node in present:
             peers = present if node in self._layout.voters else set(self._layout.voters)
             self._until(lambda node=node, peers=peers: peers <= self._linked(node))
+            self._chain.wait_ready(node)
 
     def _linked(self, node):
         return {int(peer) for peer, _, _, state, _ in self._texts(node, "SHOW NODES") if state.startswith("active")}
