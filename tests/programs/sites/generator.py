@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from .. import values
 
 TYPES = ("text", "text", "bigint", "numeric(10,2)", "uuid", "date", "jsonb", "bytea", "integer[]", "pair")
-KEYS, TAGS = 8, 12
+KEYS, TAGS = 5, 6
 
 
 @dataclass
@@ -163,7 +163,9 @@ class Generator(random.Random):
         return self.choice(self._running(nodes or [*layout.nodes, *layout.confined, 0])), self.choice(self._tables)
 
     def _key(self, node, table):
-        return self.choice(sorted(self._state.rows(node)[table.name]) or [0])
+        """Most steps concern a few rows, so that they clash."""
+        keys = sorted(self._state.rows(node)[table.name]) or [0]
+        return self.choice(keys[:3] if self._chance(0.7) else keys)
 
     def _columns(self, node, table):
         return [column for column in table.types if column in self._state.columns(node)[table.name]]
