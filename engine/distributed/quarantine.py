@@ -22,6 +22,7 @@ from exdbsql.engine.distributed.pieces import cost_of, pieces
 from exdbsql.engine.distributed.prepared_exchange import Incoming, PreparedExchange
 from exdbsql.engine.distributed.rejections import Cause, Reason
 from exdbsql.engine.distributed.resolution import column_names
+from exdbsql.engine.distributed.sites.rights import row_of_key
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots.column_times import ColumnTimes
 from exdbsql.engine.mvcc.dots.quarantine import SMALL_ROWS, Quarantine
@@ -179,14 +180,14 @@ class Withholding:
         cause = reason.cause.row if reason.cause else ""
         if former and (self._pending.rejections.is_retry or (row_filter is not None and former.row_filter is None)):
             return former._replace(sqlstate=reason.sqlstate, reason=reason.text, cause=cause)
-        mine = self._dots.get(key)
+        mine, table = self._dots.get(key), store.definition
         own_row = mine and store.newest(key)
         return QuarantinedChange(
             former.time_us if former else self._database.clock_us(),
             theirs.node_id,
             "delete" if row is None else "exclude" if row is EXCLUDED else "write",
             key,
-            row or own_row,
+            row or own_row or (row_of_key(table, key) if table.key_positions else None),
             dot,
             mine if mine and theirs.replaces(dot, row or None, mine, own_row) else None,
             row_filter,

@@ -29,7 +29,7 @@ class QuarantinedChange(NamedTuple):
 
     Attributes:
         action: "exclude" means that the row has left the filter. A "dismissed" entry is hidden, and has no row.
-        row: the written row, or the row of this node that the change would remove.
+        row: the written row, or the row of this node that the change would remove, or else only the primary key.
         replaces: the dot of this node's version, if the sender had seen that.
         layout: equal while the table's rows keep their meaning.
         cause: names the rejected row on which the change depends, or is empty.

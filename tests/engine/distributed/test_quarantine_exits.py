@@ -281,3 +281,13 @@ def test_a_clock_that_is_behind_retracts_nothing(chain):
         net.scatter(1, 0)
     assert dict(net.hosts[1].engine.tables["job"].distributed.items()) == before
     assert net.run(0, "SELECT note FROM job WHERE id = 1") == [("done",)]
+
+
+def test_the_refused_delete_of_a_row_that_the_hub_lacks_names_its_key(chain):
+    net = chain()
+    net.run(1, "INSERT INTO job VALUES (3, 'site1', 'c', '', 0)")
+    net.run(1, "DELETE FROM job WHERE id = 3")
+    net.everywhere("REVOKE DELETE ON job FROM sites")
+    net.scatter(1, 0)
+    assert net.run(0, "SELECT action, key ->> 'id' FROM exdb_quarantine") == [("delete", "3")]
+    assert resolve(net, "discard") == (1, 0)
