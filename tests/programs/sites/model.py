@@ -145,4 +145,4 @@ class Model:
                 faults = history.check(row) if history.writes else [("nobody has written a row", "")]
                 for kind, subject in faults:
                     steps = "\n".join(write.step for write in history.writes)
-                    raise Failure(kind, f"{subject}\nrow {key} of {table}: {row}\nlisted: {history.listed}\n{steps}")
+                    raise Failure(kind, f"{subject}\nrow {key} of {table}: {row}\nits writes:\n{steps}")

@@ -320,7 +320,8 @@ class Runner:
                 self._compare(node)
         for node in self._layout.nodes:
             for entry in self._objects(node, "exdb_conflicts") + self._chain.saved_conflicts(node, self._database):
-                self._model.note_conflict(entry)
+                if entry["key"]:  # The discarded delete of a missing row has none.
+                    self._model.note_conflict(entry)
         self._model.check(self.rows(0))
 
     def _come_to_rest(self):
