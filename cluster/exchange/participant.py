@@ -24,6 +24,8 @@ from exdbsql.schema.threads.steps import BLOCKED, Steps
 
 TIMEOUT_CHECKS = 600
 """After this many ticks, a node asks for the verdict of a prepared operation, and ends a silent one of its own."""
+_SIGN_OF_LIFE = 64
+"""Of the pieces whose rows a filter has excluded, only one in so many is sent."""
 
 _SPENT_CHECKS = 5
 """The ticks between requests for the verdict, if the origin is a confined site that has used up its budget."""
@@ -280,9 +282,12 @@ class Participant:
     ) -> Steps[bool]:
         """Return False if the connection is lost."""
         with closing(pieces):
-            for piece in pieces:
+            for number, piece in enumerate(pieces, 1):
                 if piece is None:
                     yield BLOCKED
+                    continue
+                if piece.more and not piece.changes and number % _SIGN_OF_LIFE:
+                    yield tasks.TURN_ROWS
                     continue
                 frame, cost = frames.shipment_frame(name, piece, step)
                 if not self._answers.send(node, name, frame):

@@ -300,3 +300,12 @@ def test_the_only_writer_of_a_table_lists_each_key_once(start):
         net.heard[0].clear()
         net.gather(1, 0)
         assert listed_keys(net) == 50
+
+
+def test_pieces_of_hidden_rows_do_not_travel(start, monkeypatch):
+    net = start()
+    net.run(0, "INSERT INTO photo SELECT generate_series(1, 100), 20")
+    monkeypatch.setattr(pieces, "PIECE_ROWS", 2)
+    net.heard[1].clear()
+    net.hosts[1].do("gather", ["photo"], [0])
+    assert 1 <= sum(frame[1] == frames.SHIPMENT for frame in net.heard[1]) <= 2
