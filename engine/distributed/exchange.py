@@ -476,7 +476,7 @@ class Exchange:
                 for losers in one.conflicts.losers():
                     self.save_losers(one.store.name, losers)
                     yield len(losers)
-            if one.quarantined and one.conflicts.quarantine.listed():  # new or changed entries
+            if one.aside.has_news:
                 report_quarantined(one.store.name, node_of(self._database.origin), one.quarantined, one.aside.causes)
             if one.evicted_unheard:
                 report_missed(one.store.name, one.evicted_unheard - one.gained.received)

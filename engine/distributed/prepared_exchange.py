@@ -57,6 +57,7 @@ class QuarantineEffects:
         retracted: the dots that their own author has replaced (sites/wrong_clock.py).
         cleared_senders: the senders that have an entry less, and no other in its place.
         cleared: names some of the rows of those entries, as `causes` does.
+        has_news: whether an entry is new or has another reason. Another sender of the same change is no news.
     """
 
     withheld: dict[int, set[int]] = field(default_factory=dict)
@@ -66,6 +67,7 @@ class QuarantineEffects:
     retracted: DotSet = NO_DOTS
     cleared_senders: set[int] = field(default_factory=set)
     cleared: set[str] = field(default_factory=set)
+    has_news: bool = False
 
     def note_source(self, source: int, theirs: Knowledge) -> None:
         """Take note of the knowledge of a shipment."""

@@ -156,6 +156,7 @@ class Withholding:
                 continue
             entry = self._entry(change, theirs, row_filter, former)
             entries += [entry] * (entry != former)
+            incoming.aside.has_news |= not former or (former.reason, former.cause) != (entry.reason, entry.cause)
             incoming.quarantined += 1
             if entry.cause:
                 incoming.aside.causes[entry.cause] += 1
