@@ -5,21 +5,21 @@ CREATE TABLE product (sku text PRIMARY KEY, cents integer NOT NULL);
 
 -- All shops sell from one warehouse. Their concurrent changes of a counter add up.
 CREATE DISTRIBUTED TABLE stock (sku text PRIMARY KEY, on_hand integer NOT NULL)
-    WITH (counters = 'on_hand', on_error = 'quarantine', on_conflict = 'newest');
+    WITH (counters = 'on_hand', on_error = 'quarantine', on_conflict = 'newest_column');
 
 -- Two shops can register the same address. The hub then sets the second customer aside, with that customer's sales.
 CREATE DISTRIBUTED TABLE customer (
     id    uuid PRIMARY KEY DEFAULT uuidv7(),
     shop  text NOT NULL DEFAULT current_user,
     email text NOT NULL UNIQUE
-) WITH (on_error = 'quarantine', on_conflict = 'newest');
+) WITH (on_error = 'quarantine', on_conflict = 'newest_column');
 
 CREATE DISTRIBUTED TABLE sale (
     receipt  text PRIMARY KEY,
     customer uuid NOT NULL REFERENCES customer,
     sku      text NOT NULL,
     cents    integer NOT NULL
-) WITH (on_error = 'quarantine', on_conflict = 'newest');
+) WITH (on_error = 'quarantine', on_conflict = 'newest_column');
 CREATE INDEX ON sale (customer);
 
 -- A shop exchanges only its own customers, and the sales of the customers that it can see.

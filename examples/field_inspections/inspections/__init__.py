@@ -1,0 +1,1 @@
+"""Jobs, their steps and the visits of inspectors. Nothing here is specific to exdbsql."""

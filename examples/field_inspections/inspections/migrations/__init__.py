@@ -1,0 +1,1 @@
+"""The initial schema and ten changes."""

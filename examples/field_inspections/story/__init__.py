@@ -1,0 +1,1 @@
+"""The parts of examples/offline_django.py. The application uses none of them."""
