@@ -182,6 +182,13 @@ def with_replaced_tables(reads: ReadSet, transaction: Transaction) -> ReadSet:
     return {**reads, **dict.fromkeys(transaction.replaced_tables(), scan)}
 
 
+def _stays_parent(store: StoredTable, key: Key, row: Row | None) -> bool:
+    """Whether a write keeps all values that a reserved row may reference. It counts only under "newest_column"."""
+    if row is None or not store.definition.merges_columns or (old := store.newest(key)) is None:
+        return False
+    return all(one.value_of(old) == one.value_of(row) for one in store.unique_indexes)
+
+
 def check_references(
     links: ForeignKeyGraph,
     changes: Changes,
@@ -210,7 +217,11 @@ def check_references(
     for store, writes in changes:
         relied = store.reserved.relied
         for key in writes if store.reserved.spilled or len(writes) < len(relied) else relied:
-            if store.reserved.is_relied_on(key, holder) and key in writes:
+            if (
+                store.reserved.is_relied_on(key, holder)
+                and key in writes
+                and not _stays_parent(store, key, writes[key])
+            ):
                 raise constraints.pending_conflict(store, constraints.key_text(store, key))
     violation = reference_violation(links, changes, snapshot, waivers, runs_again=runs_again)
     if violation is not None:

@@ -128,6 +128,19 @@ def test_a_write_waits_for_an_incoming_row_of_merged_columns(merging, sql, rows)
     assert con.execute("SELECT a, b FROM job WHERE id = 1").fetchall() == rows
 
 
+def test_the_parent_of_an_incoming_row_can_change_but_not_go(merging):
+    con = merging.connect(SITE)
+    run(merging.connect(HUB), "INSERT INTO step VALUES (1, 2)")
+    source, target = (merging.databases[node].engine.exchange for node in (HUB, SITE))
+    list(target.prepare("incoming", [(HUB, list(source.read_changes(target.vectors(["step"]))))]))
+    run(con, "UPDATE job SET b = 7 WHERE id = 2")
+    for sql in ("DELETE FROM job WHERE id = 2", "UPDATE job SET id = 3 WHERE id = 2"):
+        with pytest.raises(exdbsql.ConflictError):
+            run(merging.connect(SITE), sql)
+    list(target.finish("incoming", True))
+    assert con.execute("SELECT b FROM job JOIN step ON step.job = job.id").fetchall() == [(7,)]
+
+
 @pytest.mark.parametrize("seed", range(3))
 def test_an_unchanged_row_orders_optimistic_transactions(cluster, seed):
     rng, script = (
