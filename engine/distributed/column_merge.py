@@ -180,10 +180,11 @@ class ColumnMerge:
         return Joined(row, times, [Loss(*one) for one in lost.values()] if lost else (), error)
 
     def _is_overruled(self, loser: _Side, lost_at: Stamp, winner: _Side, won: Stamp) -> bool:
-        """Whether the winner's node may have lacked a change. In two cases, its knowledge of that stamp proves nothing.
+        """Whether the winner's node may have lacked a change. In three cases, its knowledge of that stamp proves nothing.
 
         The rows may stem from different inserts. And a voter hears of a site's change without getting it, if the site has
-        already taken the row back from another voter. So does each site that fetches from the first voter.
+        already taken the row back from another voter. So does each site that fetches from the first voter. Finally,
+        a node hears of the earlier changes of a version that is in a quarantine.
         """
         if loser.is_known_to(winner, lost_at):
             return False
@@ -192,7 +193,12 @@ class ColumnMerge:
         is_other_row = is_other_row and loser.times.base != winner.times.base
         is_hearsay = holder == rival if holder in self._sites else loser.holder.node_id not in self._sites
         is_relayed = author in self._sites and author != rival and is_hearsay
-        return is_other_row or is_relayed or not loser.is_heard_by(winner, lost_at)
+        if is_other_row or is_relayed or not loser.is_heard_by(winner, lost_at):
+            return True
+        known = winner.holder.knowledge
+        if self._keep or author == rival or known.filtered:  # A filter leaves gaps too.
+            return False
+        return any(node_of(origin) == author and edges[-1] > lost_at[0] for origin, edges in known.gaps.edges.items())
 
     def _completed(self, row: Row, *sides: Row) -> tuple[Row, Error | None]:
         """Compute the generated columns of a row that mixes two others."""

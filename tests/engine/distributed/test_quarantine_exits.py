@@ -291,3 +291,17 @@ def test_the_refused_delete_of_a_row_that_the_hub_lacks_names_its_key(chain):
     net.scatter(1, 0)
     assert net.run(0, "SELECT action, key ->> 'id' FROM exdb_quarantine") == [("delete", "3")]
     assert resolve(net, "discard") == (1, 0)
+
+
+@pytest.mark.parametrize("fetches", [False, True])
+def test_a_value_is_listed_that_loses_behind_a_quarantined_edit(chain, fetches):
+    """The hub counts the first edit as received, although it has set the row aside."""
+    net = chain("on_conflict = newest_column")
+    net.run(1, "UPDATE job SET note = 'site' WHERE id = 1")
+    net.run(1, "UPDATE job SET tag = 'b' WHERE id = 1")
+    net.scatter(1, 0)
+    net.run(0, "UPDATE job SET note = 'hub' WHERE id = 1", "UPDATE job SET tag = 'c' WHERE id = 2")
+    (net.gather if fetches else net.scatter)(1, 0)
+    node = 1 if fetches else 0
+    assert net.run(node, "SELECT tag, note FROM job WHERE id = 1") == [("b", "hub")]
+    assert net.run(node, "SELECT losing_row ->> 'note' FROM exdb_conflicts") == [("site",)]
