@@ -39,9 +39,8 @@ def faulty(tmp_path_factory):
     ("fault", "first", "kind"),
     [
         ("losers are not listed", 1, "a value is lost without a trace"),
-        ("the earlier value wins", 1, "a confined site has another row"),
         ("an equal value counts as changed", 14, "an older value has won"),
-        ("a merge keeps only its own totals", 13, "an amount is lost without a trace"),
+        ("totals are not added up", 13, "an amount is lost without a trace"),
         ("grants on columns are ignored", 1, "the hub has a value that its site may not write"),
         ("hidden rows stay", 5, "a confined site has a surplus row"),
     ],

@@ -6,10 +6,10 @@ python faults.py FILE serve ...
 import sys
 from pathlib import Path
 
-from exdbsql.engine.distributed import column_merge, counter_merge
 from exdbsql.engine.distributed.row_merge import RowMerge
 from exdbsql.engine.distributed.sites.submissions import Submission
 from exdbsql.engine.mvcc.dots import row_states
+from exdbsql.engine.mvcc.dots.pn_counters import Counters
 
 
 def _nothing(*_, **__):
@@ -18,9 +18,8 @@ def _nothing(*_, **__):
 
 FAULTS = {
     "losers are not listed": (RowMerge, "_log_conflict", _nothing),
-    "the earlier value wins": (column_merge, "_is_later", lambda side, stamp, other, rival: stamp < rival),
     "an equal value counts as changed": (row_states, "differ", lambda left, right: True),
-    "a merge keeps only its own totals": (counter_merge, "_joined", lambda ours, theirs: ours),
+    "totals are not added up": (Counters, "with_values", lambda counters, row, totals: row),
     "grants on columns are ignored": (Submission, "_ungranted", _nothing),
     "hidden rows stay": (RowMerge, "_remove", _nothing),
 }

@@ -35,6 +35,10 @@ class Write:
     def born(self):
         return (self.after or self.before)["born"]
 
+    def concerns(self, column):
+        """A write of the whole row also claims the columns that its node does not know yet."""
+        return column in self.claims or not (self.before and self.after and self.is_by_column)
+
     @property
     def changed(self):
         return changed_columns(self.before, self.after)
@@ -98,7 +102,7 @@ class History:
         if (row is None) not in {write.after is None for write in self._possible_winners(writes)}:
             yield "a row is missing" if row is None else "a deleted row is back", writes[-1].step
         for column in sorted(row.keys() - {COUNTER}) if row else ():
-            winners = self._possible_winners([write for write in writes if column in write.claims or not write.after])
+            winners = self._possible_winners([write for write in writes if write.concerns(column)])
             if winners and all(
                 write.after and write.after.get(column, row[column]) != row[column] for write in winners
             ):

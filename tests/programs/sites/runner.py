@@ -308,11 +308,11 @@ class Runner:
             return
         for attempt in range(ROUNDS):
             self._come_to_rest()
-            if not (nodes := [node for node in self._layout.nodes if self.quarantine(node)]):
+            if not (held := {node: entries for node in self._layout.nodes if (entries := self.quarantine(node))}):
                 break
-            self._exchange(nodes[0], f"QUARANTINE {'DISCARD' if attempt else action} ALL")
+            self._exchange(min(held), f"QUARANTINE {'DISCARD' if attempt else action} ALL")
         else:
-            raise Failure("a quarantine does not end", f"node {nodes[0]}: {self.quarantine(nodes[0])}")
+            raise Failure("a quarantine does not end", f"by node: {held}")
         for node in self._layout.nodes[1:]:
             self._compare(node)
             if self._evicted.pop(node, None):
@@ -384,9 +384,9 @@ class Accounting:
         return self._run(lambda runner: Generator(seed, self._layout, runner).steps(length), self.counts)
 
     def replay(self, steps):
-        return self._run(
-            lambda _: [*steps, *["\\settle DISCARD"] * (not steps[-1:] or "settle" not in steps[-1])], Counter()
-        )
+        if not (steps and steps[-1].startswith("\\settle")):
+            steps = [*steps, "\\settle DISCARD"]
+        return self._run(lambda _: steps, Counter())
 
     def _run(self, steps_of, counts):
         if self._chain is None:
