@@ -21,8 +21,7 @@ from exdbsql.engine.distributed.dependents import causes_of
 from exdbsql.engine.distributed.pieces import cost_of, pieces
 from exdbsql.engine.distributed.prepared_exchange import Incoming, PreparedExchange
 from exdbsql.engine.distributed.rejections import Cause, Reason
-from exdbsql.engine.distributed.resolution import column_names
-from exdbsql.engine.distributed.sites.rights import row_of_key
+from exdbsql.engine.distributed.resolution import column_names, row_of_key
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots.column_times import ColumnTimes
 from exdbsql.engine.mvcc.dots.quarantine import SMALL_ROWS, Quarantine

@@ -18,7 +18,7 @@ from collections.abc import Sequence
 from functools import cached_property
 from typing import Any, NamedTuple
 
-from exdbsql.engine.mvcc.base.versions import Row
+from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots.conflict_log import ResolvedConflict
 from exdbsql.engine.mvcc.dots.version_vectors import is_resolution, node_of
 from exdbsql.schema.distribution.dot_set import Dot
@@ -114,6 +114,13 @@ def column_names(table: Table) -> ColumnNames:
     """Return the names with which a row can be shown after DDL."""
     json_columns = tuple(column.name for column in table.columns if JSON in (column.type, column.type.element))
     return ColumnNames(tuple(table.column_names), table.primary_key.columns if table.primary_key else (), json_columns)
+
+
+def row_of_key(table: Table, key: Key) -> Row:
+    """Return a row with this primary key, and NULL in its other columns."""
+    positions = table.key_positions
+    parts = dict(zip(positions, key if len(positions) > 1 else (key,) * len(positions), strict=True))
+    return tuple(map(parts.get, range(len(table.columns))))
 
 
 def are_separate_writes(target: Version, source: Version) -> bool:

@@ -43,8 +43,8 @@ from exdbsql.engine.distributed.missed_changes import doubtful_dots, evicted_unh
 from exdbsql.engine.distributed.pieces import cost_of, piece_rows, pieces
 from exdbsql.engine.distributed.prepared_exchange import SETTLED_HERE, Incoming, PreparedExchange
 from exdbsql.engine.distributed.quarantine import Withholding
-from exdbsql.engine.distributed.resolution import Resolution, Resolver, Version, are_separate_writes
-from exdbsql.engine.distributed.sites.rights import SiteRights, row_of_key
+from exdbsql.engine.distributed.resolution import Resolution, Resolver, Version, are_separate_writes, row_of_key
+from exdbsql.engine.distributed.sites.rights import SiteRights
 from exdbsql.engine.distributed.sites.submissions import Preview, Submission
 from exdbsql.engine.distributed.spilled_changes import Piece
 from exdbsql.engine.mvcc.base.versions import Key, Row

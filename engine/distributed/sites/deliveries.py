@@ -23,8 +23,9 @@ from typing import TYPE_CHECKING, Final, cast
 from exdbsql.engine.disk.spilled_map import SpilledMap
 from exdbsql.engine.distributed import shipments
 from exdbsql.engine.distributed.pieces import read_slices
+from exdbsql.engine.distributed.resolution import row_of_key
 from exdbsql.engine.distributed.sites import shown_keys
-from exdbsql.engine.distributed.sites.rights import Right, row_of_key
+from exdbsql.engine.distributed.sites.rights import Right
 from exdbsql.engine.distributed.sites.shown_keys import KeySet, Shown, ShownKeys, keyed_hash
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots.version_vectors import Dots, covers, covers_all, node_of

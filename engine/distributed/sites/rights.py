@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from exdbsql.engine.distributed.resolution import Version
 from exdbsql.engine.distributed.sites.wrong_clock import RefusedTimes
 from exdbsql.engine.mvcc.base.expression_errors import with_known_errors
-from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.dots.version_vectors import is_resolution, node_of
 from exdbsql.engine.mvcc.tables.catalog import definitions_in_force
 from exdbsql.engine.mvcc.tables.definition_compiler import RoleFilter, compiler
@@ -165,10 +165,3 @@ class SiteRights:
             return True
         with self.view(site) as view:
             return bool(right.columns) or not right.allows(view, [other.row])[0]
-
-
-def row_of_key(table: Table, key: Key) -> Row:
-    """Return a row with this primary key, and NULL in its other columns."""
-    positions = table.key_positions
-    parts = dict(zip(positions, key if len(positions) > 1 else (key,) * len(positions), strict=True))
-    return tuple(map(parts.get, range(len(table.columns))))

@@ -27,8 +27,8 @@ from exdbsql.engine.distributed.counter_merge import with_own_totals
 from exdbsql.engine.distributed.merge_target import MergeTarget
 from exdbsql.engine.distributed.pieces import piece_rows
 from exdbsql.engine.distributed.prepared_exchange import Incoming, PreparedExchange
-from exdbsql.engine.distributed.resolution import Version
-from exdbsql.engine.distributed.sites.rights import Right, SiteRights, is_row_error, row_of_key
+from exdbsql.engine.distributed.resolution import Version, row_of_key
+from exdbsql.engine.distributed.sites.rights import Right, SiteRights, is_row_error
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots.column_times import ColumnTimes, check_times
 from exdbsql.engine.mvcc.dots.pn_counters import PnCounter
