@@ -186,9 +186,9 @@ def _counting_as(pn_counter: PnCounter, kept: PnCounter) -> PnCounter:
 
 
 def _cleared(sent: Total, known: Total) -> Total:
-    """Take a site's word for the earlier total that it has deleted. Its own totals could add any amount as well."""
-    is_earlier = sent.cleared_at < known.version and sent.overrides <= known.overrides + 1
-    return sent if is_earlier and max(map(len, sent.cleared)) <= _MAX_CLEARED_DIGITS else known.deleted()
+    """Take a site's word for a total that it has deleted or restored. Its own totals could add any amount as well."""
+    is_known = sent.cleared_at <= known.version and sent.overrides <= known.overrides + 1
+    return sent if is_known and max(map(len, sent.cleared)) <= _MAX_CLEARED_DIGITS else known.deleted()
 
 
 def with_own_totals(

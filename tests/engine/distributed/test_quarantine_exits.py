@@ -305,3 +305,14 @@ def test_a_value_is_listed_that_loses_behind_a_quarantined_edit(chain, fetches):
     node = 1 if fetches else 0
     assert net.run(node, "SELECT tag, note FROM job WHERE id = 1") == [("b", "hub")]
     assert net.run(node, "SELECT losing_row ->> 'note' FROM exdb_conflicts") == [("site",)]
+
+
+@pytest.mark.parametrize("rule", ["newest", "newest_column"])
+def test_a_row_keeps_its_counter_if_it_beats_a_delete_on_the_site(chain, rule):
+    net = chain(f"on_conflict = {rule}, counters = hours")
+    net.run(1, "DELETE FROM job")
+    net.run(0, "UPDATE job SET note = 'later', hours = hours + 1 WHERE id = 1")
+    net.gather(1, 0)
+    net.scatter(1, 0)
+    net.gather(1, 0)
+    assert [net.run(node, "SELECT hours FROM job WHERE id = 1") for node in (0, 1)] == [[(11,)], [(11,)]]
