@@ -333,6 +333,8 @@ class Runner:
                 if peers := [voter for voter in layout.voters if voter != node]:
                     self._exchange(node, f"GATHER ALL FROM {listed(peers)}")
             state = [(self.rows(node), self.quarantine(node)) for node in layout.nodes]
+            if any(state[voter][1] for voter in layout.voters):  # The voters differ, and sites follow them by turns.
+                del state[layout.confined[0] :]
             if state == earlier:
                 return
             earlier = state
