@@ -130,7 +130,8 @@ class ExchangeCalls:
             try:
                 return self._run("quarantine()", _checked(check, start), (), None, wait)
             except ConflictError as error:
-                if error.key is None or error.winner is not None or monotonic() > end:
+                is_held = error.retryable and error.key is not None
+                if not is_held or monotonic() > end:
                     raise
             wait_checking(Event().wait, uniform(0.05, 0.5), wait.check)
 

@@ -62,10 +62,15 @@ def note_unlisted(incoming: Incoming, own: Knowledge, source: int, dots: DotSet)
         incoming.gained |= Knowledge(due={key: united.widened(_UNLISTED_RANGES)})
 
 
-def note_first_delivery(incoming: Incoming, own: Knowledge, source: int) -> None:
-    """Mark all that a site has from other voters. It may have been empty at its request, and has then listed nothing."""
-    if own.bookmarks and source not in own.bookmarks:
-        incoming.gained |= Knowledge(due={unlisted_for(source): DotSet.up_to(own.bound)})
+def note_first_delivery(incoming: Incoming, own: Knowledge, shipped: Knowledge) -> None:
+    """Mark all dots for a voter's first delivery, unless that voter is the site's only source.
+
+    A voter that gets a request from an empty site assumes that the site then has only the rows of this delivery.
+    """
+    if len(own.bookmarks.keys() | incoming.senders) > 1:
+        heard = DotSet.up_to(own.bound) | DotSet.up_to(incoming.gained.bound) | DotSet.up_to(shipped.bound)
+        for voter in incoming.senders - own.bookmarks.keys():
+            incoming.gained |= Knowledge(due={unlisted_for(voter): heard})
 
 
 def note_returned(incoming: Incoming, own: Knowledge, delivered: Iterable[Dot]) -> None:

@@ -46,7 +46,7 @@ class Conflicts:
         node_id: the node that receives.
         first_locked_row: finds a row that a session of that node has locked.
         count: how many there are.
-        reserved: the retryable error for a row that another commit has reserved or locked. It counts if no row conflicts.
+        reserved: the retryable error for a row that another commit has reserved. It counts if no row conflicts.
     """
 
     node_id: int
@@ -138,8 +138,29 @@ class MergeTarget:
             return own
         return chain(own, chain.from_iterable(incoming.dot_batches()) if incoming.spilled else list(incoming.dots))
 
+    def add(self, piece: Piece) -> None:
+        """Take some rows and dots. The caller reserves their keys in the same step."""
+        self._yield_to_locks(piece.keys)
+        self._incoming.add(piece)
+
+    def _yield_to_locks(self, keys: Sequence[Key]) -> None:
+        """Under "newest_column", fail before reserving a locked row. An ordinary application does not retry its commit.
+
+        A session that locks one of the rows later reads the reservations under the commit lock, and waits for them.
+        """
+        store, conflicts = self._store, self._conflicts
+        if store.definition.merges_columns and (key := conflicts.first_locked_row(rows_of(store), keys)) is not None:
+            named = key_text(store, key)
+            raise ConflictError(
+                f"{named} of table {store.name} is locked by a transaction on node {conflicts.node_id}",
+                hint="Run the exchange again.",
+                table=store.name,
+                key=named,
+            )
+
     def add_run(self, changes: ChangeColumns) -> None:
-        """Take a whole piece of one origin. Its dots may wait for `add_dots`."""
+        """Like `add`, for a whole piece of one origin. Its dots may wait for `add_dots`."""
+        self._yield_to_locks(changes.keys)
         incoming = self._incoming
         if incoming.spilled is None:
             incoming.rows.update(zip(changes.keys, changes.rows, strict=True))
@@ -165,17 +186,13 @@ class MergeTarget:
                 stored.append(key)
             else:
                 incoming.discard(key)
-        incoming.add(Piece(stored, [None] * len(stored), [None] * len(stored)))
+        self.add(Piece(stored, [None] * len(stored), [None] * len(stored)))
         self.reserve(stored)
         self._pending.note_size(incoming, len(stored), len(stored))
         return len(stored)
 
     def reserve(self, keys: Sequence[Key]) -> None:
-        """Reserve keys for this exchange, or note the conflict with their holder.
-
-        Under "newest_column" the exchange also yields to row locks, because an ordinary application does not retry. A
-        session that locks a row later waits for the reservation, so the locks are read after it.
-        """
+        """Reserve keys for this exchange, or note the conflict with their holder."""
         store, pending = self._store, self._pending
         if store.reserved.has_other_holder(pending):
             for key in keys:
@@ -183,14 +200,3 @@ class MergeTarget:
                     self._conflicts.reserved = constraints.pending_conflict(store, constraints.key_text(store, key))
                     return
         pending.reservations_in(store).take(pending, keys, ())
-        if (
-            store.definition.merges_columns
-            and (key := self._conflicts.first_locked_row(rows_of(store), keys)) is not None
-        ):
-            named = key_text(store, key)
-            self._conflicts.reserved = ConflictError(
-                f"{named} of table {store.name} is locked by a transaction on node {self._conflicts.node_id}",
-                hint="Run the exchange again.",
-                table=store.name,
-                key=named,
-            )

@@ -213,11 +213,11 @@ class RowMerge:
         self._filter = piece.row_filter
         self._check_overlap()
         theirs = self._theirs.knowledge
-        if self._is_reload and not covers_all(theirs.bound, self._dots.knowledge.evicted):
+        if self._is_reload and _lacks_evicted(theirs, self._dots.knowledge):
             raise shipments.lags_behind_eviction(self._store.name, self._source)
-        if is_site_filter(self._filter) and self._has_level_5:
-            due_changes.note_first_delivery(self._incoming, self._dots.knowledge, self._source)
         self._incoming.senders.add(self._source)
+        if is_site_filter(self._filter) and self._has_level_5:
+            due_changes.note_first_delivery(self._incoming, self._dots.knowledge, theirs)
         self._incoming.aside.note_source(self._source, theirs)
         if self._filter is None and theirs.is_partial:
             doubtful = doubtful_dots(theirs, node_of(self._database.origin), self._target.knowledge())
@@ -372,7 +372,7 @@ class RowMerge:
                 dots[at] = self._overruling(mine and Version(rows[at], mine), Version(change[1] or None, change[2:]))
                 if self._counting is not None:
                     self._log_amounts(change[0], mine, change[2:], PnCounter.of(dots[at]))
-        incoming.add(Piece(keys, rows, dots))
+        self._target.add(Piece(keys, rows, dots))
         self._target.reserve(keys)
         self._pending.note_size(incoming, len(rows), cost := cost_of(rows))
         return cost
@@ -523,7 +523,7 @@ class RowMerge:
             self._note_evicted(DotSet.of(absent) - ours.knowledge.received)
         if not taken:
             return ()
-        self._incoming.add(piece := Piece(*zip(*taken, strict=True)))
+        self._target.add(piece := Piece(*zip(*taken, strict=True)))
         return piece.keys
 
     def _merge_counters(self, counting: CounterMerge, changes: ChangeColumns, ours: Causality) -> Sequence[Key]:
@@ -690,9 +690,8 @@ class RowMerge:
     def _remove_absent(self, present: ScratchMap) -> Steps[None]:
         """Delete the rows that the source has seen and that its complete shipment lacks."""
         held = self._theirs.knowledge.held
-        if self._is_reload:  # The source may lack a version because it has quarantined its successor.
-            authors = set(map(node_of, self._theirs.knowledge.gaps.edges))
-            held -= DotSet.up_to({origin: at for origin, at in held.bound.items() if node_of(origin) in authors})
+        if self._is_reload and self._theirs.knowledge.gaps:
+            return  # The source may lack a version because it has quarantined its successor.
         for keys in pieces(self._target.all_keys()):
             absent = [key for key in keys if key not in present]
             gone = {
@@ -715,6 +714,11 @@ class RowMerge:
         """These changes count as received, but a filter has removed their rows. This node cannot pass them on."""
         if dots:
             self._incoming.gained |= Knowledge(evicted=dots.bound)
+
+
+def _lacks_evicted(theirs: Knowledge, ours: Knowledge) -> bool:
+    """Whether a source may lack a change that this node has evicted. It may only have quarantined it."""
+    return not covers_all(theirs.bound, ours.evicted) or bool(theirs.gaps & (ours.received - ours.held))
 
 
 def _check_dots(least: int) -> None:

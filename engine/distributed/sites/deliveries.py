@@ -198,6 +198,7 @@ class Delivery:
                 {one: (version, known.get(one)) for one, version in self._inputs.items()},
                 os.urandom(8) if base is None or self._has_news else base.content,
                 keys,
+                # An empty site has nothing to list, unless `due_changes.note_first_delivery` marks it.
                 (DotSet.up_to((self.target or self.own).bound) & self.own.received).limited(_EXAMINED_RANGES),
             )
             if self._has_room:

@@ -103,7 +103,8 @@ class StatementLocks(LockOwner):
         cluster = self.manager.cluster
         for space, keys, wanted in needs:
             store, mode = self._engine.tables_by_id.get(space[1]), modes.REPLACED if wanted == NEW_KEY else wanted
-            if store is not None and store.distributed is not None and space == rows_of(store) and ALL not in keys:
+            is_merged = store is not None and store.distributed is not None and store.definition.merges_columns
+            if is_merged and store is not None and space == rows_of(store) and ALL not in keys and self.waits:
                 merged.append((store, keys))
             if store is not None and (missing := self._missing(store, space, keys, mode) if self._held else (*keys,)):
                 self._key_count += len(missing)
@@ -123,7 +124,9 @@ class StatementLocks(LockOwner):
         if local and not self._acquire(self._local, local):
             return False
         for store, keys in merged:  # Later exchanges yield to these locks (distributed/merge_target.py).
-            if self.waits and store.definition.merges_columns and (reserved := self._reserved(store, keys)):
+            with self._engine.commit_lock:  # An exchange that has missed them ends its step first.
+                may_be_reserved = bool(store.reserved)
+            if may_be_reserved and (reserved := self._reserved(store, keys)):
                 if not waits:
                     return False
                 self.await_reservations(store, reserved)
@@ -268,6 +271,7 @@ class StatementLocks(LockOwner):
             return not keys
         position, escalates = self.position, self.waits and self._engine.features.has_level_4()
         if not self.lock([(space, keys, mode)], waits=False, escalates=escalates, is_claim=True):
+            self.unlock_from(position)
             return False
         if not self.waits and self._changed(transaction, store, keys, mode):  # The last holder has just committed.
             self.unlock_from(position)

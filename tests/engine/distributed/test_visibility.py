@@ -309,3 +309,39 @@ def test_pieces_of_hidden_rows_do_not_travel(start, monkeypatch):
     net.heard[1].clear()
     net.hosts[1].do("gather", ["photo"], [0])
     assert 1 <= sum(frame[1] == frames.SHIPMENT for frame in net.heard[1]) <= 2
+
+
+@pytest.mark.parametrize("voters", [(0, 3), (3, 0)])
+def test_a_row_leaves_after_a_first_gather_from_two_voters(start, voters):
+    net = start()
+    net.run(3, "UPDATE job SET owner = 'site1' WHERE id = 2")
+    net.gather(2, *voters)
+    net.gather(2, 3)
+    assert (ids(net, "job", 2), ids(net, "step", 2)) == ([4], [40, 41])
+
+
+@pytest.fixture
+def trusted(start):
+    """Node 3 has a row that clashes with the note 'taken'."""
+    unique = "CREATE DISTRIBUTED TABLE t (id int PRIMARY KEY, note text UNIQUE) WITH (on_error = quarantine)"
+    net = start(unique, voters=(0, 1, 3), sites=())
+    net.run(3, "INSERT INTO t VALUES (9, 'taken')")
+    net.run(0, "INSERT INTO t VALUES (1, 'old')")
+    net.gather(1, 0)
+    return net
+
+
+def test_a_reload_keeps_a_row_whose_quarantined_successor_has_another_author(trusted):
+    trusted.run(1, "UPDATE t SET note = 'taken'")
+    trusted.scatter(1, 3)
+    trusted.gather(0, 3, keep=RELOAD)
+    assert ids(trusted, "t", 0) == [1, 9]
+
+
+def test_a_reload_waits_for_an_evicted_change_that_its_source_has_quarantined(trusted):
+    trusted.scatter(1, 3)
+    trusted.run(1, "UPDATE t SET note = 'taken'")
+    trusted.scatter(1, 0, 3)
+    trusted.evict(1, 0)
+    with pytest.raises(ConflictError, match="lacks changes of table t"):
+        trusted.gather(1, 3, keep=RELOAD)

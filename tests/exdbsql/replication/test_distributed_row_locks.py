@@ -106,6 +106,16 @@ def test_an_exchange_of_merged_columns_yields_to_a_lock(merging, sql):
     assert con.execute("SELECT a, b FROM job WHERE id = 1").fetchall() == [(5, 2)]
 
 
+def test_a_holder_commits_at_any_step_of_an_exchange(merging):
+    source, target = (merging.databases[node].engine.exchange for node in (HUB, SITE))
+    con, reserved = begin(merging, "wait"), merging.databases[SITE].engine.tables["job"].reserved
+    con.execute("UPDATE job SET b = 1")
+    with pytest.raises(exdbsql.ConflictError, match="is locked"):
+        for _ in target.prepare("incoming", [(HUB, list(source.read_changes(target.vectors(["job"]))))]):
+            assert not reserved
+    con.execute("COMMIT")
+
+
 @pytest.mark.parametrize(
     ("sql", "rows"),
     [
