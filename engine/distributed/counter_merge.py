@@ -36,6 +36,8 @@ from exdbsql.schema.sqlstate import PROGRAM_LIMIT_EXCEEDED
 MAX_OWN_BYTES: Final = 1 << 18
 """The limit for the totals of a confined sender in one row."""
 _MAX_CLEARED_DIGITS: Final = 100
+_MAX_NEW_OVERRIDES: Final = 1 << 16
+"""A site may resolve many conflicts of a row between two shipments. The limit only keeps the number from overflowing."""
 
 
 class _Side(NamedTuple):
@@ -187,7 +189,7 @@ def _counting_as(pn_counter: PnCounter, kept: PnCounter) -> PnCounter:
 
 def _cleared(sent: Total, known: Total) -> Total:
     """Take a site's word for a total that it has deleted or restored. Its own totals could add any amount as well."""
-    is_known = sent.cleared_at <= known.version and sent.overrides <= known.overrides + 1
+    is_known = sent.cleared_at <= known.version and sent.overrides <= known.overrides + _MAX_NEW_OVERRIDES
     return sent if is_known and max(map(len, sent.cleared)) <= _MAX_CLEARED_DIGITS else known.deleted()
 
 
@@ -214,7 +216,8 @@ def with_own_totals(
     for run, total in sent.totals.items():
         known = stored.totals.get(run)
         if is_own(run[0]) and max(total.version, total.cleared_at) <= latest:
-            totals[run] = total._replace(overrides=min(total.overrides, (known.overrides if known else 0) + 1))
+            most = (known.overrides if known else 0) + _MAX_NEW_OVERRIDES
+            totals[run] = total._replace(overrides=min(total.overrides, most))
         elif known is not None:
             cleared = total if total[2:] <= known[2:] else _cleared(total, known) if may_delete else known
             totals[run] = Total._make(min(total[:2], known[:2]) + cleared[2:])

@@ -308,11 +308,13 @@ def test_a_value_is_listed_that_loses_behind_a_quarantined_edit(chain, fetches):
 
 
 @pytest.mark.parametrize("rule", ["newest", "newest_column"])
-def test_a_row_keeps_its_counter_if_it_beats_a_delete_on_the_site(chain, rule):
+@pytest.mark.parametrize("deletes", [1, 3])
+def test_a_row_keeps_its_counter_if_it_beats_a_delete_on_the_site(chain, rule, deletes):
     net = chain(f"on_conflict = {rule}, counters = hours")
-    net.run(1, "DELETE FROM job")
-    net.run(0, "UPDATE job SET note = 'later', hours = hours + 1 WHERE id = 1")
-    net.gather(1, 0)
+    for number in range(deletes):
+        net.run(1, "DELETE FROM job")
+        net.run(0, f"UPDATE job SET note = '{number}', hours = hours + 1 WHERE id = 1")
+        net.gather(1, 0)
     net.scatter(1, 0)
     net.gather(1, 0)
-    assert [net.run(node, "SELECT hours FROM job WHERE id = 1") for node in (0, 1)] == [[(11,)], [(11,)]]
+    assert [net.run(node, "SELECT hours FROM job WHERE id = 1") for node in (0, 1)] == [[(10 + deletes,)]] * 2
