@@ -103,10 +103,12 @@ class StatementLocks(LockOwner):
         cluster = self.manager.cluster
         for space, keys, wanted in needs:
             store, mode = self._engine.tables_by_id.get(space[1]), modes.REPLACED if wanted == NEW_KEY else wanted
-            is_merged = store is not None and store.distributed is not None and store.definition.merges_columns
-            if is_merged and store is not None and space == rows_of(store) and ALL not in keys and self.waits:
+            if store is None:
+                continue
+            is_merged = store.distributed is not None and store.definition.merges_columns
+            if is_merged and space == rows_of(store) and ALL not in keys and self.waits:
                 merged.append((store, keys))
-            if store is not None and (missing := self._missing(store, space, keys, mode) if self._held else (*keys,)):
+            if missing := self._missing(store, space, keys, mode) if self._held else (*keys,):
                 self._key_count += len(missing)
                 if (
                     self._key_count > self._most_keys
@@ -124,7 +126,7 @@ class StatementLocks(LockOwner):
         if local and not self._acquire(self._local, local):
             return False
         for store, keys in merged:  # Later exchanges yield to these locks (distributed/merge_target.py).
-            with self._engine.commit_lock:  # An exchange that has missed them ends its step first.
+            with self._engine.commit_lock:  # The current step of an exchange may have begun before they were granted.
                 may_be_reserved = bool(store.reserved)
             if may_be_reserved and (reserved := self._reserved(store, keys)):
                 if not waits:
@@ -269,6 +271,7 @@ class StatementLocks(LockOwner):
         keys = [key for key in keys if key not in self._held_keys(space, mode)]
         if not keys or self._unavailable(transaction, store, keys, mode):
             return not keys
+        self.settle()  # The queued locks of the statement must stay if the claim fails.
         position, escalates = self.position, self.waits and self._engine.features.has_level_4()
         if not self.lock([(space, keys, mode)], waits=False, escalates=escalates, is_claim=True):
             self.unlock_from(position)

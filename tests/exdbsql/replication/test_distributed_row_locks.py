@@ -194,3 +194,18 @@ def test_forgotten_claims_cause_a_conflict_instead_of_skipped_rows(cluster, monk
     with pytest.raises(exdbsql.ConflictError):
         con.execute(NEXT)
     assert begin(cluster, "optimistic").execute(NEXT).fetchall() == [("1",)]
+
+
+def test_a_skipped_row_leaves_the_other_locks_of_its_statement(cluster):
+    holder, claimer, other = (cluster.connect(HUB) for _ in range(3))
+    run(holder, "CREATE TABLE job (id int PRIMARY KEY); INSERT INTO job VALUES (1), (2)")
+    run(holder, "CREATE TABLE done (id int PRIMARY KEY)")
+    for con in holder, claimer, other:
+        run(con, "SET row_locks = wait; SET lock_timeout = 100; BEGIN ISOLATION LEVEL READ COMMITTED")
+    holder.execute("SELECT FROM job WHERE id = 1 FOR UPDATE")
+    insert = "INSERT INTO done VALUES (1)"
+    claim = f"WITH i AS ({insert} RETURNING id) SELECT job.id FROM job, i FOR UPDATE OF job SKIP LOCKED"
+    assert claimer.execute(claim).fetchall() == [(2,)]
+    with pytest.raises(exdbsql.OperationalError, match="lock timeout"):
+        other.execute(insert)
+    claimer.execute("COMMIT")
