@@ -6,7 +6,8 @@ These rules replace rules 2 to 4 of row_merge.py. They compare stamps, so they a
 2. Otherwise a delete competes with the newest stamp of the other version.
 3. Two rows give each column the value with the later stamp. Generated columns are computed again.
 4. A value is *overruled* if the winner's node has not received its change. ON CONFLICT KEEP chooses among such values.
-   The kept one gets a stamp just after that of its rival, so it beats no later change.
+   The kept one gets a stamp just after that of its rival, so it beats no later change. If a quarantine leaves it open
+   whether the node has received the change, the value is listed as a loser, but ON CONFLICT KEEP does not choose it.
 5. The result keeps a version's dot only if it equals that version, and that version supersedes or equals the other.
    Otherwise a node that has evicted the winner would keep the loser.
 6. Only a confined site's own stamps count on the hub. Its other columns lose, or count as the oldest where the hub lacks
@@ -142,7 +143,8 @@ class ColumnMerge:
         if is_conflict and self._keep == keeps_loser:
             winner, loser, is_blind = loser, winner, False
             times = self._beating(winner.row, winner.times, loser.row, loser.times)
-        if not is_conflict:
+        is_doubtful = any(self._may_be_quarantined(loser, one, winner, winner.times.base) for one in loser.times.stamps)
+        if not (is_conflict or (is_doubtful and (winner.row or loser.row))):
             return Joined(winner.row, times)
         loss = Loss(loser.by(loser.times.newest), winner.by(winner.times.newest), (), is_blind)
         return Joined(winner.row, times, [loss])
@@ -166,8 +168,11 @@ class ColumnMerge:
             winner, won, loser, lost_at = ours, own_stamp, theirs, sent_stamp
             if _is_later(theirs, sent_stamp, ours, own_stamp):
                 winner, won, loser, lost_at = theirs, sent_stamp, ours, own_stamp
-            if (is_strict or differ(mine[at], new[at])) and self._is_overruled(loser, lost_at, winner, won):
-                if self._keep == (KEEP_SOURCE if loser is theirs else KEEP_TARGET):
+            if (is_strict or differ(mine[at], new[at])) and (
+                (is_certain := self._is_overruled(loser, lost_at, winner, won))
+                or self._may_be_quarantined(loser, lost_at, winner, won)
+            ):
+                if is_certain and self._keep == (KEEP_SOURCE if loser is theirs else KEEP_TARGET):
                     changed[column_id] = self._after(won)
                     winner, won, loser, lost_at = loser, lost_at, winner, won
                 entry = loser is ours, node_of(lost_at[1]), node_of(won[1])
@@ -180,11 +185,10 @@ class ColumnMerge:
         return Joined(row, times, [Loss(*one) for one in lost.values()] if lost else (), error)
 
     def _is_overruled(self, loser: _Side, lost_at: Stamp, winner: _Side, won: Stamp) -> bool:
-        """Whether the winner's node may have lacked a change. In three cases, its knowledge of that stamp proves nothing.
+        """Whether the winner's node may have lacked a change. In two cases, its knowledge of that stamp proves nothing.
 
         The rows may stem from different inserts. And a voter hears of a site's change without getting it, if the site has
-        already taken the row back from another voter. So does each site that fetches from the first voter. Finally,
-        a node hears of the earlier changes of a version that is in a quarantine.
+        already taken the row back from another voter. So does each site that fetches from the first voter.
         """
         if loser.is_known_to(winner, lost_at):
             return False
@@ -193,12 +197,20 @@ class ColumnMerge:
         is_other_row = is_other_row and loser.times.base != winner.times.base
         is_hearsay = holder == rival if holder in self._sites else loser.holder.node_id not in self._sites
         is_relayed = author in self._sites and author != rival and is_hearsay
-        if is_other_row or is_relayed or not loser.is_heard_by(winner, lost_at):
-            return True
-        known = winner.holder.knowledge
-        if self._keep or author == rival or known.filtered:  # A filter leaves gaps too.
+        return is_other_row or is_relayed or not loser.is_heard_by(winner, lost_at)
+
+    def _may_be_quarantined(self, loser: _Side, lost_at: Stamp, winner: _Side, won: Stamp) -> bool:
+        """Whether the source has won, and may have a change only in its quarantine.
+
+        Only the last change of a quarantined version is a gap in its knowledge. The earlier ones count as received.
+        This node knows those of its own entries (`Withholding.merged_of`).
+        """
+        known, author = winner.holder.knowledge, node_of(lost_at[1])
+        if not known.gaps or winner.holder.node_id == node_of(self._origin) or author == node_of(won[1]):
             return False
-        return any(node_of(origin) == author and edges[-1] > lost_at[0] for origin, edges in known.gaps.edges.items())
+        gaps = known.unoffered.edges.items()
+        is_before_gap = any(node_of(origin) == author and edges[-1] > lost_at[0] for origin, edges in gaps)
+        return is_before_gap and not loser.is_known_to(winner, lost_at)
 
     def _completed(self, row: Row, *sides: Row) -> tuple[Row, Error | None]:
         """Compute the generated columns of a row that mixes two others."""

@@ -168,6 +168,11 @@ class Knowledge(Mapping[int, int]):
             dots |= filtered
         return dots
 
+    @cached_property
+    def unoffered(self) -> DotSet:
+        """The gaps that no filter explains, such as those of a quarantine."""
+        return self.gaps - self.offered
+
     def holds_all(self, dots: Collection[Dot]) -> bool:
         """Whether `held` has each of these dots. For a few dots, building that set would cost more."""
         if self.is_partial or len(dots) > len(self.bound):
