@@ -156,6 +156,7 @@ class RowMerge:
         self._vouched: DotSet | None = None  # by default, all that the source holds
         self._count = 0
         self._present: ScratchMap | None = None  # the keys of a complete shipment
+        self._misses_deletes = False  # whether this node may lack tombstones that the source has forgotten
 
     def run(self, shipment: Iterable[TableShipment], form: str) -> Steps[int]:
         """Merge all pieces, which must have this `form`. Return the number of rows and tombstones taken."""
@@ -169,10 +170,11 @@ class RowMerge:
             changes = piece.changes
             if changes and changes[0][2] == shipments.COMPLETE_ORIGIN:
                 floor = {int(origin): int(counter) for origin, counter in changes[0][1] or ()}
-                if self._filter is None:
+                forgotten = self._theirs.knowledge.held & DotSet.up_to(floor)
+                self._misses_deletes = not forgotten <= self._dots.knowledge.under(self._filter)
+                if self._filter is None:  # Without these dots, each shipment would be complete again.
                     incoming.floor = merged(incoming.floor, floor)
-                    theirs = self._theirs.knowledge  # Without these dots, each shipment would be complete again.
-                    self._gain(theirs.passed_on(None, theirs.held & DotSet.up_to(floor)))
+                    self._gain(self._theirs.knowledge.passed_on(None, forgotten))
                 changes, self._present = changes[1:], self._pending.new_map()
             if submission is None:
                 check_times(self._store.definition, columns_of(changes).provenances)
@@ -213,7 +215,7 @@ class RowMerge:
         self._filter = piece.row_filter
         self._check_overlap()
         theirs = self._theirs.knowledge
-        if self._is_reload and _lacks_evicted(theirs, self._dots.knowledge):
+        if self._is_reload and _lacks_evicted(theirs, self._dots):
             raise shipments.lags_behind_eviction(self._store.name, self._source)
         self._incoming.senders.add(self._source)
         if is_site_filter(self._filter) and self._has_level_5:
@@ -688,10 +690,14 @@ class RowMerge:
         self._log_conflict(row, blind, EVICTED if is_branch(blind.dot) else REINSERT)
 
     def _remove_absent(self, present: ScratchMap) -> Steps[None]:
-        """Delete the rows that the source has seen and that its complete shipment lacks."""
+        """Delete the rows that the source has seen and that its complete shipment lacks.
+
+        The source may also lack a row because it has quarantined the row's next version. Such a row is absent here until
+        that version arrives. A reload avoids this, unless it is the last chance to learn of a delete.
+        """
         held = self._theirs.knowledge.held
-        if self._is_reload and self._theirs.knowledge.gaps:
-            return  # The source may lack a version because it has quarantined its successor.
+        if self._is_reload and self._theirs.knowledge.gaps and not self._misses_deletes:
+            return
         for keys in pieces(self._target.all_keys()):
             absent = [key for key in keys if key not in present]
             gone = {
@@ -716,9 +722,11 @@ class RowMerge:
             self._incoming.gained |= Knowledge(evicted=dots.bound)
 
 
-def _lacks_evicted(theirs: Knowledge, ours: Knowledge) -> bool:
-    """Whether a source may lack a change that this node has evicted. It may only have quarantined it."""
-    return not covers_all(theirs.bound, ours.evicted) or bool(theirs.gaps & (ours.received - ours.held))
+def _lacks_evicted(theirs: Knowledge, dots: Dots) -> bool:
+    """Whether a source may lack a change that this node has evicted. A quarantined change counts as lacking."""
+    ours = dots.knowledge
+    lacking = theirs.gaps & ours.offered & DotSet.up_to(ours.evicted)
+    return not covers_all(theirs.bound, ours.evicted) or not shipments.stores_all(dots, lacking)
 
 
 def _check_dots(least: int) -> None:

@@ -160,6 +160,12 @@ def count_lacking(dots: Dots, target: Knowledge, text: str | None) -> int:
     return dots.count_unknown_to(bound) + sum(len(block) for _, block in _blocks_in_gaps(dots, gaps))
 
 
+def stores_all(dots: Dots, wanted: DotSet) -> bool:
+    """Whether each of some dots belongs to a row or a tombstone. The caller holds the commit lock."""
+    count = sum(sum(edges[1::2]) - sum(edges[::2]) for edges in wanted.edges.values())
+    return count == sum(len(block) for _, block in _blocks_in_gaps(dots, wanted))
+
+
 def blocks_outside(dots: Dots, bound: Mapping[int, int], gaps: DotSet) -> Iterator[tuple[int, Block]]:
     """Capture the dots in the gaps of a vector and beyond it. The caller holds the commit lock."""
     return chain(_blocks_in_gaps(dots, gaps), dots.blocks_unknown_to(bound))

@@ -5,7 +5,8 @@ from confined_network import ConfinedNetwork
 
 from exdbsql.engine.distributed import quotas
 from exdbsql.engine.distributed.sites.wrong_clock import RefusedTimes
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.distribution.shipment import RELOAD
+from exdbsql.schema.errors import ConflictError, DataError
 
 YEAR_US = 365 * 86_400 * 10**6
 REASSIGN = "UPDATE job SET shop = 'site2' WHERE id = 1"
@@ -318,3 +319,52 @@ def test_a_row_keeps_its_counter_if_it_beats_a_delete_on_the_site(chain, rule, d
     net.scatter(1, 0)
     net.gather(1, 0)
     assert [net.run(node, "SELECT hours FROM job WHERE id = 1") for node in (0, 1)] == [[(10 + deletes,)]] * 2
+
+
+@pytest.mark.parametrize("keep", ["source", "target"])
+def test_keep_lists_a_value_that_may_have_lost_behind_a_quarantined_edit(chain, keep):
+    net = chain("on_conflict = newest_column")
+    net.run(1, "UPDATE job SET note = 'site' WHERE id = 1")
+    net.run(1, "UPDATE job SET tag = 'b' WHERE id = 1")
+    net.scatter(1, 0)
+    net.run(0, "UPDATE job SET note = 'hub' WHERE id = 1", "UPDATE job SET tag = 'c' WHERE id = 2")
+    net.gather(1, 0, keep=keep)
+    assert net.run(1, "SELECT tag, note FROM job WHERE id = 1") == [("b", "hub")]
+    assert net.run(1, "SELECT losing_row ->> 'note' FROM exdb_conflicts") == [("site",)]
+
+
+@pytest.mark.parametrize("fetches", [False, True])
+def test_a_value_is_listed_that_loses_behind_an_edit_in_the_quarantine_of_a_site(chain, fetches):
+    net = chain("on_conflict = newest_column")
+    net.run(1, "INSERT INTO job VALUES (9, 'site1', 'z', '', 0)")
+    net.run(0, "UPDATE job SET note = 'hub' WHERE id = 1")
+    net.run(0, "UPDATE job SET tag = 'z' WHERE id = 1")
+    net.gather(1, 0)
+    net.run(1, "UPDATE job SET note = 'site' WHERE id = 1", "UPDATE job SET tag = 'y' WHERE id = 9")
+    (net.gather if fetches else net.scatter)(1, 0)
+    node = 1 if fetches else 0
+    assert net.run(node, "SELECT tag, note FROM job WHERE id = 1") == [("z", "site")]
+    assert net.run(node, "SELECT losing_row ->> 'note' FROM exdb_conflicts") == [("hub",)]
+
+
+def test_a_site_reloads_while_the_hub_quarantines_a_row_that_it_has_not_evicted(chain):
+    net = chain()
+    net.run(1, "INSERT INTO job VALUES (3, 'site1', 'b', '', 0)")
+    net.run(1, "INSERT INTO job VALUES (4, 'site1', 'y', '', 0)")
+    net.scatter(1, 0)
+    net.evict(1, 0)
+    assert ids(net, 1) == [3]
+    net.gather(1, 0, keep=RELOAD)
+    assert sorted(ids(net, 1)) == [1, 3, 4]
+
+
+def test_a_site_does_not_reload_the_version_before_one_that_it_has_evicted(chain):
+    net = chain(voters=(0, 3))
+    net.gather(3, 0)
+    net.run(3, "INSERT INTO job VALUES (9, 'site2', 'z', '', 0)")
+    net.run(0, "UPDATE job SET tag = 'z' WHERE id = 1")
+    net.scatter(0, 3)
+    net.gather(1, 0)
+    net.evict(1, 0)
+    with pytest.raises(ConflictError, match="lacks changes of table job"):
+        net.gather(1, 3, keep=RELOAD)

@@ -345,3 +345,13 @@ def test_a_reload_waits_for_an_evicted_change_that_its_source_has_quarantined(tr
     trusted.evict(1, 0)
     with pytest.raises(ConflictError, match="lacks changes of table t"):
         trusted.gather(1, 3, keep=RELOAD)
+
+
+def test_a_reload_learns_of_a_forgotten_delete_beside_a_quarantine(trusted):
+    trusted.run(0, "DELETE FROM t", "INSERT INTO t VALUES (2, 'taken')")
+    exchange = trusted.hosts[0].engine.exchange
+    for _ in exchange.forget_tombstones("t", [exchange.vectors(["t"])["t"]]):
+        pass
+    trusted.scatter(3, 0)
+    trusted.gather(1, 0, keep=RELOAD)
+    assert ids(trusted, "t", 1) == [2]
