@@ -119,27 +119,30 @@ def arithmetic(context: StatementContext, node: syntax.Node, op: str, left: Expr
 
 
 def find_operator(context: StatementContext, node: syntax.Node, op: str, left: Expr, right: Expr) -> Expr | None:
-    """``left op right`` from the table of operators; None where it has none for these types.
+    """``left op right`` from the table of operators; None where it has none for these types."""
+    found = overload(context, op, left.type, right.type)
+    return None if found is None else call_of(context, node, found, (left, right))
+
+
+def overload(context: StatementContext, op: str, left: SqlType | None, right: SqlType | None) -> Resolved | None:
+    """The entry of the table of operators for these types.
 
     An operand of unknown type is taken for one of the other's type if there is an operator for it, as in PostgreSQL.
     """
-    candidates = REGISTRY.operators_for(op, (left.type, right.type), context.names.extensions)
-    known = left.type or right.type
-    if not candidates or known is None or (known.is_numeric and left.type and right.type and right.type.is_numeric):
+    types, known = (left, right), left or right
+    candidates = REGISTRY.operators_for(op, types, context.names.extensions)
+    if not candidates or known is None or (known.is_numeric and left and right and right.is_numeric):
         return None
-    types = (left.type, right.type)
     if types == (DATE, DATE) or (None in types and known == DATE):
         return None
     if op == "||" and None in types and not (known.is_array or known.is_json):
         return None
     if op == "+" and known.name == TIME.name:
         known = INTERVAL  # two times have no sum
-    found = resolve(candidates, (left.type or known, right.type or known)) if None in types else None
-    if found is None:
-        if None in types and (known == DATE or known.is_numeric):
-            return None
+    found = resolve(candidates, (left or known, right or known)) if None in types else None
+    if found is None and not (None in types and known.is_numeric):
         found = resolve(candidates, types)
-    return None if found is None else call_of(context, node, found, (left, right))
+    return found
 
 
 @overridable

@@ -67,9 +67,13 @@ def _of_items(binder: ExpressionBinder, node: syntax.Quantified, left: Expr, ite
             items = operators.resolved(binder.context, node.right, items, array_of(element))
         if items.known_type.is_array:
             return _of_elements(binder, node, left, items)
-    if node.op in texts.MATCH_OPERATORS and not (is_extension_type(left.type) or is_extension_type(items.type)):
+    if node.op in texts.MATCH_OPERATORS and not any(map(_has_own_patterns, (left.type, items.type))):
         return texts.match_quantified(binder.context, node, left, items)
     return _of_array(binder, node, left, items)
+
+
+def _has_own_patterns(kind: SqlType | None) -> bool:
+    return is_extension_type(kind) or kind in (BYTEA, array_of(BYTEA))
 
 
 def _of_query(binder: ExpressionBinder, node: syntax.Quantified, query: syntax.Query) -> Expr:
@@ -77,7 +81,7 @@ def _of_query(binder: ExpressionBinder, node: syntax.Quantified, query: syntax.Q
     if user_operators.may_apply(binder, node) and not rows.is_row(node.left):
         first, plan = _left(binder, node), settle(context, binder.query(query))
         if any(user_operators.find(binder, node, first, Const(c.type, True, None)) for c in output_columns(plan)[:1]):
-            return row_by_row(binder, node, [first], plan, is_user_defined=True)
+            return row_by_row(binder, node, [first], plan, is_comparison=False)
     if node.op in texts.MATCH_OPERATORS:
         return _of_items(binder, node, _left(binder, node), structures.array_of_query(binder, query))
     if rows.is_row(node.left) and (node.op, node.is_all) in (("=", False), ("<>", True)):
@@ -87,6 +91,8 @@ def _of_query(binder: ExpressionBinder, node: syntax.Quantified, query: syntax.Q
     if op is not None and not rows.is_row(node.left):
         binder.one_column(plan, query)
         left = [_left(binder, node)]
+        if any(kind and kind.is_geometric for kind in (left[0].type, output_columns(plan)[0].type)):
+            return row_by_row(binder, node, left, plan, is_comparison=False)
         if not differs_per_row(left[0]) or ((op, node.is_all) == ("==", False) and not used_rels(plan)):
             (arg,), plan = comparable_with_query(context, node, op, left, plan)
             return Quantified(BOOLEAN, True, op, arg, plan, node.is_all)
@@ -96,10 +102,13 @@ def _of_query(binder: ExpressionBinder, node: syntax.Quantified, query: syntax.Q
 
 
 def row_by_row(
-    binder: ExpressionBinder, node: syntax.Quantified, left: list[Expr], plan: Plan, *, is_user_defined: bool = False
+    binder: ExpressionBinder, node: syntax.Quantified, left: list[Expr], plan: Plan, *, is_comparison: bool = True
 ) -> Expr:
-    """Compute `left` and apply the operator for each row of a subquery, until the result is known."""
-    context, op = binder.context, None if is_user_defined else operators.COMPARISONS.get(node.op)
+    """Compute `left` and apply the operator for each row of a subquery, until the result is known.
+
+    Without `is_comparison`, a symbol such as ``=`` names an ordinary operator.
+    """
+    context, op = binder.context, operators.COMPARISONS.get(node.op) if is_comparison else None
     plan, rel = settle(context, plan), context.new_rel()
     right: list[Expr] = [Column(c.type, c.nullable, rel, i, c.name) for i, c in enumerate(output_columns(plan))]
     rows.check_subquery_width(binder, node, len(right), len(left))
@@ -115,8 +124,9 @@ def row_by_row(
 def _of_array(binder: ExpressionBinder, node: syntax.Quantified, left: Expr, items: Expr) -> Expr:
     context, op = binder.context, operators.COMPARISONS.get(node.op)
     if items.type is None:
-        registered = extension_operators.overload(node.op, (left.type, None))
-        wanted = (registered and registered.args[1]) or left.type or TEXT
+        found = extension_operators.overload(node.op, (left.type, None))
+        found = found or (None if op else operators.overload(context, node.op, left.type, None))
+        wanted = (found and found.args[1]) or left.type or TEXT
         wanted = TEXT if has_label(context, items, wanted) else wanted
         items = operators.resolved(context, node.right, items, array_of(wanted.unconstrained))
     element = items.known_type.element
