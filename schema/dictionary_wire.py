@@ -70,7 +70,7 @@ def dictionary_from_wire(new: type[Dictionary], packed: Any) -> Dictionary:
     """The dictionary that `dictionary_to_wire` gave; ProtocolError where `packed` is none."""
     try:
         packed = packed.get("extended", packed)
-        packed = {**packed, **packed.get("newer", {}), **packed.get("newest", {})}
+        packed = {**packed, **packed.get("newer", {}), **packed.get("newest", {}), **packed.get("latest", {})}
         types = _by_name("types", packed.get("declared_types", packed["types"]))
         tables = _by_name("tables", packed.get("declared_tables", packed["tables"]), types)
         merging = tables.keys() & set(packed.get("merging_columns", ()))

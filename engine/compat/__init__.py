@@ -11,9 +11,9 @@ release reached: the same definitions, the same rows, or an error. This version 
   schema that level 1 accepts.
 - `startup_binding` and `startup_texts` give every start-up schema the texts that release 0.3.0 stored.
 
-Nodes of level 2 log the result of DDL, and can be members beside this version. `level_2.gate` finds the definitions
-that they cannot use, and `level_2.clients` hides those from their clients. `level_3` finds those that need level 4,
-and `level_4` those that need level 5.
+Nodes of level 2 log the result of DDL, and can be members beside this version. `inventories` finds the definitions
+that a level cannot use, and `clients` hides those from its clients. `level_3` and `level_4` find the definitions that
+need the next level.
 
 This package may import `schema` and all of `engine`. Only the modules that importlinter.toml lists may import it.
 """

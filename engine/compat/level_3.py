@@ -54,7 +54,7 @@ def level_4_forms(catalog: PrivateCatalog) -> list[str]:
 
 
 def _geometry(catalog: PrivateCatalog) -> list[str]:
-    from exdbsql.engine.compat.level_2.gate import newer_forms  # Only a cluster in an upgrade needs it.
+    from exdbsql.engine.compat.inventories.gate import newer_forms  # Only a cluster in an upgrade needs it.
 
     (folder,) = listing("types", "point")
     names = {*map("type {}".format, folder.types), *map("function {}".format, folder.functions)}

@@ -692,7 +692,7 @@ class Replication:
             for form in level_4_forms(catalog):
                 self.node.require_level(LEVEL_4_DDL, form)
         if catalog is not None and self.node.feature_level < LEVEL_3_DDL:
-            from exdbsql.engine.compat.level_2.gate import newer_forms  # Only a cluster in an upgrade needs it.
+            from exdbsql.engine.compat.inventories.gate import newer_forms  # Only a cluster in an upgrade needs it.
 
             for form in newer_forms(catalog.base, catalog.dictionary):
                 self.node.require_level(LEVEL_3_DDL, form)

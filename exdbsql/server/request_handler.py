@@ -269,7 +269,7 @@ class RequestHandler:
             case "rollback":
                 session.rollback()
             case "dictionary":
-                from exdbsql.engine.compat.level_2.clients import dictionary_for_client  # Only shells ask for it.
+                from exdbsql.engine.compat.clients import dictionary_for_client  # Only shells ask for it.
 
                 return dictionary_for_client(session.dictionary)
             case "call":

@@ -6,8 +6,8 @@ from long_runs import soak
 
 import exdbsql
 import forked
-from exdbsql.engine.compat.level_2.clients import dictionary_for_client
-from exdbsql.engine.compat.level_2.gate import newer_forms
+from exdbsql.engine.compat.clients import dictionary_for_client
+from exdbsql.engine.compat.inventories.gate import newer_forms
 from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.dictionary_wire import dictionary_from_wire
 

@@ -5,7 +5,7 @@ from contextlib import closing
 import pytest
 
 import exdbsql
-from exdbsql.engine.compat.level_2.gate import newer_forms
+from exdbsql.engine.compat.inventories.gate import newer_forms
 from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.ddl.files import canonical
 from exdbsql.schema.ddl.parser import parse_ddl

@@ -10,7 +10,7 @@ import pytest
 
 import exdbsql
 from exdbsql.database.database import Database
-from exdbsql.engine.compat.level_2.clients import dictionary_for_client
+from exdbsql.engine.compat.clients import dictionary_for_client
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.placement import settings
 from exdbsql.engine.placement.settings import StorageSettings

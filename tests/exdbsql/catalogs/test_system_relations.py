@@ -6,7 +6,7 @@ import psycopg
 import pytest
 
 import exdbsql
-from exdbsql.engine.compat.level_2.gate import newer_forms
+from exdbsql.engine.compat.inventories.gate import newer_forms
 from exdbsql.engine.query.catalog.row_functions import row_function
 from exdbsql.schema.catalogs.declarations import system_relations
 from tests.executed_lines import lines_of

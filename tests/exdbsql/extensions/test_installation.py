@@ -7,7 +7,7 @@ import pytest
 import exdbsql
 from exdbsql.api import load_dictionary
 from exdbsql.database.database import Database
-from exdbsql.engine.compat.level_2.clients import dictionary_for_client
+from exdbsql.engine.compat.clients import dictionary_for_client
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.bound.dump_script import DumpScript

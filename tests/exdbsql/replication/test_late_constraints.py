@@ -3,7 +3,7 @@
 import pytest
 
 import exdbsql as exdb
-from exdbsql.engine.compat.level_2.clients import dictionary_for_client
+from exdbsql.engine.compat.clients import dictionary_for_client
 from exdbsql.engine.compat.level_4 import level_5_forms
 from exdbsql.engine.ddl.node_local_rows import successors
 from exdbsql.engine.txn.large.spilling import spill_table

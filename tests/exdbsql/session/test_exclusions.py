@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 import exdbsql
-from exdbsql.engine.compat.level_2.clients import dictionary_for_client
+from exdbsql.engine.compat.clients import dictionary_for_client
 from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.dictionary_wire import dictionary_from_wire
 from waiting import DEADLINE_S, eventually

@@ -6,8 +6,8 @@ import pytest
 
 import exdbsql
 from exdbsql.database.database import Database
-from exdbsql.engine.compat.level_2.clients import dictionary_for_client
-from exdbsql.engine.compat.level_2.gate import newer_forms
+from exdbsql.engine.compat.clients import dictionary_for_client
+from exdbsql.engine.compat.inventories.gate import newer_forms
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.ddl.parser import parse_ddl

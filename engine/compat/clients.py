@@ -3,8 +3,8 @@
 from collections.abc import Callable
 from typing import Any
 
-from exdbsql.engine.compat.level_2.gate import value_forms
-from exdbsql.engine.compat.level_2.inventory import unknown_fields
+from exdbsql.engine.compat.inventories.gate import value_forms
+from exdbsql.engine.compat.inventories.inventory import OF_LEVEL_2, OF_LEVEL_4
 from exdbsql.schema.dictionary_wire import visible_parts_to_wire
 from exdbsql.schema.extensions.manifests import listing
 from exdbsql.schema.model.dictionary import Dictionary
@@ -31,18 +31,22 @@ def dictionary_for_client(dictionary: Dictionary) -> dict[str, Any]:
     dictionary = replace(dictionary, routines=persistent(routines), tables=tables)  # A client runs no routine or plan.
     packed, newer = _for_level_1(dictionary), {}
     packed |= {key: _without_zones(part) for key, part in packed.items() if key.endswith(("types", "tables"))}
-    forms = set(value_forms((*dictionary.types.values(), *dictionary.tables.values(), *dictionary.indexes.values())))
+    definitions = *dictionary.types.values(), *dictionary.tables.values(), *dictionary.indexes.values()
+    forms = set(value_forms(OF_LEVEL_2, definitions))
     if forms:
         newer = {key: packed.pop(key) for key in list(packed) if key.startswith("declared_")}
-    if any(any(unknown_fields(view)) for view in dictionary.views.values()):
+    if any(any(OF_LEVEL_2.unknown_fields(view)) for view in dictionary.views.values()):
         newer["views"], packed["views"] = packed["views"], [view[:3] for view in packed["views"]]
     for part in ("routines", "triggers"):
-        is_newer = [any(value_forms(group)) for _, group in sorted(getattr(dictionary, part).items())]
+        is_newer = [any(value_forms(OF_LEVEL_2, group)) for _, group in sorted(getattr(dictionary, part).items())]
         if any(is_newer):
             newer[part] = packed[part]
             packed[part] = [group for group, hides in zip(newer[part], is_newer, strict=True) if not hides]
-    is_newest = forms & {"Column.is_virtual", "UniqueKey.include", "type point", "type box"}
-    key = "newest" if is_newest else "newer"  # Level 3 reads "newer".
+    key = "newer"  # Level 3 reads this key, and level 4 also "newest".
+    if forms and any(value_forms(OF_LEVEL_4, definitions)):
+        key = "latest"
+    elif forms & {"Column.is_virtual", "UniqueKey.include", "type point", "type box"}:
+        key = "newest"
     return {**packed, key: newer} if newer else packed
 
 

@@ -1,5 +1,9 @@
-"""Lists what the release of level 2 has. Run it as `python tests/compatibility/level_2_inventory.py` to record that."""
+"""Records what a release has: `python tests/compatibility/record_inventories.py LEVEL`.
 
+All functions but `main` run in the release, so they import its modules by the paths that they have there.
+"""
+
+import json
 import sys
 import textwrap
 from collections import defaultdict
@@ -12,7 +16,14 @@ from pathlib import Path
 import exdbsql
 
 HERE = Path(__file__).resolve().parent
-MODULES = "syntax.nodes model.table model.routines model.triggers model.access types.domain_types types.composite_types"
+ENGINE = HERE.parent.parent / "engine"
+MANIFESTS = {2: "schema.base.manifests", 4: "schema.extensions.manifests"}
+CALLS = {2: "engine.query.binder.calls", 4: "engine.query.binder.functions.calls"}
+CLASSES = {
+    2: "syntax.nodes model.table model.routines model.triggers model.access types.domain_types types.composite_types",
+    4: "syntax.nodes model.table model.routines model.triggers model.access types.domain_types types.composite_types"
+    " model.conflict_policy model.policies model.sequences types.catalog_types types.range_types",
+}
 TYPE_USES = {
     "column types": "CREATE TABLE t (a {})",
     "routine types": "CREATE FUNCTION f(a {}) RETURNS int LANGUAGE sql AS 'SELECT 1'",
@@ -20,19 +31,18 @@ TYPE_USES = {
 }
 
 
-def classes():
-    for name in (*MODULES.split(), "types.sql_types"):
+def classes(level):
+    for name in (*CLASSES[level].split(), "types.sql_types"):
         module = import_module(f"exdbsql.schema.{name}")
         for kind in vars(module).values():
             if isinstance(kind, type) and is_dataclass(kind) and kind.__module__ == module.__name__:
                 yield f"class {kind.__name__}", [one.name for one in fields(kind)]
 
 
-def functions():
-    from exdbsql.schema.base.manifests import manifests  # its path in the release
-
-    calls = import_module("exdbsql.engine.query.binder.calls")
+def functions(level):
+    manifests, calls = import_module(f"exdbsql.{MANIFESTS[level]}").manifests, import_module(f"exdbsql.{CALLS[level]}")
     names = {*calls.FORMS, *calls.AGGREGATE_NAMES, *calls.WINDOW_FUNCTIONS, *calls.REGISTRY.functions}
+    names.update(getattr(calls, "SQL_JSON_NAMES", ()))
     yield "functions", names.union(*(one.functions for one in manifests()))
     groups = calls.REGISTRY, *map(calls.REGISTRY.of, manifests())
     overloads = defaultdict(set)
@@ -53,38 +63,37 @@ def columns_of(connection, *statements):
         connection.rollback()
 
 
-def sections(types, relations):
-    """This runs in the release, which cannot list all its types and relations. It tries those of this version."""
-    from exdbsql.schema.base.manifests import extensions  # its path in the release
-    from exdbsql.schema.model.access import PRIVILEGES  # its path in the release
-    from exdbsql.schema.model.parts import PARTS  # its path in the release
+def sections(level, types, relations):
+    """A release cannot list all its types and relations. It tries those of this version."""
+    from exdbsql.schema.model.access import PRIVILEGES
+    from exdbsql.schema.model.parts import PARTS
 
-    yield from {"parts": PARTS, "extensions": extensions(), "objects": PRIVILEGES}.items()
+    extensions = import_module(f"exdbsql.{MANIFESTS[level]}").extensions
+    yield from {"parts": PARTS, "extensions": extensions()}.items()
+    yield "objects", [kind.replace(" ", "_") for kind in PRIVILEGES]
     with exdbsql.connect() as connection:
         for name in extensions():
             connection.execute(f'CREATE EXTENSION IF NOT EXISTS "{name}"')
         connection.commit()
         for use, text in TYPE_USES.items():
             names = {one.replace(" ", "_") for one in types if columns_of(connection, text.format(one)) is not None}
-            names -= set() if use == "cast types" else {'"char"'}  # The release stores it as character.
+            names -= {'"char"'} if level == 2 and use != "cast types" else set()  # It is stored as character.
             yield use, names | ({"record", "trigger", "void"} if use == "routine types" else set())
         for name in sorted(relations):
             if columns := columns_of(connection, f"CREATE VIEW v AS SELECT * FROM {name}", "SELECT * FROM v LIMIT 0"):
                 yield f"relation {name}", columns
-    yield from functions()
-    yield from classes()
+    yield from functions(level)
+    yield from classes(level)
 
 
-def record(types, relations):
-    found = {key: " ".join(sorted(words)) for key, words in sections(types.split(","), relations.split(","))}
-    engine = HERE.parent.parent / "engine"
-    (engine / "query/functions/established_names.txt").write_text(textwrap.fill(found.pop("functions"), 120) + "\n")
-    options = {"subsequent_indent": "  ", "break_on_hyphens": False}
-    lines = (textwrap.fill(f"{key}: {words}", 120, **options) + "\n" for key, words in found.items())
-    (engine / "compat/level_2/inventory.txt").write_text("".join(lines))
+def dump(level, types, relations):
+    print(
+        json.dumps({key: sorted(words) for key, words in sections(int(level), types.split(","), relations.split(","))})
+    )
 
 
-def main():
+def main(level):
+    from exdbsql.engine.compat.inventories.inventory import OF_LEVEL_2
     from exdbsql.schema.extensions.manifests import extensions
 
     sys.path += [str(HERE.parent), str(HERE.parent.parent / "examples")]
@@ -94,10 +103,18 @@ def main():
         names = connection.execute("""SELECT
             (SELECT string_agg(format_type(oid, NULL), ',') FROM pg_type WHERE typtype <> 'c' AND typname !~ '^_'),
             (SELECT string_agg(relnamespace::regnamespace || '.' || relname, ',') FROM pg_class)""").fetchone()
-    code = "sys.path.append(sys.argv[1]); import level_2_inventory; level_2_inventory.record(*sys.argv[2:])"
+    code = "sys.path.append(sys.argv[1]); import record_inventories; record_inventories.dump(*sys.argv[2:])"
     released = import_module("released")
-    released.run(code, HERE, *names, commit=released.LEVEL_2_COMMIT)
+    found = json.loads(released.run(code, HERE, level, *names, commit=getattr(released, f"LEVEL_{level}_COMMIT")))
+    if level == 2:
+        text = textwrap.fill(" ".join(found.pop("functions")), 120)
+        (ENGINE / "query/functions/established_names.txt").write_text(text + "\n")
+    else:
+        found = {key: new for key, words in found.items() if (new := sorted({*words} - OF_LEVEL_2.listed(key)))}
+    options = {"subsequent_indent": "  ", "break_on_hyphens": False}
+    lines = (textwrap.fill(f"{key}: {' '.join(words)}", 120, **options) + "\n" for key, words in found.items())
+    (ENGINE / f"compat/inventories/level_{level}.txt").write_text("".join(lines))
 
 
 if __name__ == "__main__":
-    main()
+    main(int(sys.argv[1]))

@@ -1,0 +1,1 @@
+"""What the nodes of earlier feature levels understand, as recorded from the releases."""

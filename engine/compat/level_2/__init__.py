@@ -1,1 +1,0 @@
-"""What nodes of feature level 2 understand."""

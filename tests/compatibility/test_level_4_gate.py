@@ -1,0 +1,48 @@
+"""Beside a node of level 4, DDL fails if that node cannot use its result."""
+
+import pytest
+import released
+from test_level_2_gate import KNOWN, NEWER, SCHEMA, create
+
+import exdbsql
+from exdbsql.engine.compat.inventories.gate import newer_forms
+from exdbsql.engine.compat.inventories.inventory import OF_LEVEL_4
+
+LEVEL_4 = [
+    "CREATE TABLE shapes (id int PRIMARY KEY, b box, p point, data bytea)",
+    "CREATE VIEW typed_array AS SELECT j ? ANY (ARRAY['a']) a, j @> ANY ('{1}') b FROM t",
+    "CREATE VIEW ruled AS SELECT pg_relation_is_publishable('t'), hours('1:00', '2:00') @> time '1:30' a",
+    "CREATE VIEW untyped AS SELECT 'a'::unknown = 'a' a",
+]
+LEVEL_5 = [
+    "ALTER TABLE t ADD CHECK (j ? ANY ('{a}') OR true)",
+    "CREATE VIEW patterns AS SELECT data LIKE ANY (ARRAY[data]) a FROM shapes",
+    "CREATE VIEW areas AS SELECT b < ALL (SELECT b FROM shapes) a FROM shapes",
+    "CREATE VIEW jobs AS TABLE exdb_jobs",
+    "CREATE FUNCTION stop() RETURNS boolean LANGUAGE plpgsql AS 'BEGIN RETURN exdb_cancel_job(0); END'",
+]
+
+
+def test_the_forms_that_level_4_lacks():
+    with exdbsql.connect() as con:
+        con.session.engine.features.has_level_5 = lambda: False
+        create(con, *SCHEMA)
+        refused = []
+        for text in KNOWN + NEWER + LEVEL_4 + LEVEL_5:
+            before = con.session.dictionary
+            con.execute(text)
+            refused += [text] * any(newer_forms(before, con.session.dictionary, OF_LEVEL_4))
+        assert refused == LEVEL_5
+
+
+@pytest.mark.slow
+def test_beside_the_release(tmp_path):
+    with released.running(tmp_path, "", upgraded={0}) as cluster:
+        with cluster.connect_consistent(0) as con:
+            create(con, *SCHEMA, *KNOWN, *NEWER, *LEVEL_4)
+            for text in LEVEL_5:
+                with pytest.raises(exdbsql.NotSupportedError, match="requires feature level 5"):
+                    con.execute(text)
+        with cluster.connect_consistent(1) as con:
+            assert con.execute("SELECT * FROM ruled, untyped").fetchall() == [(True, True, True)]
+            assert con.execute("TABLE typed_array").fetchall() == []
