@@ -157,7 +157,7 @@ def test_a_limit_is_exact(con, sql, limit, expected):
         ("CREATE POLICY p ON t USING (EXISTS (TABLE scratch))", "42P01"),
         ("CREATE POLICY p ON scratch USING (EXISTS (TABLE t))", "0A000"),
         ("CREATE LOCAL TABLE child (id integer REFERENCES t)", "42P16"),
-        ("SET log_statement = 'all'", "0A000"),
+        ("SET zero_damaged_pages = on", "0A000"),
     ],
 )
 def test_refused_even_to_a_superuser(con, sql, expected):

@@ -1,10 +1,11 @@
-"""Reads the settings of ``server_settings.toml`` on first use. Monitoring tools read them, and few can be changed."""
+"""Reads the settings of ``server_settings.toml`` on first use. Tools read and set them, but none has an effect."""
 
+from collections.abc import Sequence
 from dataclasses import replace
 from functools import cache
 from pkgutil import get_data
 
-from exdbsql.commands.configuration.setting_types import Setting, boolean, enum, integer, only, real, text
+from exdbsql.commands.configuration.setting_types import MAX_INTEGER, Setting, boolean, enum, integer, only, real, text
 
 
 @cache
@@ -26,7 +27,8 @@ def _setting(
     unit: str | None = None,
     choices: str | None = None,
     set_by: str | None = None,
-    takes_any: bool = False,
+    bounds: Sequence[int] = (),
+    changes_results: bool = False,
     is_secret: bool = False,
 ) -> Setting:
     """Build a setting.
@@ -35,20 +37,22 @@ def _setting(
         value: its type is that of the setting.
         choices: the values of an enum, separated by spaces.
         set_by: "user" or "superuser". Without it, SET raises 55P02.
-        takes_any: whether no value could change the behaviour. Otherwise SET to another value raises 0A000.
+        bounds: the least and the greatest number.
+        changes_results: whether another value would do so in PostgreSQL. SET to such a value raises 0A000.
         unit, is_secret: as in `Setting`.
     """
-    typed = _typed(value, unit, choices)
+    typed = _typed(value, unit, choices, bounds)
     assert typed.check is not None
     made = replace(typed, default=typed.check("", str(value)), is_privileged=set_by == "superuser", is_secret=is_secret)
     if set_by is None:
         return replace(made, check=None)
-    return made if takes_any else only(made, reason=f'The only supported value is "{made.default}".')
+    return only(made, reason=f'The only supported value is "{made.default}".') if changes_results else made
 
 
-def _typed(value: float | str, unit: str | None, choices: str | None) -> Setting:
+def _typed(value: float | str, unit: str | None, choices: str | None, bounds: Sequence[int]) -> Setting:
     if isinstance(value, bool):
         return boolean("")
     if isinstance(value, str):
         return text("") if choices is None else enum("", *choices.split(" "))
-    return integer("", -1, unit=unit) if isinstance(value, int) else real("", unit=unit)
+    low, high = bounds or (-1, MAX_INTEGER)
+    return integer("", low, high, unit) if isinstance(value, int) else real("", low, high, unit)

@@ -196,7 +196,7 @@ _RESTRICTED: Final = {
         only(_DURATION, reason="Only 0 (no limit) is supported. statement_timeout limits single statements."),
     ),
     **dict.fromkeys(
-        ("lc_messages", "lc_monetary", "lc_numeric", "lc_time"),
+        ("lc_monetary", "lc_numeric", "lc_time"),
         only(text("C"), "POSIX", "C.UTF-8", "C.utf8", reason="The locale is always C."),
     ),
 }
@@ -207,6 +207,7 @@ _WITHOUT_EFFECT: Final = {
     "plpgsql.variable_conflict": privileged(enum("error", "error", "use_variable", "use_column")),
     "default_transaction_deferrable": boolean("off"),
     "escape_string_warning": boolean("on"),
+    "lc_messages": text("C"),
     "row_security": boolean("on"),
     "synchronize_seqscans": boolean("on"),
     "xmlbinary": enum("base64", "base64", "hex"),

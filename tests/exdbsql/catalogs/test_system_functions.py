@@ -131,7 +131,7 @@ def test_row_counters(ours, n):
 
 def test_refusals(ours):
     for statement in (
-        *("SET log_statement = 'all'", "SET exit_on_error = on", "SELECT pg_switch_wal()", "COPY pg_am FROM STDIN"),
+        *("SET track_activities = off", "SET exit_on_error = on", "SELECT pg_switch_wal()", "COPY pg_am FROM STDIN"),
         *("COMMENT ON TABLE pg_class IS 'x'", "COMMENT ON COLUMN pg_class.oid IS 'x'"),
         "GRANT SELECT ON pg_authid TO PUBLIC",
     ):
