@@ -77,7 +77,8 @@ class Authorization:
                 sqlstate=states.INSUFFICIENT_PRIVILEGE,
                 detail="The role does not have the CONNECT privilege.",
             )
-        defaults = usable_settings({**dictionary.databases.get(database, {}), **role.settings})
+        own = {**role.settings, **role.database_settings.get(database, {})}
+        defaults = usable_settings({**dictionary.databases.get(database, {}), **own})
         if "role" in defaults and not (defaults["role"] in access.roles and access.is_member(name, defaults["role"])):
             del defaults["role"]
         self._login = role

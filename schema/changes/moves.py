@@ -8,7 +8,7 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entries.entry_wire import key_to_wire
 from exdbsql.schema.model.entries.optional_parts import OPTIONAL_PARTS
 from exdbsql.schema.model.entries.parts import Entry, value_of, with_entries
-from exdbsql.schema.model.objects.access import language_key
+from exdbsql.schema.model.objects.access import Role, language_key
 from exdbsql.schema.model.objects.row_types import relation_of, row_type_name
 from exdbsql.schema.model.objects.table import Column, CommentKey, IndexDef, Sequence, Table, View
 from exdbsql.schema.model.table_rules import with_constraint_names
@@ -123,6 +123,10 @@ class _Move:
 
     def view(self, one: View) -> View:
         return replace(one, name=self.name(one.name))
+
+    def role(self, one: Role) -> Role:
+        moved = {self.name(name, "database"): values for name, values in one.database_settings.items()}
+        return replace(one, database_settings=moved)
 
     def comment(self, key: CommentKey) -> CommentKey:
         is_field = key.kind == "COLUMN" and key.name in self._renames["type"]

@@ -246,9 +246,10 @@ def drop_database(dictionary: Dictionary, statement: ddl.DropDatabase) -> Dictio
     dictionary.access.require_owner(statement.role, gone)
     schemas = [ObjectKey("schema", name) for name in _schemas_of(dictionary, gone.name, "drop")]
     made = without_owned(dictionary, schemas, cascade=True)
+    access, term = made.access, ("database", gone.name)
+    roles = {name: access.roles[name].with_settings({}, gone.name) for name in made.structure.keys(term, "roles")}
+    objects = access.objects.without(made.structure.keys(term, "objects"))
     return made.changed(
         databases=made.databases.without((gone.name,)),
-        access=replace(
-            made.access, objects=made.access.objects.without(made.structure.keys(("database", gone.name), "objects"))
-        ),
+        access=replace(access, objects=objects, roles=access.roles.updated(roles)),
     )

@@ -134,10 +134,13 @@ class RoleChanges:
         role = self._alterable(action.name)
         if role.name != self.user:
             self._require_manager("alter role", superuser=role.superuser)
-        settings = {name: value for name, value in role.settings.items() if action.setting not in (None, name)}
+        if (database := action.database) is not None and database not in self.dictionary.databases:
+            raise ProgrammingError(f'database "{database}" does not exist', sqlstate=sqlstate.INVALID_CATALOG_NAME)
+        former = role.settings if database is None else role.database_settings.get(database, {})
+        settings = {name: value for name, value in former.items() if action.setting not in (None, name)}
         if action.setting is not None and action.value is not None:
             settings[action.setting] = action.value
-        self._put(replace(role, settings=settings))
+        self._put(role.with_settings(settings, database))
 
     def rename(self, action: RenameRole) -> None:
         """ALTER ROLE ... RENAME TO."""

@@ -158,17 +158,16 @@ class AccessParser:
         if verb := reader.accept_one_of("add", "drop"):
             reader.expect("user")
             return actions.GrantRoles((name,), self._roles(), revoke=verb == "drop")
-        if reader.next_is("in", "database"):
-            raise reader.unsupported("ALTER ROLE ... IN DATABASE", hint="Omit the clause.")
+        database = reader.database_name() if reader.accept("in", "database") else None
         if reader.accept("reset"):
-            return actions.ConfigureRole(name, None if reader.accept("all") else self._setting(), None)
-        if reader.accept("set"):
-            setting = self._setting()
-            if not reader.accept("="):
-                reader.expect("to")
-            value = read_setting_value(reader, setting)
-            return actions.ConfigureRole(name, setting, value)
-        return self._define(name, {}, create=False)
+            return actions.ConfigureRole(name, None if reader.accept("all") else self._setting(), None, database)
+        if database is None and reader.key != "set":
+            return self._define(name, {}, create=False)
+        reader.expect("set")
+        setting = self._setting()
+        if not reader.accept("="):
+            reader.expect("to")
+        return actions.ConfigureRole(name, setting, read_setting_value(reader, setting), database)
 
     def _setting(self) -> str:
         name = self._reader.name("the name of a setting").lower()

@@ -9,6 +9,7 @@ from exdbsql.engine.compat.inventories.gate import newer_forms
 from exdbsql.engine.compat.inventories.inventory import OF_LEVEL_4
 
 LEVEL_4 = [
+    "CREATE DATABASE other",
     "CREATE TABLE shapes (id int PRIMARY KEY, b box, p point, data bytea)",
     "CREATE VIEW typed_array AS SELECT j ? ANY (ARRAY['a']) a, j @> ANY ('{1}') b FROM t",
     "CREATE VIEW ruled AS SELECT pg_relation_is_publishable('t'), hours('1:00', '2:00') @> time '1:30' a",
@@ -18,6 +19,7 @@ LEVEL_5 = [
     "ALTER TABLE t ADD CHECK (j ? ANY ('{a}') OR true)",
     "CREATE VIEW patterns AS SELECT data LIKE ANY (ARRAY[data]) a FROM shapes",
     "CREATE VIEW areas AS SELECT b < ALL (SELECT b FROM shapes) a FROM shapes",
+    "ALTER ROLE exdb IN DATABASE other SET work_mem = '8MB'",
     "CREATE VIEW jobs AS TABLE exdb_jobs",
     "CREATE FUNCTION stop() RETURNS boolean LANGUAGE plpgsql AS 'BEGIN RETURN exdb_cancel_job(0); END'",
 ]

@@ -25,6 +25,7 @@ _DESCRIPTIONS: Final = {
     "Call.database": "a function name with a database",
     "Call.json": "SQL/JSON",
     "Column.is_virtual": "a virtual generated column",
+    "Role.database_settings": "a setting of a role in one database",
     "Routine.operation": "a user-defined operator",
     "Table.has_late_constraints": "a new constraint on an existing DISTRIBUTED table",
     "Table.on_conflict": "the on_conflict parameter of a table",

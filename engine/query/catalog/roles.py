@@ -170,5 +170,10 @@ def pg_default_acl(source: CatalogSource) -> Rows:
 def pg_db_role_setting(source: CatalogSource) -> Rows:
     """The rows of ``pg_db_role_setting``."""
     rows = [(0, role.id, role.settings) for role in source.access.roles.values()]
+    rows += [
+        (source.oid_of.database(name), role.id, settings)
+        for role in source.access.roles.values()
+        for name, settings in role.database_settings.items()
+    ]
     rows += [(source.oid_of.database(name), 0, settings) for name, settings in source.dictionary.databases.items()]
     return [(database, role, _config(settings)) for database, role, settings in rows if settings]

@@ -114,6 +114,7 @@ def structural_terms(part: str, key: Any, value: Any) -> Iterator[Term]:
             yield "database", split_name(key)[0]
         case "roles":
             yield from (("role", of) for of in sorted(value.member_of))
+            yield from (("database", name) for name in sorted(value.database_settings))
         case "routines":
             yield from (term for routine in value for term in _routine_terms(routine))
         case "triggers":

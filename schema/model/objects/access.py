@@ -152,6 +152,7 @@ class Role:
         valid_until: the expiry of the password.
         member_of: the roles granted to this one, each with its admin option.
         settings: the values that a session starts with.
+        database_settings: those that take precedence in one database, by its name. None of them is empty.
     """
 
     name: str
@@ -161,6 +162,7 @@ class Role:
     valid_until: datetime | None = None
     member_of: Mapping[str, bool] = field(default_factory=dict)
     settings: Mapping[str, str] = field(default_factory=dict)
+    database_settings: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
 
     @property
     def superuser(self) -> bool:
@@ -171,6 +173,13 @@ class Role:
     def login(self) -> bool:
         """Whether a client can connect as this role."""
         return "login" in self.attributes
+
+    def with_settings(self, settings: Mapping[str, str], database: str | None) -> "Role":
+        """The role with other settings for one database, or for all."""
+        if database is None:
+            return replace(self, settings=settings)
+        others = {name: values for name, values in self.database_settings.items() if name != database}
+        return replace(self, database_settings={**others, database: settings} if settings else others)
 
 
 _PREDEFINED_IDS: Final = {
@@ -412,16 +421,21 @@ def grants_from_wire(packed: Any) -> frozenset[Grant]:
 
 
 def role_to_wire(role: Role) -> list[Any]:
-    """Convert a role to plain lists, including its verifier."""
+    """Convert a role to plain lists, including its verifier. Only a role with settings in a database has the last field."""
+    in_databases = [[name, _lists(values.items())] for name, values in sorted(role.database_settings.items())]
     return [
         *(role.name, role.id, sorted(role.attributes), role.verifier),
         None if role.valid_until is None else role.valid_until.isoformat(),
         *(_lists(role.member_of.items()), _lists(role.settings.items())),
+        *([in_databases] if in_databases else []),
     ]
 
 
 def role_from_wire(packed: Any) -> Role:
     """The inverse of `role_to_wire`."""
-    name, role_id, attributes, verifier, until, member_of, settings = packed
+    name, role_id, attributes, verifier, until, member_of, settings, *rest = packed
+    in_databases = {database: dict(values) for field in rest for database, values in field}
     valid_until = None if until is None else datetime.fromisoformat(until)
-    return Role(name, role_id, frozenset(attributes), verifier, valid_until, dict(member_of), dict(settings))
+    return Role(
+        name, role_id, frozenset(attributes), verifier, valid_until, dict(member_of), dict(settings), in_databases
+    )

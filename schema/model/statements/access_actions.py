@@ -39,11 +39,12 @@ class RenameRole:
 
 @lazy_dataclass(frozen=True)
 class ConfigureRole:
-    """ALTER ROLE ... SET or RESET. None stands for all settings, or for the default value."""
+    """ALTER ROLE ... SET or RESET. None stands for all settings, for the default value, or for all databases."""
 
     name: str
     setting: str | None
     value: str | None
+    database: str | None = None
 
 
 @lazy_dataclass(frozen=True)

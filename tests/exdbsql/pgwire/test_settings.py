@@ -5,6 +5,7 @@ import os
 import psycopg
 import pytest
 
+import exdbsql
 from exdbsql.commands.configuration.settings import usable_settings
 from exdbsql.commands.configuration.tuning_settings import TUNING
 
@@ -137,3 +138,62 @@ def test_stored_values_do_not_depend_on_bytea_output(conninfo):
         assert outcome(connection, "SELECT g FROM b WHERE v::text = 'A'") == r"\x41"
         assert outcome(connection, "SET bytea_output = hex", r"SELECT g FROM b WHERE v::text = '\x41'") == r"\x41"
         assert outcome(connection, "INSERT INTO b VALUES ('A')") == "23505"
+
+
+CHANGING_RESULTS = """
+    array_nulls backslash_quote extra_float_digits idle_session_timeout ignore_checksum_failure intervalstyle
+    lo_compat_privileges password_encryption quote_all_identifiers standard_conforming_strings track_activities
+    transform_null_equals zero_damaged_pages"""
+
+
+@pytest.mark.sampled
+@pytest.mark.skipif("EXDBSQL_POSTGRESQL" not in os.environ, reason="EXDBSQL_POSTGRESQL is not set")
+def test_only_settings_that_change_results_refuse_a_value_of_postgresql(conninfo):
+    query = """
+        SELECT lower(name), unnest(coalesce(enumvals, ARRAY[coalesce(min_val, 'on'), coalesce(max_val, 'off')]))
+        FROM pg_settings WHERE context IN ('user', 'superuser') AND vartype IN ('bool', 'enum', 'integer')
+        AND name !~ '^(transaction_|exit_on_error|statement_timeout|idle_in_transaction)'"""
+    with psycopg.connect(os.environ["EXDBSQL_POSTGRESQL"]) as theirs:
+        values = theirs.execute(query).fetchall()
+    with psycopg.connect(conninfo, autocommit=True) as ours:
+        found = {(name, outcome(ours, f"SELECT set_config('{name}', '{value}', true) <> ''")) for name, value in values}
+    assert {one for one in found if one[1] is not True} == {(name, "0A000") for name in CHANGING_RESULTS.split()}
+
+
+def test_settings_without_effect_are_checked_and_shown(pg):
+    assert outcome(pg, "SET tcp_keepalives_idle = '90s'", "SHOW wal_segment_size") == "16MB"
+    assert outcome(pg, "SET log_temp_files = '2048kB'", "SHOW log_temp_files") == "2MB"
+    assert outcome(pg, "SET tcp_keepalives_count = -1") == outcome(pg, "SET log_statement = most") == "22023"
+
+
+def test_settings_of_a_role_in_one_database(conninfo):
+    def shown(database):
+        with psycopg.connect(conninfo, dbname=database) as connection:
+            return outcome(connection, "SELECT concat(current_setting('app.a'), current_setting('app.b', true))")
+
+    stored = """
+        SELECT string_agg(datname || setconfig::text, ' ' ORDER BY datname)
+        FROM pg_db_role_setting JOIN pg_database d ON d.oid = setdatabase WHERE setrole = 'exdb'::regrole"""
+    with psycopg.connect(conninfo, autocommit=True) as con:
+        for statement in (
+            *("CREATE DATABASE one", "CREATE DATABASE two", "ALTER DATABASE one SET app.b = database"),
+            *("ALTER ROLE exdb SET app.a = role", "ALTER ROLE exdb IN DATABASE one SET app.a = first"),
+            *(f"ALTER ROLE CURRENT_USER IN DATABASE {con.info.dbname} SET app.b TO own", "CREATE ROLE other"),
+        ):
+            con.execute(statement)
+        assert [shown(name) for name in ("one", "two", con.info.dbname)] == ["firstdatabase", "role", "roleown"]
+        assert outcome(con, f"ALTER ROLE exdb IN DATABASE {con.info.dbname} RESET ALL", stored) == "one{app.a=first}"
+        assert outcome(con, "ALTER DATABASE one RENAME TO three", stored) == "three{app.a=first}"
+        assert shown("three") == "firstdatabase"
+        assert outcome(con, "DROP DATABASE three", "CREATE DATABASE three", stored) is None
+        assert outcome(con, "ALTER ROLE exdb IN DATABASE one SET app.a = 1") == "3D000"
+        assert outcome(con, "ALTER ROLE exdb IN DATABASE two SET work_mem = much") == "22023"
+        assert outcome(con, "ALTER ROLE exdb IN DATABASE two LOGIN") == "42601"
+        assert outcome(con, "SET ROLE other", "ALTER ROLE exdb IN DATABASE two RESET ALL") == "42501"
+
+
+def test_settings_of_a_role_in_one_database_are_stored(tmp_path):
+    with exdbsql.connect(tmp_path / "db") as con:
+        con.execute("ALTER ROLE exdb IN DATABASE db SET app.a = 1")
+    with exdbsql.connect(tmp_path / "db") as con:
+        assert con.execute("SELECT setconfig::text FROM pg_db_role_setting").fetchall() == [("{app.a=1}",)]
