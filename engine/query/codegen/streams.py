@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.query.codegen.deferral import computed_per_settings, must_wait, on_first_use, only_if
 from exdbsql.engine.query.codegen.expressions import ExpressionCompiler
@@ -42,7 +42,7 @@ from exdbsql.engine.query.ir.plan import (
     used_rels,
     walk,
 )
-from exdbsql.engine.query.ir.volatility import differs_per_call, needs_guard
+from exdbsql.engine.query.ir.volatility import differs_per_call, has_effects, needs_guard
 from exdbsql.engine.query.rules.joins.join_keys import keys_as_conditions
 from exdbsql.engine.query.runtime.pipelines import Spool, or_nulls
 from exdbsql.engine.query.runtime.spilling.hash_file import hash_table
@@ -51,6 +51,9 @@ from exdbsql.schema.threads.recursion import recursive
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.rows import RowsCompiler
+
+_MOST_SKIPPED: Final = 16
+"""The most relations of a join that skips its left side. Each such join nests the source of its first loop deeper."""
 
 
 class StreamCompiler:
@@ -112,10 +115,16 @@ class StreamCompiler:
 
     def _one_time_filter(self, plan: Filter, frame: Frame, once: bool) -> list[str]:
         holds = frame.assign("holds", " and ".join(map(self.expressions(frame).true, plan.conditions)))
-        with only_if(holds, frame):
-            first, *rest = self.stream(plan.child, frame, once=once)
-        target, _, rows = first.partition(" in ")
-        return [f"{target} in ({rows} if {holds} else EMPTY)", *rest]
+        return self._stream_if(holds, plan.child, frame, once)
+
+    def _stream_if(self, test: str, plan: Plan, frame: Frame, once: bool) -> list[str]:
+        """The clauses of a stream that neither runs its lines nor gives a row unless a variable is true."""
+        with only_if(test, frame):
+            clauses = self.stream(plan, frame, once=once)
+        if not clauses or not clauses[0].startswith("for "):
+            return [f"if {test}", *clauses]
+        target, _, rows = clauses[0].partition(" in ")
+        return [f"{target} in ({rows} if {test} else EMPTY)", *clauses[1:]]
 
     def variable(self, rel: int, alias: str, frame: Frame) -> str:
         """A variable for the rows of a relation."""
@@ -177,9 +186,13 @@ class StreamCompiler:
     def _join(self, plan: Join, frame: Frame, once: bool) -> list[str]:
         if plan.kind == "full":
             return self._full_join(plan, frame)
-        left = self.stream(plan.left, frame, once=once)
         is_dependent = not used_rels(plan.right).isdisjoint(provided_rels(plan.left))
-        if plan.kind == "inner" and (not left or is_dependent):
+        found = self._gathered(plan, frame, "") if not is_dependent and self._may_skip_left(plan) else ""
+        if found.isidentifier():
+            left = self._stream_if(found, plan.left, frame, once)
+        else:
+            left = self.stream(plan.left, frame, once=once)
+        if plan.kind == "inner" and not found and (not left or is_dependent):
             keys = keys_as_conditions(plan)
             right = self._inner_loops(plan.right, frame)
             return left + right + self.conditions((*keys, *plan.conditions), frame)
@@ -188,7 +201,10 @@ class StreamCompiler:
         wanted = ""
         if plan.filters_right:
             left, wanted = self._listed_with_keys(plan, left, frame)
-        found, pattern = self._gathered(plan, frame, wanted)
+        found, pattern = found or self._gathered(plan, frame, wanted), self.pattern(plan.right, frame)
+        if plan.right_keys:
+            key = self.iterable(key_of(plan.left_keys, self.expressions(frame)), plan.left_keys, frame)
+            found = f"{found}.get({key})" if _matches_one(plan) else f"{found}.get({key}, EMPTY)"
         conditions = self.conditions(plan.conditions, frame)
         if _matches_one(plan):
             if plan.kind == "left":
@@ -211,6 +227,11 @@ class StreamCompiler:
             self.module, frame.lines, {r: v for r, v in frame.env.items() if r not in provided_rels(plan.right)}
         )
         return [*left, f"for {pattern} in {self.iterable(code, parts, left_frame)}"]
+
+    def _may_skip_left(self, plan: Join) -> bool:
+        """Whether the hash table of a join is built first, so that an empty one saves the work of the left side."""
+        is_hashed = plan.kind == "inner" and bool(plan.right_keys) and not isinstance(plan.left, OneRow)
+        return is_hashed and self.module.defers and len(provided_rels(plan)) <= _MOST_SKIPPED and not has_effects(plan)
 
     def _inner_loops(self, plan: Plan, frame: Frame) -> list[str]:
         """The clauses of the right side of a join, which may use the current row of the left side.
@@ -261,8 +282,8 @@ class StreamCompiler:
         """Source of the sequence of a stream's rows, given the inside of their comprehension."""
         return self.rows.spilling.buffered(f"({rows})") if self.rows.spilling.applies(plan) else f"[{rows}]"
 
-    def _gathered(self, plan: Join, frame: Frame, wanted: str) -> tuple[str, str]:
-        """The right side, gathered once: source of the rows that match, and their pattern."""
+    def _gathered(self, plan: Join, frame: Frame, wanted: str) -> str:
+        """The right side, gathered once: source of its list or hash table."""
         build = partial(self._build_side, plan, frame, wanted)
         if wanted:
             with only_if(wanted, frame):
@@ -279,10 +300,7 @@ class StreamCompiler:
             found = on_first_use(self.module, "right_side", build)
         else:
             found = build(self.module.root)
-        if plan.right_keys:
-            key = self.iterable(key_of(plan.left_keys, self.expressions(frame)), plan.left_keys, frame)
-            found = f"{found}.get({key})" if _matches_one(plan) else f"{found}.get({key}, EMPTY)"
-        return found, self.pattern(plan.right, frame)
+        return found
 
     def _build_side(self, plan: Join, frame: Frame, wanted: str, place: Frame) -> str:
         """Add the lines that build the list or hash table of the right side to `place`, and return its variable.

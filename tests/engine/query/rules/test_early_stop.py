@@ -112,3 +112,13 @@ def test_ordered_reads_see_own_writes(sizes):
             assert con.execute(sql).fetchall() == without_rules(con, sql), sql
     finally:
         con.rollback()
+
+
+@pytest.mark.parametrize("name, count", [("none", 0), ("three", 1)])
+def test_an_empty_hash_table_saves_the_other_side(name, count):
+    schema = f"{SCHEMA}; CREATE TABLE vote AS SELECT 4 AS votes, 'three' AS name"
+    sql = "SELECT count(DISTINCT name) FROM reply JOIN vote USING (votes) JOIN log ON line = 'T' || post WHERE name = ?"
+    with two_sizes(schema, sizes=(10, 1000)) as sizes:
+        read, result = measure(sizes.counter, sizes.large, sql.replace("?", "lower(?)"), [name])
+    assert result == [(count,)]
+    assert read >= 2000 if count else read <= 1002
