@@ -360,6 +360,13 @@ class Sequences:
             return own.last_value(sequence)
         return self._database.sequences.last_value(sequence, None if ordered is None else ordered.position(sequence))
 
+    def continue_from(self, original: Sequence, copy: Sequence) -> None:
+        """Give a sequence that the transaction has made the position of another. The caller checks privileges."""
+        (value, is_called), own = self.position(original), self._own(copy)
+        assert own is not None
+        upcoming = after_value(copy, value, is_called=is_called)
+        own.set(copy.id, upcoming, upcoming - value)
+
     def _require(self, sequence: Sequence, *privileges: str) -> None:
         user, key = self._transaction.given_values.current_user, ObjectKey("sequence", sequence.name)
         self._transaction.access_to(key.name).require_cached(user, key, *privileges)

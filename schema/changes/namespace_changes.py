@@ -1,6 +1,7 @@
 """Applies the statements on schemas and databases, and SET SCHEMA. Each function checks its own privileges."""
 
 from collections.abc import Collection, Mapping
+from itertools import count
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.changes.dependents import with_changes_followed
@@ -8,6 +9,7 @@ from exdbsql.schema.changes.drops import without_owned
 from exdbsql.schema.changes.entries import routines_in, with_routines
 from exdbsql.schema.changes.moves import with_new_names
 from exdbsql.schema.changes.ownership import members_of, relation_key, require_schema
+from exdbsql.schema.changes.privilege_changes import with_owner
 from exdbsql.schema.changes.schema_objects import with_moved_objects
 from exdbsql.schema.changes.type_rules import require_new_type, require_no_such_type
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
@@ -23,6 +25,7 @@ from exdbsql.schema.lexer.stored_names import (
 )
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entries.oids import RESERVED_DATABASES
+from exdbsql.schema.model.entries.parts import changed_entries, parts_of, with_entries
 from exdbsql.schema.model.entries.refs import Changes, Ref, routine_ref
 from exdbsql.schema.model.objects.access import (
     SUPERUSER,
@@ -34,6 +37,7 @@ from exdbsql.schema.model.objects.access import (
     schema_key,
 )
 from exdbsql.schema.model.objects.object_errors import undefined_relation, undefined_type, wrong_kind
+from exdbsql.schema.model.objects.table import CommentKey
 from exdbsql.schema.model.statements import ddl_statements as ddl
 from exdbsql.schema.model.table_rules import TakenNames, require_new_relation
 from exdbsql.schema.structures.copies import replace
@@ -206,18 +210,45 @@ def create_database(dictionary: Dictionary, statement: ddl.CreateDatabase) -> Di
     """The dictionary after CREATE DATABASE."""
     name, public = statement.name, stored_schema(statement.name, PUBLIC_SCHEMA)
     _require_new_database(dictionary, name, statement.role)
-    keys = ObjectKey("database", name), ObjectKey("schema", public)
-    return dictionary.changed(
-        databases=dictionary.databases.set(name, {}),
-        schemas=dictionary.schemas | {public},
-        access=_with_owner(dictionary.access, statement.role, statement.owner, *keys),
-    )
+    keys = [ObjectKey("database", name)]
+    if statement.template is None:
+        dictionary = replace(dictionary, schemas=dictionary.schemas | {public})
+        keys.append(ObjectKey("schema", public))
+    else:
+        dictionary = _with_copy(dictionary, statement, statement.template)
+    access = _with_owner(dictionary.access, statement.role, statement.owner, *keys)
+    return dictionary.changed(databases=dictionary.databases.set(name, {}), access=access)
 
 
-def _schemas_of(dictionary: Dictionary, database: str, verb: str) -> list[str]:
+def _with_copy(dictionary: Dictionary, statement: ddl.CreateDatabase, template: str) -> Dictionary:
+    """Add the entries that a rename of the template would make. The database's own settings and rights are not copied."""
+    name, access, source = statement.name, dictionary.access, _require_database(dictionary, template)
+    if not access.owns(statement.role, source):
+        raise denied("permission denied to copy the template database")
+    moved, numbers = _renamed_database(dictionary, template, name), count(dictionary.next_table_id)
+    own = ("objects", ObjectKey("database", name)), ("comments", CommentKey("DATABASE", name))
+    entries = {
+        (part, key): new
+        for part, key, old, new in changed_entries(parts_of(dictionary), parts_of(moved))
+        if old is None and (part, key) not in own
+    }
+    numbered = (entry for entry in entries if entry[0] in ("tables", "sequences"))
+    entries |= {
+        one: replace(entries[one], id=next(numbers)) for one in sorted(numbered, key=lambda one: entries[one].id)
+    }
+    public = "objects", ObjectKey("schema", stored_schema(name, PUBLIC_SCHEMA))
+    if public in entries and entries[public].owner == access.acl(source).owner:
+        entries[public] = with_owner(entries[public], access.role(statement.owner or statement.role).name)
+    return replace(dictionary, next_table_id=next(numbers), **with_entries(dictionary, entries))
+
+
+def _renamed_database(dictionary: Dictionary, name: str, new_name: str) -> Dictionary:
+    schemas = {one: stored_schema(new_name, bare_name(one)) for one in _schemas_of(dictionary, name)}
+    return _with_schemas_renamed(dictionary, schemas, {name: new_name})
+
+
+def _schemas_of(dictionary: Dictionary, database: str) -> list[str]:
     """The schemas of a database, with pg_catalog and the name under which it keeps default privileges for all of them."""
-    if not database:
-        raise NotSupportedError(f"cannot {verb} the default database")
     return [
         *(stored_schema(database, name) for name in ("", "pg_catalog")),
         *sorted(dictionary.structure.keys(("database", database), "schemas")),
@@ -230,8 +261,9 @@ def alter_database(dictionary: Dictionary, statement: ddl.AlterDatabase) -> Dict
     dictionary.access.require_owner(statement.role, _require_database(dictionary, name))
     if new_name is not None:
         _require_new_database(dictionary, new_name, statement.role)
-        schemas = {one: stored_schema(new_name, bare_name(one)) for one in _schemas_of(dictionary, name, "rename")}
-        return _with_schemas_renamed(dictionary, schemas, {name: new_name})
+        if not name:
+            raise NotSupportedError("cannot rename the default database")
+        return _renamed_database(dictionary, name, new_name)
     values = {key: value for key, value in dictionary.databases[name].items() if setting not in (key, None)}
     if setting is not None and statement.value is not None:
         values[setting] = statement.value
@@ -244,7 +276,9 @@ def drop_database(dictionary: Dictionary, statement: ddl.DropDatabase) -> Dictio
         return dictionary
     gone = _require_database(dictionary, statement.name)
     dictionary.access.require_owner(statement.role, gone)
-    schemas = [ObjectKey("schema", name) for name in _schemas_of(dictionary, gone.name, "drop")]
+    if not gone.name:
+        raise NotSupportedError("cannot drop the default database")
+    schemas = [ObjectKey("schema", name) for name in _schemas_of(dictionary, gone.name)]
     made = without_owned(dictionary, schemas, cascade=True)
     access, term = made.access, ("database", gone.name)
     roles = {name: access.roles[name].with_settings({}, gone.name) for name in made.structure.keys(term, "roles")}

@@ -44,7 +44,7 @@ def read_namespace_statement(reader: UtilityReader) -> ddl.DdlStatement | None:
 
 
 def _read_create_database(reader: UtilityReader) -> ddl.CreateDatabase:
-    name, owner = reader.database_name(new=True), None
+    name, owner, template = reader.database_name(new=True), None, None
     ignored: list[str] = []
     reader.accept("with")
     while reader.key != END:
@@ -61,10 +61,10 @@ def _read_create_database(reader: UtilityReader) -> ddl.CreateDatabase:
         if option == "owner" and not value.is_word("default"):
             owner = value.value
         elif option == "template" and value.value not in ("template0", "template1", "default"):
-            raise reader.unsupported("a template other than template0 or template1", at=value)
+            template = value.value
         elif option in _TEXT_OPTIONS and value.value.lower().replace("-", "") not in _OWN_TEXT_RULES:
             ignored.append(f'{option.upper()} "{value.value}"')
-    return ddl.CreateDatabase(name, owner, tuple(ignored))
+    return ddl.CreateDatabase(name, owner, tuple(ignored), template)
 
 
 def _read_alter_database(reader: UtilityReader) -> ddl.AlterDatabase:

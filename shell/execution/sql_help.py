@@ -110,7 +110,7 @@ or  CREATE TABLE name (...) [REPLICATED | DISTRIBUTED | LOCAL]""",
     "CREATE SCHEMA": ("create a schema", "CREATE SCHEMA [IF NOT EXISTS] [name] [AUTHORIZATION role]"),
     "ALTER SCHEMA": ("change a schema", "ALTER SCHEMA name {RENAME TO name | OWNER TO role}"),
     "DROP SCHEMA": ("remove schemas", "DROP SCHEMA [IF EXISTS] name, ... [CASCADE]"),
-    "CREATE DATABASE": ("create a database", "CREATE DATABASE name [OWNER role]"),
+    "CREATE DATABASE": ("create a database", "CREATE DATABASE name [OWNER role] [TEMPLATE database]"),
     "ALTER DATABASE": ("change a database", "ALTER DATABASE name {RENAME TO name | OWNER TO role | SET name = value}"),
     "DROP DATABASE": ("remove a database", "DROP DATABASE [IF EXISTS] name [WITH (FORCE)]"),
     "CREATE SEQUENCE": (

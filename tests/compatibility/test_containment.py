@@ -108,6 +108,7 @@ def test_the_optional_fields_that_level_1_lacks():
         "SortKey.schema",
         "Access.admissions",
         "ConfigureRole.database",
+        "CreateDatabase.template",
         "Column.is_virtual",
         "Check.uses_session_zone",
         "UniqueKey.include",  # Level 1 parses and discards it.

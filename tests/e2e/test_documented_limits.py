@@ -110,7 +110,6 @@ REFUSED = {
         ("0A000", "CREATE DOMAIN d AS int[]; CREATE TABLE u (v d[])"),
         ("0A000", SAME + "CREATE STATISTICS s ON (same(id)), a FROM t"),
         ("55000", "CREATE VIEW v AS SELECT DISTINCT a FROM t; DELETE FROM v"),
-        ("0A000", "CREATE DATABASE d; CREATE DATABASE e TEMPLATE d"),
         ("0A000", "CREATE SCHEMA s CREATE TABLE u (n int)"),
         ("0A000", "CREATE RULE r AS ON INSERT TO t DO NOTHING"),
         ("0A000", "CREATE TABLE u () INHERITS (t)"),

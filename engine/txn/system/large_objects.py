@@ -163,6 +163,13 @@ class LargeObjects:
         self._delete_pages(one.oid, last + 1)
         self._put_pages(one.oid, [(last, self._page(one.oid, last)[:length].ljust(length, b"\0"))])
 
+    def copy(self, source: "LargeObjects", one: LargeObject) -> None:
+        """Add an object of another database."""
+        self.check_writable("CREATE DATABASE")
+        self.save(one._replace(database=self.database))
+        for oid, number, data in source.pages(one.oid):
+            self._put_pages(oid, [(number, data)])
+
     def unlink(self, one: LargeObject) -> None:
         """Delete an object."""
         self._txn.write(self._metadata, {one[:2]: None})

@@ -78,6 +78,12 @@ def check_references(txn: Transaction, store: StoredTable, changed: Changed) -> 
                 _check_values(txn, one, some, txn.takes_locks)
 
 
+def waive_orphans(txn: Transaction, store: StoredTable, rows: Sequence[Row]) -> None:
+    """Let copied rows keep the missing parents of their originals."""
+    for reference in txn.links.outgoing.get(store, ()):
+        waive(txn, reference, _without_parent(txn, reference, map(reference.child_value, rows)))
+
+
 def _without_parent(txn: Transaction, reference: Reference, values: Iterable[Value]) -> list[Value]:
     """Only these values need a waiver, which stays in memory."""
     distinct = filterfalse(reference.is_null, dict.fromkeys(values))

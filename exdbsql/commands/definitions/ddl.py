@@ -8,6 +8,7 @@ from functools import partial
 from exdbsql.commands.configuration.table_defaults import with_table_defaults
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.definitions.create_table_like import create_table_like
+from exdbsql.commands.definitions.database_copy import copy_contents
 from exdbsql.commands.definitions.large_objects import follow_ddl
 from exdbsql.commands.definitions.partition_bounds import with_constant_bound
 from exdbsql.commands.definitions.routine_ddl import check_code, with_session_settings
@@ -92,6 +93,8 @@ def _execute_any(session: CommandSession, ddl: DdlText) -> None:
         statement = with_table_defaults(statement, session.settings)
     elif isinstance(statement, CreatePolicy | AlterPolicy):
         statement = replace(statement, session_user=session.settings.session_user)
+    elif isinstance(statement, CreateDatabase) and statement.template == session.names.path.default_database:
+        statement = replace(statement, template="")
     session.check_roles()
     trimming = trimming_steps(session.dictionary, statement)
     _execute(session, replace(ddl, statement=statement), trimming)
@@ -167,9 +170,9 @@ def _execute_in_block(statement: DdlStatement, transaction: Transaction) -> None
 
 def _execute_alone(session: CommandSession, statement: DdlStatement, transaction: Transaction) -> None:
     """Nothing depends on the snapshot yet, so the statement takes a new one if its table has just been altered."""
-    before = transaction.below
     while True:
         try:
+            before = transaction.below
             transaction.execute_ddl(statement)
             session.database.rehearse(transaction)  # here it counts towards the statement's timeout
             break
@@ -179,6 +182,8 @@ def _execute_alone(session: CommandSession, statement: DdlStatement, transaction
             if transaction.snapshot == snapshot:
                 raise
     follow_ddl(transaction, statement, before)
+    if isinstance(statement, CreateDatabase) and statement.template is not None:
+        copy_contents(transaction, before, statement.template, statement.name)
 
 
 def _change_both_sorts(session: CommandSession, temporary: DdlStatement, permanent: DdlStatement) -> None:

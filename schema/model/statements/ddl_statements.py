@@ -420,6 +420,7 @@ class CreateDatabase(DdlStatement):
     name: str
     owner: str | None = None
     ignored: tuple[str, ...] = ()
+    template: str | None = None
 
 
 @lazy_dataclass(frozen=True)

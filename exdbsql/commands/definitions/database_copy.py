@@ -1,0 +1,65 @@
+"""Fills the database that CREATE DATABASE ... TEMPLATE has defined, in the statement's transaction.
+
+The rows come from one snapshot, so other sessions can go on using the template. No trigger fires, and no policy applies.
+"""
+
+from collections.abc import Iterator
+
+from exdbsql.engine.mvcc.base.row_sizes import rows_size_function
+from exdbsql.engine.mvcc.base.versions import Row
+from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.engine.txn.integrity import constraints
+from exdbsql.engine.txn.large.pending_rows import PendingRows, sized_batches
+from exdbsql.engine.txn.large.spilling import spill_table
+from exdbsql.engine.txn.system.large_objects import LargeObjects
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.engine.txn.writes.references import waive_orphans
+from exdbsql.engine.txn.writes.rows import check_keys, insert_rows
+from exdbsql.schema.errors import NotSupportedError
+from exdbsql.schema.lexer.stored_names import bare_name, split_name, stored_name
+from exdbsql.schema.model.changed_objects import changed_sequences, changed_tables
+from exdbsql.schema.model.dictionary import Dictionary
+
+
+def copy_contents(txn: Transaction, before: Dictionary, template: str, name: str) -> None:
+    """Copy the rows, the positions of sequences and the large objects. `before` lacks the new database."""
+
+    def original(copy: str) -> str:
+        return stored_name(template, *split_name(copy)[1:])
+
+    copies = [txn.table(new.name) for _, new in changed_tables(before, txn.below) if new and new.partition_key is None]
+    for store in copies:
+        _copy_rows(txn, txn.table(original(store.name)), store)
+    for store in filter(txn.links.outgoing.get, copies):
+        for rows, _ in _batches(txn, store):
+            waive_orphans(txn, store, rows)
+    for _, sequence in changed_sequences(before, txn.below):
+        if sequence is not None:
+            txn.sequences.continue_from(before.sequences[original(sequence.name)], sequence)
+    source, target = (LargeObjects(txn, txn.below.oid_of.database_key(one)) for one in (template, name))
+    for one in source:
+        target.copy(source, one)
+    txn.end_statement()
+
+
+def _batches(txn: Transaction, store: StoredTable) -> Iterator[tuple[list[Row], int]]:
+    return sized_batches(txn.scan_in_batches(store), rows_size_function(store.definition))
+
+
+def _copy_rows(txn: Transaction, source: StoredTable, target: StoredTable) -> None:
+    if not txn.can_read(source):
+        raise constraints.altered_table_conflict(source.name)
+    table = target.definition
+    pending = PendingRows(txn._database, table)
+    for batch, size in _batches(txn, source):
+        pending.add(batch, size)
+    for column in table.columns if pending else ():
+        if column.type.names_objects:  # The objects of the copy have other OIDs.
+            raise NotSupportedError(
+                f'cannot copy column "{column.name}" of table "{bare_name(table.name)}", which has type {column.type}',
+                hint="Copy the database with a dump.",
+            )
+    if pending.is_spilled:
+        spill_table(txn, target)
+    for rows, _ in pending.batches():
+        check_keys(txn, target, insert_rows(txn, target, rows))
