@@ -81,7 +81,9 @@ BASIC_FORMS: Final = 1
 TYPED_FORMS: Final = 2
 """A client that reads all but the lower bounds of arrays. Like the former two, it gets only the elements."""
 ALL_FORMS: Final = 3
-_TEXT_TYPES: Final = ("point", "box")
+_TEXT_TYPES: Final = frozenset(
+    ("box", "circle", "cube", "line", "lseg", "macaddr", "macaddr8", "money", "path", "point", "polygon", "xml")
+)
 """Every client gets their text. The driver returns that anyway, and not every driver knows them."""
 _BASIC_TYPES: Final = frozenset(
     {

@@ -35,22 +35,25 @@ _NO_TYPES: Final[Mapping[str, SqlType]] = MappingProxyType({})
 _WITH_PARAMETERS: Final = (*_NUMERIC, *_TEXT_WITH_LENGTH, *_TEMPORAL, "interval", "double precision", "float")
 _RESERVED: Final = ("timetz", "bit", "varbit", "tsvector", "tsquery")
 """The only types of folders whose names no user-defined type can have. Stored data may use all the other names."""
-SHARED_TYPE_NAME: Final = "box"
-"""A built-in type that is newer than stored row types and signatures. These have the user's type without a prefix."""
+LATEST_TYPE_NAMES: Final = frozenset(
+    (
+        *("circle", "cube", "earth", "line", "lseg", "macaddr", "macaddr8", "money", "path", "polygon", "xml"),
+        *("cid", "fdw_handler", "gtsvector", "index_am_handler", "language_handler", "pg_brin_bloom_summary"),
+        *("pg_brin_minmax_multi_summary", "pg_ddl_command", "table_am_handler", "tsm_handler"),
+    )
+)
+"""The types that are newer than stored calls such as ``path('a')``, which mean the user's function."""
+SHARED_TYPE_NAMES: Final = LATEST_TYPE_NAMES - {"macaddr", "money", "xml"} | {"box"}
+"""The types that are newer than stored row types and signatures. These have the user's type without a prefix."""
 _LATER_CORE: Final = Manifest(__name__, "core", None, "core types with unreserved names", types=("aclitem", "xid8"))
 """These names resolve like those of a folder's types, because stored data may use them too."""
 
 # Types of PostgreSQL, and habits from other databases, with what to use instead.
 _MISSING: Final[dict[str, str]] = {
-    "money": "Use numeric(p,s).",
     "serial": "Serial types are allowed only in column definitions. Use integer.",
     "bigserial": "Serial types are allowed only in column definitions. Use bigint.",
     "smallserial": "Serial types are allowed only in column definitions. Use smallint.",
-    "xml": "Use text.",
-    "macaddr": "Use text.",
 }
-_MISSING_UNRESERVED: Final = ("circle", "line", "lseg", "macaddr8", "path", "polygon")
-"""Further types of PostgreSQL. A user-defined type may have their names."""
 _ELSEWHERE: Final[dict[str, str]] = {
     "string": "text",
     "str": "text",
@@ -103,14 +106,14 @@ def names_folder_type(parts: Sequence[str], types: Mapping[str, SqlType]) -> boo
     """Whether ``[schema.]name`` means the type of an `unreserved_folder`.
 
     A user-defined type takes precedence. So does the row type of a relation, but only over the type of an extension
-    and over `SHARED_TYPE_NAME`.
+    and over `SHARED_TYPE_NAMES`.
     """
     schema, folder = parts[-2] if len(parts) > 1 else None, unreserved_folder(parts[-1])
     if folder is None or (isinstance(types, TypeScope) and not types.reaches(folder, schema)):
         return False
     own = types.get(SEPARATOR.join(parts[-2:])) or (types.get(parts[-1]) if schema == "public" else None)
-    is_row_type = getattr(own, "source", "type") != "type"
-    return own is None or (is_row_type and schema is None and folder.version is None and parts[-1] != SHARED_TYPE_NAME)
+    yields = getattr(own, "source", "type") != "type" and parts[-1] not in SHARED_TYPE_NAMES
+    return own is None or (yields and schema is None and folder.version is None)
 
 
 def invisible_type(parts: Sequence[str], folder: Manifest) -> ProgrammingError:
@@ -354,7 +357,7 @@ def _unknown(reader: UtilityReader, token: Token) -> Exception:
         return reader.unsupported(f"the type {name}", at=token, hint=_MISSING[name])
     if reader.key == ".":
         name += reader.take().value + reader.take().value
-    if name in _MISSING_UNRESERVED:
+    if unreserved_folder(name):  # It has no values.
         return reader.unsupported(f"the type {name}", at=token)
 
     def hint() -> str | None:

@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, ProgrammingError, beyond_range
+from exdbsql.schema.values.typed_value import TypedValue
 
 
 class Conversions(NamedTuple):
@@ -81,3 +82,16 @@ def out_of_range(type_name: str, value: object = None) -> DataError:
 def shortened(text: str, limit: int = 60) -> str:
     """`text`, cut to `limit` characters for a message."""
     return text if len(text) <= limit else text[:limit] + "..."
+
+
+def text_input(type_name: str, parse: Callable[[str], Any]) -> Conversions:
+    """The conversions of a type whose values are of the class `TypedValue`, and that accepts only these and text."""
+
+    def coerce(value: Any) -> Any:
+        if value is None or (isinstance(value, TypedValue) and value.type_name == type_name):
+            return value
+        if not isinstance(value, str):
+            raise mismatch(type_name, value)
+        return parse(value)
+
+    return Conversions(None, None, coerce, coerce, str)

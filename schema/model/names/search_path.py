@@ -38,7 +38,7 @@ from exdbsql.schema.types.composite_types import composite_type
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.standard_domains import standard_domain
 from exdbsql.schema.types.type_names import (
-    SHARED_TYPE_NAME,
+    SHARED_TYPE_NAMES,
     TypeScope,
     is_built_in,
     names_folder_type,
@@ -155,7 +155,7 @@ class Names:
         """The schema and the dot that a member of a folder needs under this path, if any."""
         known, schema = self.dictionary, self.extensions.get(folder.name, "pg_catalog")
         holders: list[Container[str]] = [known.types, known.routines, known.tables] if folder.version else [known.types]
-        holders += (known.tables, known.views) if name == SHARED_TYPE_NAME else ()
+        holders += (known.tables, known.views) if name in SHARED_TYPE_NAMES else ()
         is_hidden = any(one in holder for one in self.candidates((name,)) for holder in holders)
         return "" if self.reaches(folder, None) and not is_hidden else f"{quote_name(schema)}."
 

@@ -14,7 +14,7 @@ from exdbsql.schema.model.objects.access import SIGNATURE_SEPARATOR, ObjectKey
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.identifier_types import OID_ALIASES
-from exdbsql.schema.types.type_names import SHARED_TYPE_NAME, is_built_in, unreserved_folder
+from exdbsql.schema.types.type_names import SHARED_TYPE_NAMES, is_built_in, unreserved_folder
 
 INVALID_DEFINITION: Final = "42P13"
 
@@ -222,7 +222,7 @@ class RoutineName(NamedTuple):
 def user_type_text(stored: str) -> str:
     """The text for a user-defined type, or for the row type of a relation."""
     is_taken = is_built_in(stored) or stored in UNRESERVED_TYPES or unreserved_folder(stored)
-    return ("public." if is_taken and stored != SHARED_TYPE_NAME else "") + quote_name(stored)
+    return ("public." if is_taken and stored not in SHARED_TYPE_NAMES else "") + quote_name(stored)
 
 
 @text_cache(1024)

@@ -12,12 +12,12 @@ from exdbsql.schema.model.objects.table import Column, Table, TableKind
 from exdbsql.schema.types.composite_types import Attribute, Composite, composite_type
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.registry import TYPES
-from exdbsql.schema.types.type_names import SHARED_TYPE_NAME, is_built_in
+from exdbsql.schema.types.type_names import SHARED_TYPE_NAMES, is_built_in
 
 
 def row_type_name(relation: str) -> str:
     """The name of a relation's row type. It has an explicit prefix if it could be taken for a built-in type."""
-    if relation == SHARED_TYPE_NAME:
+    if relation in SHARED_TYPE_NAMES:
         return relation
     is_ambiguous = SEPARATOR not in relation and (
         bool(listing("types", relation))

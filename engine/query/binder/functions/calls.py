@@ -31,7 +31,7 @@ from exdbsql.schema.lexer.stored_names import SYSTEM_SCHEMAS, TEMPORARY_SCHEMA, 
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.sql_json import SQL_JSON_NAMES, is_sql_json
 from exdbsql.schema.types.registry import TYPES
-from exdbsql.schema.types.type_names import names_folder_type, unreserved_folder
+from exdbsql.schema.types.type_names import LATEST_TYPE_NAMES, names_folder_type, unreserved_folder
 
 FORMS: Final[dict[str, Callable[[ExpressionBinder, syntax.Call], Expr]]] = {
     **special_functions.FORMS,
@@ -55,7 +55,7 @@ def bind(binder: ExpressionBinder, node: syntax.Call) -> Expr:
         match = routine_lookup.find(binder, node, is_built_in=_is_built_in(context, node))
         if match is None and node.name != bare_name(node.name):
             node = replace(node, name=bare_name(node.name))
-    if match is None and (field := records.field_by_call(binder, node, is_built_in=_is_built_in(context, node))):
+    if match is None and (field := records.field_by_call(binder, node, is_built_in=_may_take_row(context, node))):
         return field
     if match is None and is_sql_json(node) and not _is_registered_by_user(context, node):
         from exdbsql.engine.query.binder.sql_json import forms  # Few statements need it.
@@ -127,8 +127,20 @@ def _is_built_in(context: StatementContext, node: syntax.Call) -> bool:
     return is_registered or is_built_in_function(name) or _is_cast(context, node) or _is_in_extension(context, node)
 
 
+def _may_take_row(context: StatementContext, node: syntax.Call) -> bool:
+    """Like `_is_built_in`. The latest types and their functions take no row, so ``path(row)`` remains its field."""
+    folders = listing("types", node.name) + listing("functions", node.name)
+    is_latest = bool(folders) and all(LATEST_TYPE_NAMES.intersection(one.types) for one in folders)
+    is_own = is_latest and node.name not in AGGREGATE_NAMES and node.name not in REGISTRY.functions
+    return node.name in context.functions or (not is_own and _is_built_in(context, node))
+
+
 def _is_typed_literal(context: StatementContext, node: syntax.Call) -> bool:
-    return len(node.args) == 1 and isinstance(node.args[0], syntax.String) and _is_cast(context, node)
+    """Whether a call is a cast even if a routine fits. Stored calls of a routine may be older than the type."""
+    if len(node.args) != 1 or not isinstance(node.args[0], syntax.String):
+        return False
+    is_newer = node.name in LATEST_TYPE_NAMES and names_folder_type([node.name], context.names.types)
+    return not is_newer and _is_cast(context, node)
 
 
 def is_built_in_function(name: str) -> bool:
