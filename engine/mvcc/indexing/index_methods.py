@@ -11,13 +11,15 @@ from exdbsql.engine.mvcc.indexing.built_in_classes import CLASSES
 from exdbsql.engine.mvcc.indexing.operator_classes import OperatorClass
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
-from exdbsql.schema.extensions.manifests import Manifest, manifests
+from exdbsql.schema.extensions.manifests import Manifest, listing, manifests
 from exdbsql.schema.model.objects.table import BUILT_IN_METHODS, ORDERED_METHODS, IndexDef
 from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.sql_types import SqlType
 
 _MAX_SIGNATURE_BYTES: Final = 2024
 _ALSO_ACCEPTED_AS: Final = {"character varying": "text", "cidr": "inet"}
+_PLAIN_SCALARS: Final = ("macaddr", "macaddr8", "money")
+"""The types of folders that need no class, like those of the core."""
 
 
 def classes_of(manifest: Manifest) -> Sequence[OperatorClass]:
@@ -42,6 +44,8 @@ def find_class(
     """Return the declared class, or the type's default, if it accepts the type. `installed` extensions add defaults."""
     if isinstance(kind, RangeType):  # The classes of ranges do not depend on the subtype.
         kind = SqlType("nummultirange" if kind.is_multirange else "numrange")
+    elif kind.definition is not None and listing("types", kind.definition.base or ""):
+        kind = kind.represented_as
     names = {kind.name, "anyarray" if kind.is_array else _ALSO_ACCEPTED_AS.get(kind.name)}
     if kind.definition is not None and kind.definition.layout[0] == "S" and declared and method not in ORDERED_METHODS:
         names.add("text")  # The class takes the `str` of a string type's values.
@@ -99,6 +103,7 @@ def _check_parameters(method: str, parameters: str) -> None:
 
 def _needs_no_class(method: str, kind: SqlType) -> bool:
     is_built_in = not isinstance(kind, RangeType) and not any(_is_from(manifest, kind) for manifest in manifests())
+    is_built_in |= kind.name in _PLAIN_SCALARS
     return kind.has_order and (method in ORDERED_METHODS or (is_built_in and method in BUILT_IN_METHODS))
 
 

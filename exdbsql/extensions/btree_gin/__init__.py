@@ -9,6 +9,7 @@ INDEXED_TYPES: Final = {
     for name in (
         *("anyenum", "bool", "bpchar", "bytea", "cidr", "date", "float4", "float8", "inet", "int2", "int4", "int8"),
         *("interval", "name", "numeric", "oid", "text", "time", "timestamp", "timestamptz", "uuid", "varchar"),
+        *("macaddr", "macaddr8", "money"),
     )
 }
 """The short name of the type of each operator class."""

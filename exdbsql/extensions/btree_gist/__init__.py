@@ -9,8 +9,9 @@ INDEXED_TYPES: Final = {
     for name in (
         *("anyenum", "bool", "bpchar", "bytea", "cidr", "date", "float4", "float8", "inet", "int2", "int4", "int8"),
         *("interval", "numeric", "oid", "text", "time", "timestamp", "timestamptz", "uuid"),
+        *("macaddr", "macaddr8"),
     )
-}
+} | {"gist_cash_ops": "money"}
 """The short name of the type of each operator class."""
 
 MANIFEST: Final = Manifest(
