@@ -265,8 +265,9 @@ class SqlType:
 
     @property
     def is_geometric(self) -> bool:
-        """Whether its values are or contain points or boxes."""
-        return not self.has_order and any(t.definition and t.definition.layout[0] == "G" for t in self.scalar_types)
+        """Whether its values are or contain shapes, or XML. Unlike json, neither can be the key of a sort."""
+        kinds = () if self.has_order else self.scalar_types
+        return any(t.definition and (t.definition.layout[0] == "G" or t.name == "xml") for t in kinds)
 
     @property
     def has_order(self) -> bool:

@@ -17,7 +17,7 @@ T = TypeVar("T")
 
 @lazy_dataclass(frozen=True)
 class DateStyle:
-    """The values of the settings DateStyle, IntervalStyle, TimeZone and bytea_output.
+    """The values of the settings DateStyle, IntervalStyle, TimeZone, bytea_output and xmloption.
 
     Attributes:
         output: ``ISO``, ``SQL``, ``Postgres`` or ``German``.
@@ -28,6 +28,7 @@ class DateStyle:
         iso_intervals: whether intervals are written as ISO 8601 durations.
         escapes_bytes: whether bytea values are written in the escape format.
         on_date: if given, it is called with each date or timestamp that is not ISO 8601, and with the order.
+        needs_xml_document: whether the input of xml must be a document, and not just content.
     """
 
     output: str
@@ -38,6 +39,7 @@ class DateStyle:
     iso_intervals: bool = False
     escapes_bytes: bool = False
     on_date: Callable[[str, str], None] | None = None
+    needs_xml_document: bool = False
 
     def __str__(self) -> str:
         return f"{self.output}, {self.order}"

@@ -1,0 +1,49 @@
+"""XML input reads no file and expands no entity without bound. transcripts/xml.jsonl compares it with PostgreSQL."""
+
+import pytest
+
+import exdbsql
+
+
+def stored(con, text):
+    return con.execute("SELECT ?::xml::text", [text]).fetchone()[0]
+
+
+@pytest.mark.parametrize(
+    "template",
+    [
+        '<!DOCTYPE a [<!ENTITY e SYSTEM "{}">]><a>&e;</a>',
+        '<!DOCTYPE a [<!ENTITY % e SYSTEM "{}"> %e;]><a/>',
+        '<!DOCTYPE a SYSTEM "{}"><a/>',
+    ],
+)
+def test_an_external_entity_is_not_read(con, tmp_path, template):
+    (file := tmp_path / "entity").write_text("<malformed")  # Reading it would fail the check.
+    text = template.format(file.as_uri())
+    assert stored(con, text) == text
+
+
+@pytest.mark.parametrize("body", ["<a>&e30;</a>", '<a b="&e30;"/>'])
+def test_entities_expand_only_up_to_a_bound(con, body):
+    entities = "".join(f'<!ENTITY e{n + 1} "{f"&e{n};" * 10}">' for n in range(30))
+    with pytest.raises(exdbsql.DataError, match="amplification") as caught:
+        stored(con, f'<!DOCTYPE a [<!ENTITY e0 "{"x" * 100}">{entities}]>{body}')
+    assert caught.value.sqlstate == "2200N"
+
+
+def test_entities_are_nested_only_up_to_a_bound(con):
+    entities = "".join(f'<!ENTITY e{n} "&e{n + 1};">' for n in range(50_000))
+    with pytest.raises(exdbsql.DataError, match="1000 entities"):
+        stored(con, f"<!DOCTYPE a [{entities}]><a>&e0;</a>")
+
+
+def test_deep_elements(con):
+    assert stored(con, text := "<a>" * 100_000 + "</a>" * 100_000) == text
+
+
+@pytest.mark.parametrize(
+    "call", ["xpath('/a', '<a/>')", "xpath_exists('/a', '<a/>')", "query_to_xml('', true, true, '')"]
+)
+def test_what_is_missing_is_named(con, call):
+    with pytest.raises(exdbsql.NotSupportedError, match=call.partition("(")[0]):
+        con.execute(f"SELECT {call}")
