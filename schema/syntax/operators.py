@@ -47,6 +47,7 @@ _AFTER_A_LABEL: Final = frozenset(
 _QUANTIFIERS: Final = ("any", "some", "all")
 _TRUTH: Final = {"true": True, "false": False, "unknown": None}
 NORMAL_FORMS: Final = ("nfc", "nfd", "nfkc", "nfkd")
+_WITH_QUESTION_MARK: Final = ("?|", "?-", "?#", "?&", "@?", "?@", "?~", "?@>", "?<@", "^?", "?||", "?-|")
 
 
 def implied_operations(node: nodes.Node) -> Iterator[tuple[str, Expression, Expression]]:
@@ -171,11 +172,7 @@ def read_operator(reader: Reader) -> tuple[str, tuple[str, ...], str | None]:
 def _read_symbol(reader: Reader) -> str:
     """The lexer makes every ``?`` a placeholder. Where an operator stands, it is a part of that operator."""
     op = reader.take().value
-    if (
-        op in ("?", "@", "^")
-        and reader.is_adjacent()
-        and op + reader.tokens[reader.at].value in ("?|", "?-", "?#", "?&", "@?", "?@", "?~", "?@>", "?<@", "^?")
-    ):
+    if op in ("?", "@", "^") and reader.is_adjacent() and op + reader.tokens[reader.at].value in _WITH_QUESTION_MARK:
         return op + reader.take().value
     return _SPELLINGS.get(op, op)
 

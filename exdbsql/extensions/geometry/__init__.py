@@ -16,7 +16,6 @@ MANIFEST: Final = Manifest(
         "|&>", "<^", ">^", "?#", "?-", "?|", "~=", "=", "<>", "<", "<=", ">", ">=",
     ),
     operator_classes=("box_ops", "kd_point_ops", "point_ops", "quad_point_ops"),
-    refused=("circle", "diagonal", "line", "lseg", "polygon"),
     oid_count=100,
     needs_typed_operand=True,
 )  # fmt: skip

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Callable
 from dataclasses import dataclass
-from math import isnan, nan
+from math import inf, isnan, nan
 from struct import Struct
 from typing import Any, Final
 
@@ -11,29 +11,35 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, subscript_error
 from exdbsql.schema.types.registry import BinaryForm, Subscripts, TypeDefinition
 from exdbsql.schema.types.sql_types import DOUBLE
-from exdbsql.schema.values.conversion import Conversions, mismatch, unreadable
+from exdbsql.schema.values.conversion import text_input, unreadable
 from exdbsql.schema.values.typed_value import Unordered
 
 EPSILON: Final = 1e-6
 """Most operators treat coordinates as equal if they differ by no more."""
 
 _PAIR: Final = r"([^\s(),]++)\s*+,\s*+([^\s(),]++)"
-_POINT: Final = rf"\s*+(?:\(\s*+{_PAIR}\s*+\)|{_PAIR})\s*+"
-_BOX: Final = rf"\s*+\({_POINT},?{_POINT}\)\s*+|{_POINT},?{_POINT}"
+POINT_TEXT: Final = rf"\s*+(?:\(\s*+{_PAIR}\s*+\)|{_PAIR})\s*+"
+_BOX: Final = rf"\s*+\({POINT_TEXT},?{POINT_TEXT}\)\s*+|{POINT_TEXT},?{POINT_TEXT}"
 
 
-class _Shape(Unordered):
+class Shape(Unordered):
     """Python's ``==`` compares the coordinates exactly. SQL has no such operator."""
 
     __slots__ = ()
 
     @property
     def type_name(self) -> str:
+        """The name of its class."""
         return type(self).__name__.lower()
+
+    @property
+    def extent(self) -> tuple[float, ...]:
+        """The coordinates of a box or a point that covers it in an index search."""
+        return inf, inf, -inf, -inf
 
 
 @dataclass(frozen=True, slots=True)
-class Point(_Shape):
+class Point(Shape):
     """A point. `point` makes one."""
 
     x: float
@@ -43,6 +49,8 @@ class Point(_Shape):
     def coordinates(self) -> tuple[float, ...]:
         """The numbers of the binary format."""
         return self.x, self.y
+
+    extent = coordinates
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Point) and self.coordinates == other.coordinates
@@ -58,7 +66,7 @@ class Point(_Shape):
 
 
 @dataclass(frozen=True, slots=True)
-class Box(_Shape):
+class Box(Shape):
     """The upper right and the lower left corner. `box` makes one."""
 
     high: Point
@@ -68,6 +76,8 @@ class Box(_Shape):
     def coordinates(self) -> tuple[float, ...]:
         """The numbers of the binary format."""
         return self.high.coordinates + self.low.coordinates
+
+    extent = coordinates
 
     def __str__(self) -> str:
         return f"{self.high},{self.low}"
@@ -88,46 +98,57 @@ def box(a: Point, b: Point) -> Box:
     return Box(*map(Point, ordered(a.x, b.x), ordered(a.y, b.y)))
 
 
-def _subscripts(element: str, parts: Callable[[Any], list[Any]], make: Callable[..., Any]) -> Subscripts:
+def subscripts(element: str, parts: Callable[[Any], list[Any]], make: Callable[..., Any]) -> Subscripts:
+    """The subscripts of a type whose values have a fixed number of `parts`, of which `make` builds one."""
+
     def assign(old: Any, index: int | None, new: Any) -> Any:
         if index is None:
             raise DataError("array subscript in assignment must not be null", sqlstate=sqlstate.NULL_VALUE_NOT_ALLOWED)
         if old is None or new is None:
             return old
-        if index not in (0, 1):
+        if not 0 <= index < len(parts(old)):
             raise subscript_error("array subscript out of range")
         return make(*(new if at == index else one for at, one in enumerate(parts(old))))
 
-    return Subscripts(lambda value, index: parts(value)[index] if index in (0, 1) else None, assign, "integer", element)
+    return Subscripts(lambda value, index: dict(enumerate(parts(value))).get(index), assign, "integer", element)
 
 
-def _definition(name: str, length: int, syntax: str, make: Callable[..., _Shape], **more: Any) -> TypeDefinition:
-    layout, pattern = Struct(f"!{length // 8}d"), re.compile(syntax, re.ASCII)
+def numbers(name: str, syntax: str, text: str) -> list[float]:
+    """The numbers in the groups of a pattern. Raises 22P02 if it does not match."""
+    if (found := re.fullmatch(syntax, text, re.ASCII)) is None:
+        raise unreadable(name, text)
+    return list(map(DOUBLE.parse, filter(None, found.groups())))
 
-    def coerce(value: Any) -> Any:
-        if value is None or (isinstance(value, _Shape) and value.type_name == name):
-            return value
-        if not isinstance(value, str):
-            raise mismatch(name, value)
-        if (found := pattern.fullmatch(value)) is None:
-            raise unreadable(name, value)
-        return make(*map(DOUBLE.parse, filter(None, found.groups())))
 
+def definition(
+    name: str, length: int, parse: Callable[[str], Shape], binary: BinaryForm, **more: Any
+) -> TypeDefinition:
+    """The definition of a geometric type."""
+    conversions = text_input(name, parse)
+    more = {"layout": "Gdp", "io_prefix": f"{name}_", **more}
     return TypeDefinition(
-        name, name, length=length, layout="Gdp", spellings=(name,), io_prefix=f"{name}_", has_order=False,
-        conversions=lambda _: Conversions(None, None, coerce, coerce, str),
-        binary=BinaryForm(lambda value: layout.pack(*value.coordinates), lambda data: make(*layout.unpack(data))),
+        name, name, length=length, spellings=(name,), has_order=False, conversions=lambda _: conversions, binary=binary,
         **more,
     )  # fmt: skip
 
 
+def fixed(
+    name: str, length: int, syntax: str | Callable[[str], Shape], make: Callable[..., Shape], **more: Any
+) -> TypeDefinition:
+    """The definition of a type with a fixed number of coordinates. `syntax` is a pattern for them, or a parser."""
+    layout = Struct(f"!{length // 8}d")
+    binary = BinaryForm(lambda value: layout.pack(*value.coordinates), lambda data: make(*layout.unpack(data)))
+    parse = (lambda text: make(*numbers(name, syntax, text))) if isinstance(syntax, str) else syntax
+    return definition(name, length, parse, binary, **more)
+
+
 TYPES: Final = (
-    _definition(
-        "point", 16, _POINT, point, oid=600, array_oid=1017, element_oid=701, size=96,
-        subscripts=_subscripts(DOUBLE.name, lambda value: list(map(DOUBLE.coerce, value.coordinates)), point),
+    fixed(
+        "point", 16, POINT_TEXT, point, oid=600, array_oid=1017, element_oid=701, size=96,
+        subscripts=subscripts(DOUBLE.name, lambda value: list(map(DOUBLE.coerce, value.coordinates)), point),
     ),
-    _definition(
+    fixed(
         "box", 32, _BOX, lambda *xy: box(point(*xy[:2]), point(*xy[2:])), oid=603, array_oid=1020, element_oid=600,
-        size=240, delimiter=";", subscripts=_subscripts("point", lambda value: [value.high, value.low], box),
+        size=240, delimiter=";", subscripts=subscripts("point", lambda value: [value.high, value.low], box),
     ),
 )  # fmt: skip
