@@ -49,10 +49,10 @@ def test_an_operator_can_use_a_comparison_function(con):
 
 
 def test_a_geometric_type_is_refused_unless_a_user_defines_its_name(con):
-    with pytest.raises(exdbsql.NotSupportedError, match="the type circle"):
-        con.execute("ALTER TABLE t ADD b circle")
-    con.execute("CREATE TYPE circle AS ENUM ('small')")
-    con.execute("ALTER TABLE t ADD b circle DEFAULT 'small'")
+    with pytest.raises(exdbsql.NotSupportedError, match="the type cid"):
+        con.execute("ALTER TABLE t ADD b cid")
+    con.execute("CREATE TYPE cid AS ENUM ('small')")
+    con.execute("ALTER TABLE t ADD b cid DEFAULT 'small'")
     assert column(con, "SELECT DISTINCT b FROM t") == ["small"]
 
 

@@ -51,7 +51,7 @@ REFUSED = {
         ("0A000", "SELECT xmlelement(name a)"),
         ("0A000", "WITH RECURSIVE r(n) AS (SELECT 1 UNION SELECT n FROM r) CYCLE n SET c USING p SELECT n FROM r"),
         ("0A000", "BEGIN; PREPARE TRANSACTION 'x'"),
-        *[("0A000", f"CREATE TABLE u (v {name})") for name in ("macaddr", "money", "polygon", "xml")],
+        *[("0A000", f"CREATE TABLE u (v {name})") for name in ("cid", "gtsvector")],
     ],
     "functions": [("42601", "SELECT COLLATION FOR (a) FROM t"), ("22008", "SELECT to_date('03', 'MM')")],
     "search#full-text-search": [
