@@ -78,7 +78,7 @@ class DumpScript:
         if PUBLIC_SCHEMA not in schemas:
             yield "DROP SCHEMA public;"
         yield from (f"CREATE SCHEMA {quote_name(name)};" for name in sorted(schemas) if name != PUBLIC_SCHEMA)
-        for extension in self._own(self.names.dictionary.extensions).values():
+        for extension in sorted(self._own(self.names.dictionary.extensions).values()):
             yield from create_extension_sql(extension, stored=False)
         own = self._dictionary
         tables = own.tables.updated((table.name, table) for table in self.tables)

@@ -19,7 +19,7 @@ from exdbsql.schema.model.entries.oids import TO_PRIMARY_KEY
 from exdbsql.schema.model.entries.refs import Ref, routine_ref
 from exdbsql.schema.model.entries.stored_texts import StoredText, texts_of
 from exdbsql.schema.model.names.routine_lookup import difference_function, support_calls, support_functions
-from exdbsql.schema.model.objects.extensions import mentioned_extensions, providers
+from exdbsql.schema.model.objects.extensions import mentioned_extensions, providers, required_by
 from exdbsql.schema.model.objects.routines import Routine, user_type_name
 from exdbsql.schema.model.objects.table import ForeignKey, IndexDef, Table
 from exdbsql.schema.model.partitioning.partition_members import key_columns
@@ -84,6 +84,8 @@ def _declared_edges(dictionary: Dictionary, part: str, key: str, value: Any) -> 
     if part in ("tables", "views") and value.query:
         yield Edge(Ref("rule", key), own, INTERNAL)
     match part:
+        case "extensions":
+            yield from (Edge(own, Ref("extension", name)) for name in required_by(key))
         case "tables":
             yield from _table_edges(dictionary, value)
         case "views":

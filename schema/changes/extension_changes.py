@@ -12,20 +12,27 @@ from exdbsql.schema.lexer.stored_names import bare_name, split_name, stored_name
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entries.refs import Ref
 from exdbsql.schema.model.objects.access import SUPERUSER, ObjectKey, database_key, denied, initial_acl
-from exdbsql.schema.model.objects.extensions import Extension
+from exdbsql.schema.model.objects.extensions import Extension, required_by
 from exdbsql.schema.model.statements import ddl_statements as ddl
+from exdbsql.schema.structures.copies import replace
 
 
 def create(dictionary: Dictionary, statement: ddl.CreateExtension) -> Dictionary:
     """The dictionary after CREATE EXTENSION."""
-    name, role, access = statement.name, statement.role, dictionary.access
+    name, role = statement.name, statement.role
     manifest = extensions()[bare_name(name)]
     if name in dictionary.extensions:
         if statement.if_not_exists:
             return dictionary
         raise ProgrammingError(f'extension "{name}" already exists', sqlstate=sqlstate.DUPLICATE_OBJECT)
     version = _version(manifest, statement.version)
+    for required in (one for one in required_by(name) if one not in dictionary.extensions):
+        if not statement.cascade:
+            message = f'required extension "{bare_name(required)}" is not installed'
+            raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_OBJECT, hint="Install it, or add CASCADE.")
+        dictionary = create(dictionary, replace(statement, name=required, version=None))
     _require_room(dictionary, manifest, statement.schema)
+    access = dictionary.access
     if not access.allows(role, database_key(name), "CREATE"):
         error = denied(f'permission denied to create extension "{name}"')
         error.hint = "Must have CREATE privilege on current database to create this extension."

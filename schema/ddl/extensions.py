@@ -60,7 +60,7 @@ def _read_create(reader: UtilityReader) -> ddl.DdlStatement:
     if "schema" not in options and isinstance(reader, ResolvingReader):
         reader.add_schema_clause(name)
     schema = options.get("schema") or sibling_name(name, PUBLIC_SCHEMA)
-    return ddl.CreateExtension(name, schema, options.get("version"), if_not_exists)
+    return ddl.CreateExtension(name, schema, options.get("version"), if_not_exists, "cascade" in options)
 
 
 def _read_built_in(reader: UtilityReader, *, if_not_exists: bool) -> ddl.NoEffect:

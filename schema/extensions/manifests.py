@@ -38,6 +38,7 @@ class Manifest:
         refused: the names of functions that PostgreSQL's version has and this one lacks. A call raises 0A000.
         oid_count: the number of OIDs that are reserved for its routines and operators.
         needs_typed_operand: its operators are candidates only if an operand has one of its types.
+        requires: the extensions that must be installed first.
     """
 
     package: str
@@ -55,6 +56,7 @@ class Manifest:
     refused: tuple[str, ...] = ()
     oid_count: int = 300
     needs_typed_operand: bool = False
+    requires: tuple[str, ...] = ()
 
     def load(self, module: str, attribute: str) -> Any:
         """Return an attribute of one of the folder's modules, or None if the folder has no such module."""

@@ -6,10 +6,11 @@ from exdbsql.engine.query.catalog import index_methods, oids, roles
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows
 from exdbsql.engine.query.functions.catalog_functions import EXTENSIONS
 from exdbsql.engine.query.functions.registry import REGISTRY, RoutineKind
-from exdbsql.schema.extensions.manifests import Manifest
+from exdbsql.schema.extensions.manifests import Manifest, extensions
 from exdbsql.schema.model.entries.oids import NAMESPACES
 from exdbsql.schema.model.objects.access import ObjectKey
 from exdbsql.schema.types.registry import TYPES
+from exdbsql.schema.types.sql_types import NAME, array_of
 
 
 def members(source: CatalogSource, folder: Manifest) -> Iterator[tuple[str, int]]:
@@ -53,4 +54,6 @@ def pg_available_extension_versions(source: CatalogSource) -> Rows:
     """The rows of ``pg_available_extension_versions``."""
     for name, version, installed, comment in pg_available_extensions(source):
         schema = "pg_catalog" if name == "plpgsql" else None
-        yield name, version, installed == version, True, True, schema is None, schema, None, comment
+        names = extensions()[name].requires if name in extensions() else ()
+        requires = array_of(NAME).coerce(list(names)) if names else None
+        yield name, version, installed == version, True, True, schema is None, schema, requires, comment

@@ -204,7 +204,7 @@ class Registry(Entries):
         for folder in listing("operators" if table == "operators" else "functions", name):
             is_available = installed is not None and (folder.version is None or folder.name in installed)
             is_available &= not (table == "operators" and folder.needs_typed_operand)
-            if is_available or folder in map(folder_of, types):
+            if is_available or any(t and folder in (folder_of(t), folder_of(t.represented_as)) for t in types):
                 found = found + getattr(self.of(folder), table).get(name, [])
                 for kind in dict.fromkeys(
                     t.range for t in types if isinstance(t, RangeType) and folder is folder_of(t)

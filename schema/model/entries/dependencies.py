@@ -45,7 +45,7 @@ from exdbsql.schema.model.entries.oids import derived_oid, relations_of
 from exdbsql.schema.model.entries.optional_parts import OPTIONAL_PARTS
 from exdbsql.schema.model.entries.stored_texts import CODE_PARTS, texts_of
 from exdbsql.schema.model.objects.access import PUBLIC, ROUTINE_KINDS, SUPERUSER, Grant
-from exdbsql.schema.model.objects.extensions import mentioned_extensions, providers
+from exdbsql.schema.model.objects.extensions import mentioned_extensions, providers, required_by
 from exdbsql.schema.model.objects.routines import Routine, user_type_name
 from exdbsql.schema.model.objects.row_types import relation_of
 from exdbsql.schema.model.objects.schema_objects import PARTS
@@ -95,6 +95,7 @@ def structural_terms(part: str, key: Any, value: Any) -> Iterator[Term]:
     match part:
         case "extensions":
             yield from (("schema", value.schema), ("database", split_name(key)[0]))
+            yield from (("extension", name) for name in required_by(key))
         case "tables":
             yield from _table_terms(value)
         case "types":

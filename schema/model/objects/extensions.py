@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from exdbsql.schema.extensions.manifests import Manifest, extensions, listing
 from exdbsql.schema.lexer.identifiers import quote_name, quote_text
-from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.lexer.stored_names import bare_name, split_name, stored_schema
 from exdbsql.schema.lexer.tokens import TokenKind
 from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.model.text.canonical import canonical_tokens
@@ -27,6 +27,11 @@ class Extension(NamedTuple):
     def manifest(self) -> Manifest:
         """What the extension provides."""
         return extensions()[bare_name(self.name)]
+
+
+def required_by(name: str) -> list[str]:
+    """The stored names of the extensions that one needs."""
+    return [stored_schema(split_name(name)[0], one) for one in extensions()[bare_name(name)].requires]
 
 
 def create_extension_sql(extension: Extension, *, stored: bool = True) -> list[str]:
@@ -54,12 +59,13 @@ def _mentioned(text: str) -> Iterator[Manifest]:
     """The extension of each word or symbol that may mean one of its members.
 
     The operators of an extension with types and its overloads are omitted, because their operands already depend on it.
+    That does not hold for an extension that builds on another.
     """
     tokens = canonical_tokens(text)
     for at, token in enumerate(tokens):
         found: tuple[Manifest, ...] = ()
         if token.kind is TokenKind.SYMBOL:
-            found = tuple(one for one in listing("operators", token.value) if not one.types)
+            found = tuple(one for one in listing("operators", token.value) if one.requires or not one.types)
         elif token.kind in (TokenKind.WORD, TokenKind.QUOTED_NAME):
             is_called = at + 1 < len(tokens) and tokens[at + 1].is_symbol("(")
             found = listing("types", token.value.removeprefix("_")) + providers(token.value) * is_called

@@ -357,6 +357,7 @@ class CreateExtension(DdlStatement):
     schema: str
     version: str | None
     if_not_exists: bool
+    cascade: bool = False
 
 
 @lazy_dataclass(frozen=True)
