@@ -17,6 +17,17 @@ SAMPLES = {
     "timetz": ["04:05:06.789-08", "00:00+15:59:59", "4:05 PM PST", "24:00Z"],
     "point": ["(1.5,-2)", "(NaN,Infinity)"],
     "box": ["(3,4),(1,2)", "(0,0),(-1e+300,0)"],
+    "lseg": ["[(1,2),(3,4.5)]", "0,0,NaN,1"],
+    "line": ["{1,-1,0.5}", "(0,0),(0,1)", "{NaN,1,1}"],
+    "path": ["[(1,2),(3,4)]", "((0,0),(1,NaN),(2,0))"],
+    "polygon": ["((0,0),(1,1.5),(2,0))", "1,2"],
+    "circle": ["<(1,2),3.5>", "0,0,NaN"],
+    "macaddr": ["08:00:2b:01:02:03", "FFFF.FFFF.FFFF"],
+    "macaddr8": ["08:00:2b:01:02:03:04:05", "08002b-010203"],
+    "money": ["$1,234.50", "-92233720368547758.08", "0"],
+    "xml": ['<a b="é">x &amp; y</a>', "text<b/>", '<?xml version="1.0" standalone="yes"?><a/>'],
+    "cube": ["(1, 2),(3, -4.5)", "(0, 1e300)", "()", "(NaN)"],
+    "earth": ["(6378168, 0, 0)", "(0, -6378168)"],
     "pg_lsn": ["0/0", "16/B374D848", "FFFFFFFF/FFFFFFFF"],
     "citext": ["Straße", "", 'A "b",\t\\N\n'],
     "hstore": ['a=>1, "b c"=>NULL', "", r'"é\"\\"=>"x,y", n=>"NULL"'],
@@ -46,7 +57,7 @@ def definitions():
 def create_extensions(con):
     for manifest in manifests():
         if manifest.version is not None and manifest.types:
-            con.execute(f'CREATE EXTENSION IF NOT EXISTS "{manifest.name}"')
+            con.execute(f'CREATE EXTENSION IF NOT EXISTS "{manifest.name}" CASCADE')
 
 
 NAMES = [one.short_name for one in definitions()]

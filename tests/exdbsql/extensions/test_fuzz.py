@@ -45,6 +45,7 @@ def test_input_is_refused_or_round_trips(definition, count):
     kind = SqlType(definition.name)
     decode = binary_codec(kind).decode
     states = STATES | {"42622"} if kind.name in ("ltree", "lquery", "ltxtquery") else STATES  # a long label
+    states = states | {"23514"} if kind.name == "earth" else states
     for text, data in inputs(definition, count, count):
         for read, given in ((kind.parse, text), (decode, data)):
             try:

@@ -1,4 +1,4 @@
-"""Indexes and limits of point and box. transcripts/geometry.jsonl compares their operators with PostgreSQL's."""
+"""Indexes and limits of shapes and cubes. The transcripts compare their operators with PostgreSQL's."""
 
 import random
 
@@ -33,12 +33,54 @@ def test_an_index_finds_what_a_scan_finds(kind, storage, tmp_path):
         assert "spatial" in str(con.execute("EXPLAIN SELECT id FROM s WHERE box '7,7,8,8' @> v").fetchall())
 
 
+@pytest.mark.sampled
+@pytest.mark.parametrize("storage", ["memory", "disk"])
+@pytest.mark.parametrize(
+    ("kind", "symbols", "others"),
+    [
+        ("point", "<@", "circle polygon path lseg line"),
+        ("polygon", "&& @> <@ ~= << >> &< &> <<| |>> &<| |&>", "polygon"),
+        ("circle", "&& @> <@ ~= << >> &< &> <<| |>> &<| |&>", "circle"),
+        ("polygon", "@>", "point"),
+        ("circle", "@>", "point"),
+        ("box", "@>", "point"),
+        ("cube", "&& @> <@ =", "cube"),
+    ],
+)
+def test_an_index_finds_the_other_shapes(kind, symbols, others, storage, tmp_path):
+    rng = random.Random(1)
+
+    def value(of):
+        count = {"point": 2, "circle": 3, "polygon": 6, "path": 6, "cube": 2 * rng.randint(1, 4)}.get(of, 4)
+        numbers = [str(rng.randint(0, 9) + at * (of == "line") * 10) for at in range(count)]
+        if of == "cube":
+            return f"({','.join(numbers[::2])}),({','.join(numbers[1::2])})"
+        return ",".join(numbers)
+
+    with exdbsql.connect(tmp_path / "db") as con:
+        con.autocommit = True
+        con.execute("CREATE EXTENSION cube")
+        con.execute(f"CREATE TABLE s (id serial PRIMARY KEY, v {kind}) WITH (storage = {storage})")
+        con.execute("CREATE INDEX spatial ON s USING gist (v)")
+        con.executemany("INSERT INTO s (v) VALUES (?)", [(value(kind),) for _ in range(200)])
+        for test in [f"v {op} {of} '{value(of)}'" for op in symbols.split() for of in others.split() for _ in range(4)]:
+            expected = con.execute(f"SELECT id FROM s WHERE ({test})::int = 1 ORDER BY id").fetchall()
+            assert sorted(con.execute(f"SELECT id FROM s WHERE {test}")) == expected, test
+
+
+def test_an_index_serves_a_search_on_the_earth(con):
+    con.execute("CREATE EXTENSION earthdistance CASCADE")
+    con.execute("CREATE TABLE s AS SELECT n % 90 AS a, n AS b FROM generate_series(1, 200) n")
+    con.execute("CREATE INDEX spatial ON s USING gist (ll_to_earth(a, b))")
+    query = "SELECT b FROM s WHERE earth_box(ll_to_earth(10, 100), 1000) @> ll_to_earth(a, b)"
+    assert con.execute(query).fetchall() == [(100,)]
+    assert "spatial" in str(con.execute(f"EXPLAIN {query}").fetchall())
+
+
 @pytest.mark.parametrize(
     ("sql", "named"),
     [
-        ("SELECT point(1, 1) <@ circle '0,0,2'", "type circle"),
-        ("SELECT diagonal(box '0,0,1,1')", "function diagonal"),
-        ("SELECT polygon(box '0,0,1,1')", "function polygon"),
+        ("CREATE TABLE s (v circle, EXCLUDE USING gist (v WITH &&))", "type circle"),
         ("CREATE TABLE s (v box, EXCLUDE USING gist (v WITH &&))", "type box"),
     ],
 )

@@ -142,6 +142,25 @@ def points_and_boxes(g):
 
 
 @feature(0.4)
+def shapes_addresses_and_money(g):
+    table, name = g.table(), g.name("c")
+    number = f"({g.column(table, values.INTEGERS)} % 7)::int"
+    kind, method, value, test = g.choice(
+        [
+            ("circle", "gist", f"circle(point({number}, 1), 2)", "@> point(1, 1)"),
+            ("polygon", "gist", f"box(point({number}, 1), point(0, 3))", "&& '1,1,2,5,4,0'"),
+            ("macaddr", "btree", f"('2:0:0:0:0:' || abs({number}))::macaddr", "> '0200.0000.0002'"),
+            ("money", "btree", f"{number} * 1.005", "<= '$2.01'"),
+        ]
+    )
+    yield f"ALTER TABLE {table} ADD {name} {kind}"
+    yield f"CREATE INDEX {g.name('i')} ON {table} USING {method} ({name})"
+    yield f"UPDATE {table} SET {name} = {value}{g.where(table)}"
+    yield f"SELECT {name}::text FROM {table} WHERE {name} {test}"
+    yield f"ALTER TABLE {table} DROP {name}"
+
+
+@feature(0.4)
 def virtual_column(g):
     g.lookup("SELECT 1 WHERE current_setting('server_version_num')::int >= 180000")
     table, name = g.table(), g.name("c")
