@@ -48,7 +48,7 @@ def test_an_operator_can_use_a_comparison_function(con):
     assert column(con, "SELECT id FROM t WHERE id <<< 2") == [1]
 
 
-def test_a_geometric_type_is_refused_unless_a_user_defines_its_name(con):
+def test_an_internal_type_is_refused_unless_a_user_defines_its_name(con):
     with pytest.raises(exdbsql.NotSupportedError, match="the type cid"):
         con.execute("ALTER TABLE t ADD b cid")
     con.execute("CREATE TYPE cid AS ENUM ('small')")

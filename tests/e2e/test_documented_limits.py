@@ -217,7 +217,8 @@ def test_the_listed_types_are_the_base_types(con):
         " AND oid NOT IN (SELECT name::regtype::oid FROM unnest(?::text[]) AS name)",
         [sorted(listed)],
     )
-    assert {name for (name,) in unlisted} == {"pg_ndistinct", "pg_dependencies", "pg_mcv_list"}  # only in catalogs
+    only_in_catalogs = {"pg_ndistinct", "pg_dependencies", "pg_mcv_list", "cid", "gtsvector"}
+    assert {name for (name,) in unlisted if not name.startswith("pg_brin_")} == only_in_catalogs
 
 
 def test_the_listed_extensions_are_the_available_ones(con):

@@ -48,7 +48,7 @@ _DOUBLE: Final = r"""
     ^J(?=OSE_):H  ~J:H  J(?=OSE):J/H  ^JJ?:J/A  +(?<=[@])J(?=[AO]):J  (?<=[@])J(?=[AO]):J/H  J(?=\0):J/
     J(?=[LTKSNMBZ]):  (?<=[SKL])JJ?:  JJ?:J  KK?:K
 
-    (?<=I)LL(?=[OA]\0):L/  (?<=A)LL(?=E\0):L/  (?<=A)LL(?=E.*(?:[AO]S?)\0):L/  LL?:L
+    (?<=I)LL(?=[OA]\0):L/  (?<=A)LL(?=E\0):L/  &(?<=A)LL(?=E):L/  LL?:L
     (?<=U)MB(?=\0|ER):M  MM?:M  NN?:N  PH:F  P[PB]?:P  QQ?:K
     +RR?:R  (?<=IE)(?<!M[EA]IE)R(?=\0):/R  RR?:R
 
@@ -63,7 +63,7 @@ _DOUBLE: Final = r"""
     (?<=[AO]U)X(?=\0):  X[CX]?:KS
     ZH:J  ZZ(?=[OIA]):S/TS  +(?<=[^T])ZZ?:S/TS  ZZ?:S
 """
-_CONDITIONS: Final = {"+": ".*?(?:W|K|CZ)", "!": "V[AO]N |SCH", "~": "SAN ", "$": "SCH", "%": "MC"}
+_CONDITIONS: Final = {"+": ".*?(?:W|K|CZ)", "!": "V[AO]N |SCH", "~": "SAN ", "$": "SCH", "%": "MC", "&": r".*[AO]S?\0"}
 """What a word must match for the rules with a prefix."""
 
 

@@ -1,6 +1,6 @@
 """Intersections and distances of lines and segments.
 
-Such a figure is found by solving the equations of two lines, because PostgreSQL's results have that rounding.
+A point is found by solving the equations of two lines, because PostgreSQL's results have that rounding.
 """
 
 from collections.abc import Iterable

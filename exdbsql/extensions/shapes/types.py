@@ -18,7 +18,7 @@ from exdbsql.extensions.geometry.types import (
     point,
     subscripts,
 )
-from exdbsql.schema.threads.preemption import yielding
+from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 from exdbsql.schema.types.registry import BinaryForm
 from exdbsql.schema.types.sql_types import DOUBLE
 from exdbsql.schema.values.conversion import unreadable
@@ -30,7 +30,7 @@ _NEXT_POINT: Final = re.compile(f"{POINT_TEXT},?", re.ASCII)
 
 
 class _Numbers(Shape):
-    """A shape that equals another of its class if their binary formats are equal, so NaN equals NaN."""
+    """A shape that Python compares by its coordinates, where NaN equals NaN."""
 
     __slots__ = ()
 
@@ -164,9 +164,9 @@ def _points(name: str, text: str) -> tuple[tuple[Point, ...], bool]:
     if is_open or is_nested:
         rest = rest[1:-1] if rest.endswith((")", "]") if is_open else ")") else ""
     points, at = [], 0
-    for found in yielding(_NEXT_POINT.finditer(rest)):
-        if found.start() != at:
-            break
+    while found := _NEXT_POINT.match(rest, at):
+        if preempted:
+            give_way()
         points.append(point(*map(DOUBLE.parse, filter(None, found.groups()))))
         at = found.end()
     is_complete = len(points) == 2 if name in ("lseg", "line") else text.count(",") == 2 * len(points) - 1
