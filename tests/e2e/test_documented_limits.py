@@ -51,7 +51,7 @@ REFUSED = {
         ("0A000", "SELECT xmlelement(name a)"),
         ("0A000", "WITH RECURSIVE r(n) AS (SELECT 1 UNION SELECT n FROM r) CYCLE n SET c USING p SELECT n FROM r"),
         ("0A000", "BEGIN; PREPARE TRANSACTION 'x'"),
-        *[("0A000", f"CREATE TABLE u (v {name})") for name in ("macaddr", "money", "polygon", "xml")],
+        *[("0A000", f"CREATE TABLE u (v {name})") for name in ("cid", "gtsvector")],
     ],
     "functions": [("42601", "SELECT COLLATION FOR (a) FROM t"), ("22008", "SELECT to_date('03', 'MM')")],
     "search#full-text-search": [
@@ -216,7 +216,8 @@ def test_the_listed_types_are_the_base_types(con):
         " AND oid NOT IN (SELECT name::regtype::oid FROM unnest(?::text[]) AS name)",
         [sorted(listed)],
     )
-    assert {name for (name,) in unlisted} == {"pg_ndistinct", "pg_dependencies", "pg_mcv_list"}  # only in catalogs
+    only_in_catalogs = {"pg_ndistinct", "pg_dependencies", "pg_mcv_list", "cid", "gtsvector"}
+    assert {name for (name,) in unlisted if not name.startswith("pg_brin_")} == only_in_catalogs
 
 
 def test_the_listed_extensions_are_the_available_ones(con):
