@@ -31,7 +31,6 @@ from exdbsql.schema.model.names.search_path import Names, SearchPath
 from exdbsql.schema.model.objects.access import SUPERUSER, denied
 from exdbsql.schema.model.statements.ddl_statements import AlterDatabase, CreateDatabase, DropDatabase
 from exdbsql.schema.notices import Notice
-from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.threads.cancellation import Cancellation, executing
 from exdbsql.schema.values.array_bounds import Restriction
 from exdbsql.schema.values.date_style import DateStyle
@@ -495,10 +494,7 @@ class Session:
             block.transaction.takes_locks = block.locks.waits
             block.transaction.log = [None] if block.modes.replays and not block.autocommitting else None
         self.timer.refresh()
-        style = self.settings.date_style()
-        if self.settings.get("xmloption") == "document":
-            style = replace(style, needs_xml_document=True)
-        if style != self.date_style:
+        if (style := self.settings.date_style()) != self.date_style:
             self._guard.use_date_style(style)
             if executing.get() is self.cancellation:  # The rest of the statement has the new style.
                 current_date_style.set(style)

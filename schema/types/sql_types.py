@@ -264,7 +264,7 @@ class SqlType:
         return inner.subtype or inner
 
     @property
-    def is_geometric(self) -> bool:
+    def is_unsortable(self) -> bool:
         """Whether its values are or contain shapes, or XML. Unlike json, neither can be the key of a sort."""
         kinds = () if self.has_order else self.scalar_types
         return any(t.definition and (t.definition.layout[0] == "G" or t.name == "xml") for t in kinds)

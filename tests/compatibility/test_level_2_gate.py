@@ -124,6 +124,7 @@ def server(tmp_path_factory):
 
 
 SENT = VALUES | {"ltree": "a.b", "lquery": "a.*", "hours": "empty", "few": "1"}
+SENT |= {"macaddr": "02:00:00:00:00:01", "money": "$1.50", "xml": "<a/>", "circle": "<(1,1),2>"}
 CLIENT = """
 with exdbsql.connect(sys.argv[1]) as con:
     for at in range(int(sys.argv[2])):

@@ -20,6 +20,12 @@ LEVEL_5 = [
     "CREATE VIEW patterns AS SELECT data LIKE ANY (ARRAY[data]) a FROM shapes",
     "CREATE VIEW areas AS SELECT b < ALL (SELECT b FROM shapes) a FROM shapes",
     "ALTER ROLE exdb IN DATABASE other SET work_mem = '8MB'",
+    *(f"CREATE TABLE of_{kind} (a {kind})" for kind in ("macaddr", "money", "xml", "polygon")),
+    "CREATE TYPE ports AS (a macaddr8[])",
+    "CREATE VIEW priced AS SELECT 1::money::text a",
+    "CREATE VIEW encircled AS SELECT circle(b) IS NULL a FROM shapes",
+    "CREATE VIEW crossing AS SELECT b ?# b a FROM shapes WHERE lseg(b) ?# b",
+    "CREATE EXTENSION fuzzystrmatch",
     "CREATE VIEW jobs AS TABLE exdb_jobs",
     "CREATE FUNCTION stop() RETURNS boolean LANGUAGE plpgsql AS 'BEGIN RETURN exdb_cancel_job(0); END'",
 ]

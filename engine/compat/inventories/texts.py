@@ -157,7 +157,7 @@ def _is_newer_quantifier(node: nodes.Quantified, left: SqlType | None, right: Sq
     if node.op in MATCH_OPERATORS:
         return left == BYTEA or right == array_of(BYTEA)
     if isinstance(node.right, nodes.Query):
-        return node.op in operators.COMPARISONS and left is not None and left.is_geometric
+        return node.op in operators.COMPARISONS and left is not None and left.is_unsortable
     return node.op in ("?", "@?", "@@") and left == JSONB and right is None
 
 

@@ -228,7 +228,7 @@ class NodeBinder(ExpressionBinder):
             _, target = operators.unify(self.context, node, [arg, *bound_items], "IN")
             arg = operators.resolved(self.context, node, arg, target or TEXT, COMPARE)
         items = self.of_common_type(node, arg, bound_items)
-        if arg.known_type.is_geometric:
+        if arg.known_type.is_unsortable:
             return self._in_by_comparisons(node, arg, items)
         pairs = [
             operators.comparable(self.context, place, "=", arg, item)

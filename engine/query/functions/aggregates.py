@@ -89,7 +89,7 @@ def find_aggregate(name: str, argument: SqlType | None) -> AggregateFunction | N
     if argument is None:
         return None
     if name in ("min", "max"):
-        has_extremes = argument != BOOLEAN and not (argument.is_json or argument.is_record or argument.is_geometric)
+        has_extremes = argument != BOOLEAN and not (argument.is_json or argument.is_record or argument.is_unsortable)
         return AggregateFunction(argument.unconstrained, f"{name}_value({{0}})") if has_extremes else None
     if name in ("bool_and", "bool_or"):
         return AggregateFunction(BOOLEAN, f"{name}({{0}})") if argument == BOOLEAN else None

@@ -210,7 +210,7 @@ def sortable(context: StatementContext, node: syntax.Node | None, expr: Expr) ->
 def check_keys(context: StatementContext, node: syntax.Node, types: Iterable[SqlType | None]) -> None:
     """Like `sortable`, for ORDER BY, DISTINCT and set operations. Unlike PostgreSQL's, these accept json."""
     for kind in types:
-        if kind is not None and kind.is_geometric:
+        if kind is not None and kind.is_unsortable:
             sortable(context, node, Const(kind, True, None))
 
 
@@ -352,7 +352,7 @@ def check_similar(context: StatementContext, node: syntax.Node, left: SqlType, r
 def comparison(context: StatementContext, node: syntax.Node, op: str, left: Expr, right: Expr) -> Expr:
     """``left op right``. A geometric type has ordinary operators with these symbols, and no order."""
     kind = left.type or right.type
-    if kind and kind.is_geometric and (own := find_operator(context, node, SQL_NAMES.get(op, op), left, right)):
+    if kind and kind.is_unsortable and (own := find_operator(context, node, SQL_NAMES.get(op, op), left, right)):
         return own
     left, right = comparable(context, node, op, left, right)
     return Compare(BOOLEAN, left.nullable or right.nullable, op, left, right)

@@ -142,6 +142,7 @@ _HONOURED: Final = {
     "synchronous_commit": enum("quorum", "off", "quorum", "all", synonyms=_COMMIT_SYNONYMS),
     "timezone": text("UTC", _time_zone),
     "work_mem": integer("0", unit="kB"),
+    "xmloption": enum("content", "content", "document"),
 }
 _READ_ONLY: Final = {
     "block_size": integer("8192", 8192, 8192),
@@ -211,7 +212,6 @@ _WITHOUT_EFFECT: Final = {
     "row_security": boolean("on"),
     "synchronize_seqscans": boolean("on"),
     "xmlbinary": enum("base64", "base64", "hex"),
-    "xmloption": enum("content", "content", "document"),
 }
 _PRESETS: Final = {name: read_only(setting) for name, setting in _READ_ONLY.items()}
 SETTINGS: Final = dict(sorted((_HONOURED | _PRESETS | _RESTRICTED | _WITHOUT_EFFECT | TUNING | DECLARED).items()))

@@ -137,8 +137,8 @@ class Settings:
         return other
 
     def date_style(self) -> DateStyle:
-        """The values of DateStyle, IntervalStyle, TimeZone and bytea_output."""
-        return _date_style(*map(self.get, ("datestyle", "timezone", "intervalstyle", "bytea_output")))
+        """The values of DateStyle, IntervalStyle, TimeZone, bytea_output and xmloption."""
+        return _date_style(*map(self.get, ("datestyle", "timezone", "intervalstyle", "bytea_output", "xmloption")))
 
     def reset_value(self, name: str) -> str:
         """The value that RESET restores."""
@@ -277,13 +277,15 @@ class Settings:
 
 
 @lru_cache(64)
-def _date_style(dates: str, zone_name: str, intervals: str, output: str) -> DateStyle:
+def _date_style(dates: str, zone_name: str, intervals: str, output: str, xml: str) -> DateStyle:
     """A routine with a SET clause needs this twice in each call."""
     style, (_, zone) = parse_date_style(dates), parse_zone(zone_name)
     if intervals == "iso_8601":
         style = replace(style, iso_intervals=True)
     if output == "escape":
         style = replace(style, escapes_bytes=True)
+    if xml == "document":
+        style = replace(style, needs_xml_document=True)
     return style if zone is None else replace(style, zone=zone)
 
 

@@ -87,7 +87,7 @@ def nullif(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     left, right = map(binder.bind, node.args)
     if left.type is not None and left.type.is_numeric and right.type is None:
         right = operators.resolved(binder.context, node, right, left.type, OPERAND)  # its type affects the result's
-    elif left.type is None and right.type is not None and (right.type.is_numeric or right.type.is_geometric):
+    elif left.type is None and right.type is not None and (right.type.is_numeric or right.type.is_unsortable):
         left = operators.resolved(binder.context, node, left, right.type, OPERAND)
 
     def case_of(operand: Expr) -> Expr:

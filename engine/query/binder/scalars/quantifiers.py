@@ -91,7 +91,7 @@ def _of_query(binder: ExpressionBinder, node: syntax.Quantified, query: syntax.Q
     if op is not None and not rows.is_row(node.left):
         binder.one_column(plan, query)
         left = [_left(binder, node)]
-        if any(kind and kind.is_geometric for kind in (left[0].type, output_columns(plan)[0].type)):
+        if any(kind and kind.is_unsortable for kind in (left[0].type, output_columns(plan)[0].type)):
             return row_by_row(binder, node, left, plan, is_comparison=False)
         if not differs_per_row(left[0]) or ((op, node.is_all) == ("==", False) and not used_rels(plan)):
             (arg,), plan = comparable_with_query(context, node, op, left, plan)
@@ -132,7 +132,7 @@ def _of_array(binder: ExpressionBinder, node: syntax.Quantified, left: Expr, ite
     element = items.known_type.element
     if element is None:
         raise context.error(node.right, "op ANY/ALL (array) requires array on right side", sqlstate.WRONG_OBJECT_TYPE)
-    if op is None or element.is_geometric:
+    if op is None or element.is_unsortable:
         return _of_elements(binder, node, left, items)
     if left.type is None:
         left = operators.resolved(context, node, left, element, COMPARE)
