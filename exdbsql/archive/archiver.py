@@ -16,11 +16,13 @@ from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import astuple, replace
 from datetime import UTC, datetime
+from math import ceil
 from threading import Event, Thread
 from time import monotonic
 from typing import Final
 
 from exdbsql.archive.chain import Chain, StoredBackup, Totals
+from exdbsql.archive.forks import has_rival
 from exdbsql.archive.layout import Base, Point, Series, as_microseconds, list_series, shown
 from exdbsql.archive.retention import expired, horizon
 from exdbsql.archive.shipping import ForkError, GapError, Shipper
@@ -39,6 +41,7 @@ from exdbsql.schema.threads.supervisor import Task
 log = logging.getLogger("exdbsql.backup")
 
 INTERVAL_S = 2.0
+"""The default time between uploads of commits. With a longer one, the other work keeps this pace."""
 RETRY_S = 30.0
 """The pause after a failed backup."""
 REVIEW_S = 5.0
@@ -66,10 +69,11 @@ class Archiver:
         self._status = ArchiveStatus(self._store.location)
         self._errors: dict[str, str] = {}
         self._shipper: Shipper | None = None
-        self._timeline = ""
+        self._timeline = self._saved_writer = ""
         self._needed = "", 0
         self._is_retained = self._is_closing = self._has_grown = self._was_ready = False
-        self._review_at = self._retry_at = self._progress_at = 0.0
+        self._review_at = self._retry_at = self._progress_at = self._ship_at = 0.0
+        self._upload_s = params.interval.total_seconds() if params.interval else INTERVAL_S
         self._current_at, self._process = monotonic(), os.getpid()
         self._interval_us = int(min(params.backup_interval, params.retention).total_seconds() * 1e6)
         self._recipients = sorted(set(map(str, self._store.keys.recipients)))
@@ -114,13 +118,13 @@ class Archiver:
         began, is_last = monotonic(), self._is_closing
         with self._reporting("commits"), suppress(BusyError):
             if self._is_recording():
-                self._continue_series()
+                self._continue_series(began)
                 needs_series = self._shipper is None or self._has_hole
                 if needs_series and self._may_back_up() and (is_last or monotonic() >= self._retry_at):
                     with self._reporting("backup"):
                         self._begin_series()
         self._has_begun.set()
-        return None if is_last else max(began + INTERVAL_S - monotonic(), 0.0)
+        return None if is_last else max(began + self._upload_s / ceil(self._upload_s / INTERVAL_S) - monotonic(), 0.0)
 
     @contextmanager
     def _reporting(self, job: str) -> Iterator[None]:
@@ -166,7 +170,7 @@ class Archiver:
         run, number = self._needed
         return segment.run == run and segment.end.number > number
 
-    def _continue_series(self) -> None:
+    def _continue_series(self, began: float) -> None:
         if (shipper := self._shipper) is None:
             return
         try:
@@ -175,12 +179,15 @@ class Archiver:
             is_idle = self._uploader is None or not self._uploader.is_alive()
             is_due = is_idle and self._is_backup_due(shipper) and monotonic() >= self._retry_at and self._may_back_up()
             mark, now = self._history.place, monotonic()
+            is_time = is_due or self._is_closing or began >= self._ship_at
+            is_shipping = is_time and mark.position.number > shipper.point.number and not self._has_hole
             is_reviewed = is_due or self._is_closing or now >= self._review_at
-            is_shipping = mark.position.number > shipper.point.number and not self._has_hole
+            is_reviewed = is_reviewed or (is_shipping and self._needs_writer(shipper))
             if is_reviewed or (is_shipping and shipper.chain.hole(shipper.series)):
                 self._review(shipper)
-            if not self._has_hole:
+            if is_time and not self._has_hole:
                 self._ship(shipper, now, mark)
+                self._ship_at = began + self._upload_s - INTERVAL_S / 2
                 if is_due:
                     self._back_up(shipper)
         except GapError as gap:
@@ -205,15 +212,22 @@ class Archiver:
     def _review(self, shipper: Shipper) -> None:
         """Report or clear a hole. Raise ForkError if the store has more of this node than its data directory."""
         series, chain, every = shipper.series, shipper.chain, list_series(self._store)
-        while any(series.starts(shipper.point)):  # An upload may have succeeded without an answer.
+        own = {one.id: one for one in every if (one.timeline, one.node) == (series.timeline, series.node)}
+        stored = own.get(series.id, series).up_to(shipper.writer)
+        if is_found := stored.writer == shipper.writer and bool(stored.bases):
+            series.branch = stored.branch
+            if has_rival(stored):
+                raise ForkError
+        while series.writer == shipper.writer and any(
+            series.starts(shipper.point)
+        ):  # An upload may have succeeded without an answer.
             mark = self._history.place
             self._history.flush()
             if not self._ship_object(shipper, mark):
                 raise ForkError
-        own = {one.id: one.bases for one in every if (one.timeline, one.node) == (series.timeline, series.node)}
-        hole = chain.hole(series, shipper.point) if series.id in own else f"{self._store.location} lacks its backups"
+        hole = chain.hole(series, shipper.point) if is_found else f"{self._store.location} lacks its backups"
         rivals = own.keys() - self._begun if hole else set()
-        if any(own[one][-1].point.number > shipper.point.number for one in own.keys() & {series.id, *rivals}):
+        if any(own[one].bases[-1].point.number > shipper.point.number for one in own.keys() & {series.id, *rivals}):
             raise ForkError
         if hole:
             if not self._has_hole:
@@ -226,7 +240,7 @@ class Archiver:
         if self._has_hole:
             self._succeed("backup")
             self._succeed("chain")
-        base, before = (chain.backup.base, chain.backup.before) if chain.backup else (own[series.id][-1], Totals())
+        base, before = (chain.backup.base, chain.backup.before) if chain.backup else (stored.bases[-1], Totals())
         self._status = replace(self._status, last_backup=base.taken_us / 1e6)
         objects = chain.totals.objects - before.objects
         pause_s = _BUCKET_REVIEW_S + objects if is_url(self.params.url) else REVIEW_S * (1 + objects / 250)
@@ -236,10 +250,17 @@ class Archiver:
         """The history is synced first, so that a recovery keeps the bytes that the store has."""
         if self._needed != (mark.run, mark.position.number):
             self._history.flush()
+        if mark.position.number > shipper.point.number and self._needs_writer(shipper):
+            shipper.begin_writer()
+        if shipper.writer != self._saved_writer:
+            self._save(shipper)
         while self._ship_object(shipper, mark):
             if (age_s := self._age_s(shipper.point)) >= 0:
                 self._current_at = max(self._current_at, monotonic() - age_s)
         self._current_at = now
+
+    def _needs_writer(self, shipper: Shipper) -> bool:
+        return not (shipper.is_writer or self._store.has_conditional_writes())
 
     def _ship_object(self, shipper: Shipper, mark: Mark) -> bool:
         if not shipper.ship(Point(mark.time_us, *mark.position)):
@@ -286,6 +307,7 @@ class Archiver:
                 self._timeline = f"c{mark.cluster:016x}" if mark.cluster else f"s{secrets.token_hex(8)}"
             series = Series(self._store, self._timeline, self._engine.node_id, secrets.token_hex(4))
             shipper = Shipper(self._history, series, mark.run, base.point, self._proceed)
+            shipper.is_writer = True
             self._begun.add(series.id)
             self._upload(shipper, base, pieces, Totals())
         log.info("archiving to %s in timeline %s", self._store.location, self._timeline)
@@ -351,22 +373,25 @@ class Archiver:
         series, gap = shipper.series, (self._status.gaps, self._status.gap_start, self._status.gap_end)
         with shipper.lock, self._saving:
             if shipper is self._shipper:
-                state = [series.timeline, series.id, shipper.run, shipper.point, gap]
+                name = series.id if shipper.writer == series.id else f"{series.id}.{shipper.writer}"
+                state = [series.timeline, name, shipper.run, shipper.point, gap]
                 self._history.files.create(_CHAIN, [json.dumps([state, astuple(shipper.chain)]).encode()])
                 self._history.files.create(_STATE, [json.dumps(state).encode()])
-                self._needed = shipper.run, shipper.point.number
+                self._needed, self._saved_writer = (shipper.run, shipper.point.number), shipper.writer
 
     def _load(self) -> None:
         """Without a readable position, a new series begins. Without its chain, a backup is due."""
         with suppress(OSError, Error, TypeError, ValueError):
-            timeline, series_id, run, point, gap = json.loads(self._history.files.path(_STATE).read_bytes())
+            timeline, name, run, point, gap = json.loads(self._history.files.path(_STATE).read_bytes())
+            series_id, _, writer = str(name).partition(".")
             series, (gaps, start, end) = Series(self._store, timeline, self._engine.node_id, series_id), gap
             self._shipper = shipper = Shipper(self._history, series, run, Point(*map(int, point)), self._proceed)
+            shipper.writer = self._saved_writer = writer or series_id
             self._timeline, self._needed = timeline, (run, shipper.point.number)
             self._status = replace(self._status, gaps=gaps, gap_start=start, gap_end=end)
             if shipper.point.number != self._history.place.position.number:
                 self._current_at -= max(self._age_s(shipper.point), 0)
             (_, chain_id, _, end, _), chain = json.loads(self._history.files.path(_CHAIN).read_bytes())
-            if chain_id == series_id and end >= point:  # A crash can separate the two files.
+            if chain_id == name and end >= point:  # A crash can separate the two files.
                 shipper.chain, shipper.point = Chain.from_json(*chain), Point(*end)
                 self._needed = run, shipper.point.number

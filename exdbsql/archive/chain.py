@@ -64,7 +64,7 @@ class Chain:
         if (len(sizes), sum(sizes)) == (objects, size):
             return None
         return (
-            f"{series.store.describe(f'commits/{series}')} has {len(sizes)} of {objects} objects"
+            f"{series.store.describe(f'commits/{series.folder}')} has {len(sizes)} of {objects} objects"
             f" and {sum(sizes)} of {size} bytes after the backup of {shown(backup.base.taken_us)}"
         )
 

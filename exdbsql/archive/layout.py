@@ -8,23 +8,39 @@
 A *timeline* is the life of one cluster or standalone database. A *series* is a stretch of one node's history without a
 gap, and begins with a backup. Each object of commits tells the point at its end, and so names the next object.
 
-Two copies of a data directory therefore compete for one name, and the loser begins a new series. Even if a store lets
-one replace the other's object, no reader can pass from the commits of one copy to those of the other.
+Two writers never replace or mix their objects:
+
+1. Nodes have separate series, so a change of the leader does not matter. A restored database has a new timeline.
+2. That leaves copies of a data directory, which continue one series. With conditional writes they compete for the next
+   name, and the loser begins a new series. Even if a store lets one replace the other's object, as S3 does for an upload
+   in parts, no reader can pass from the commits of one copy to those of the other.
+3. Without conditional writes, only the start of a node that began the series uses the names above. Each later start is
+   a `Writer` with a random ID. It stores a marker, then saves the ID in its directory, and then uses its own names::
+
+    backups/TIMELINE.NODE.SERIES/START.WRITER.after-PARENT      the empty marker: WRITER follows PARENT at START
+    commits/TIMELINE.NODE.SERIES/DAY/HOUR/START.WRITER/POINT
+    backups/TIMELINE.NODE.SERIES/TIME_POINT.WRITER.backup       WRITER has stored the commits that end at POINT
+
+   The writers form a tree. A *branch* is a path in it, and takes from each writer only the objects before the next
+   one's START. Readers follow one branch, and report a *fork* if two differ (:mod:`exdbsql.archive.forks`).
+4. A writer repeats a failed upload with the same commits, so a request that arrives late changes nothing.
 """
 
 import gzip
 import hashlib
 import re
 import zlib
+from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from itertools import chain
+from operator import attrgetter
 from pathlib import Path
 from struct import Struct
 from tempfile import SpooledTemporaryFile, gettempdir
-from typing import IO, Final, NamedTuple
+from typing import IO, Final, NamedTuple, Self
 
 from exdbsql.backup.files import BLOCK_BYTES, file_errors
 from exdbsql.backup.stores import ObjectStore, spooled
@@ -40,7 +56,10 @@ _HEAD: Final = Struct(">16s3Q32s")
 _EPOCH: Final = datetime.fromtimestamp(0, UTC)
 _TIME: Final = r"(\d{8}T\d{6}\.\d{6}Z)"
 _POINT: Final = rf"{_TIME}-(\d{{16}})-(\d{{19}})"
-_BACKUP: Final = re.compile(rf"backups/([cs][0-9a-f]{{16}})\.(\d+)\.([0-9a-f]{{8}})/{_TIME}_{_POINT}\.backup")
+_ID: Final = "[0-9a-f]{8}"
+_SERIES: Final = re.compile(rf"backups/([cs][0-9a-f]{{16}})\.(\d+)\.({_ID})/(.*)")
+_BACKUP: Final = re.compile(rf"{_TIME}_{_POINT}(?:\.{_ID})?\.backup")
+_MARKER: Final = re.compile(rf"{_POINT}\.({_ID})\.after-({_ID})")
 
 
 def as_time(time_us: int) -> datetime:
@@ -92,18 +111,55 @@ class Base(NamedTuple):
     taken_us: int
 
 
+class Writer(NamedTuple):
+    """A start of a node that continues a series at `start`. The writer that began the series has the series' ID."""
+
+    start: Point
+    id: str
+    parent: str
+
+
 @dataclass(eq=False)
 class Series:
-    """The objects of a series. `bases` are its backups, oldest first."""
+    """The objects of a series, or of one of its branches.
+
+    Attributes:
+        bases: its backups, oldest first.
+        branch: the writers that it follows after the first one.
+        writers, backups: those of all branches, by ID and by name.
+    """
 
     store: ObjectStore
     timeline: str
     node: int
     id: str
     bases: list[Base] = field(default_factory=list)
+    branch: list[Writer] = field(default_factory=list)
+    writers: dict[str, Writer] = field(default_factory=dict)
+    backups: dict[str, Base] = field(default_factory=dict)
 
     def __str__(self) -> str:
+        return self.folder + f".{self.writer}" * bool(self.branch)
+
+    @property
+    def folder(self) -> str:
+        """The name that all branches share."""
         return f"{self.timeline}.{self.node}.{self.id}"
+
+    @property
+    def writer(self) -> str:
+        """The ID of the last writer of the branch."""
+        return self.branch[-1].id if self.branch else self.id
+
+    def up_to(self, writer: str) -> Self:
+        """The branch that ends with a writer."""
+        others, branch = self.writers.copy(), []
+        while found := others.pop(writer, None):
+            branch.append(found)
+            writer = found.parent
+        series = replace(self, branch=branch[::-1])
+        series.bases = sorted(base for name, base in self.backups.items() if name == series.backup_name(base))
+        return series
 
     @property
     def in_cluster(self) -> bool:
@@ -121,11 +177,19 @@ class Series:
 
     def backup_name(self, base: Base) -> str:
         """The name of a backup."""
-        return f"backups/{self}/{_stamp(base.taken_us)}_{base.point}.backup"
+        count = bisect_left(self.branch, base.point, key=attrgetter("start"))
+        writer = f".{self.branch[count - 1].id}" if count else ""
+        return f"backups/{self.folder}/{_stamp(base.taken_us)}_{base.point}{writer}.backup"
+
+    def marker_name(self, writer: Writer) -> str:
+        """The name that announces a writer."""
+        return f"backups/{self.folder}/{writer.start}.{writer.id}.after-{writer.parent}"
 
     def name(self, start: Point) -> str:
         """The name of the commits after a point."""
-        return f"commits/{self}/{as_time(start.time_us):%Y%m%d/%H}/{start}"
+        count = bisect_right(self.branch, start, key=attrgetter("start"))
+        writer = f"{self.branch[count - 1].start}.{self.branch[count - 1].id}/" if count else ""
+        return f"commits/{self.folder}/{as_time(start.time_us):%Y%m%d/%H}/{writer}{start}"
 
     def starts(self, first: Point) -> Iterator[Point]:
         """List the points at which objects begin, from `first` on."""
@@ -133,14 +197,19 @@ class Series:
 
     def sizes(self, first: Point) -> Iterator[tuple[Point, int]]:
         """Like `starts`, with the size of each object."""
-        for name, size in self.store.sizes(f"commits/{self}", self.name(first)[:-1]):
+        found = self.objects(self.name(first)[:-1])
+        return ((start, size) for start, name, size in found if start >= first and name == self.name(start))
+
+    def objects(self, after: str = "") -> Iterator[tuple[Point, str, int]]:
+        """The start, the name and the size of the objects of commits in all branches."""
+        for name, size in self.store.sizes(f"commits/{self.folder}", after):
             with suppress(ValueError):
-                if (found := re.search(rf"/{_POINT}$", name)) and (start := _point(*found.groups())) >= first:
-                    yield start, size
+                if found := re.search(rf"/{_POINT}$", name):
+                    yield _point(*found.groups()), name, size
 
     def head(self, start: Point, end: Point, blocks: Iterable[bytes]) -> bytes:
         """The beginning of the object with these commits."""
-        digest = hashlib.sha256(repr((str(self), *start, *end)).encode())
+        digest = hashlib.sha256(repr((self.folder, *start, *end)).encode())
         for block in blocks:
             digest.update(block)
         return _HEAD.pack(_MAGIC, *end, digest.digest())
@@ -149,17 +218,17 @@ class Series:
         """Create an object and return its size, or raise 58P02 if it exists."""
         return self.store.put(self.name(start), _compressed(blocks), create=True, head=head)
 
-    def get(self, start: Point) -> tuple[Point, bytes, Iterator[bytes]]:
-        """Return an object's end, its head and its other bytes. None of them is checked yet."""
-        chunks = self.store.stream(self.name(start))
+    def get(self, start: Point, chunks: Iterator[bytes] | None = None) -> tuple[Point, bytes, Iterator[bytes]]:
+        """Return an object's end, its head and its other bytes, all unchecked. `chunks` replace the download."""
+        chunks = chunks or self.store.stream(self.name(start))
         data = next(chunks, b"")
         head = data[: _HEAD.size].ljust(_HEAD.size, b"\0")
         return Point(*_HEAD.unpack(head)[1:4]), head, chain([data[_HEAD.size :]], chunks)
 
     @contextmanager
-    def open(self, start: Point) -> Iterator[tuple[IO[bytes], Point]]:
+    def open(self, start: Point, chunks: Iterator[bytes] | None = None) -> Iterator[tuple[IO[bytes], Point]]:
         """Yield the salt and the commits as a file, and their end. Damage raises XX001 before any commit is read."""
-        name, (end, head, rest) = self.store.describe(self.name(start)), self.get(start)
+        name, (end, head, rest) = self.store.describe(self.name(start)), self.get(start, chunks)
         with SpooledTemporaryFile(8 * BLOCK_BYTES) as file:
             with spooled(name, rest, self.store.keys) as packed, file_errors(Path(gettempdir())):
                 is_intact = False
@@ -185,17 +254,20 @@ def _unpacked_into(file: IO[bytes], packed: IO[bytes]) -> Iterator[bytes]:
 
 
 def list_series(store: ObjectStore) -> list[Series]:
-    """All series of an archive, oldest first. Objects with other names are ignored."""
+    """All series of an archive, oldest first, with the backups of all branches. Other names are ignored."""
     found: dict[str, Series] = {}
     for name in store.list("backups"):
-        if parts := _BACKUP.fullmatch(name):
-            timeline, node, series_id, taken, *point = parts.groups()
+        if folder := _SERIES.fullmatch(name):
+            series = Series(store, folder[1], int(folder[2]), folder[3])
+            series = found.setdefault(series.folder, series)
             with suppress(ValueError):
-                base, new = Base(_point(*point), _point(taken).time_us), Series(store, timeline, int(node), series_id)
-                found.setdefault(str(new), new).bases.append(base)
+                if parts := _BACKUP.fullmatch(folder[4]):
+                    series.backups[name] = Base(_point(*parts.groups()[1:]), _point(parts[1]).time_us)
+                elif parts := _MARKER.fullmatch(folder[4]):
+                    series.writers[parts[4]] = Writer(_point(*parts.groups()[:3]), parts[4], parts[5])
     for series in found.values():
-        series.bases.sort()  # The clock may have been set back.
-    return sorted(found.values(), key=_age)
+        series.bases = sorted(series.backups.values())  # The clock may have been set back.
+    return sorted((one for one in found.values() if one.bases), key=_age)
 
 
 def _age(series: Series) -> tuple[int, int]:

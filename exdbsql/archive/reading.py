@@ -1,4 +1,4 @@
-"""Finds the timelines of an archive, and follows the commits of a series."""
+"""Opens an archive, and follows the commits of a series."""
 
 import os
 from collections.abc import Callable, Iterator
@@ -8,6 +8,7 @@ from itertools import takewhile
 from pathlib import Path
 from typing import cast
 
+from exdbsql.archive.fetching import prefetched
 from exdbsql.archive.layout import SALT_BYTES, Point, Series, as_microseconds, list_series, shown
 from exdbsql.backup.encryption import Keys
 from exdbsql.backup.information import PathName, Place
@@ -49,19 +50,6 @@ def archive_at(place: Place, keys: Keys, *, is_required: bool = False) -> Object
         with suppress(OperationalError):  # Reading a backup needs no right to list objects.
             return store if is_required or list_series(store) else None
     return None
-
-
-def timelines(store: ObjectStore, wanted: str | None = None) -> list[list[Series]]:
-    """The series of each timeline. `wanted` selects a timeline, or series with commas between them."""
-    if not (every := list_series(store)):
-        raise OperationalError(f"{store.location} contains no archive", sqlstate=UNDEFINED_FILE)
-    found: dict[str, list[Series]] = {}
-    for series in every:
-        if wanted in (None, series.timeline) or str(series) in map(str.strip, str(wanted).split(",")):
-            found.setdefault(series.timeline, []).append(series)
-    if not found:
-        raise InvalidParameterError(f"the archive has no timeline {wanted!r}", detail=periods(every))
-    return list(found.values())
 
 
 def end_of(series: Series) -> int:
@@ -124,7 +112,7 @@ def commits(series: Series, point: Point, note: Warn = bool, *, skips: bool = Fa
 def recorded_commits(series: Series, point: Point, note: Warn, *, skips: bool) -> Iterator[Commit]:
     """Yield the commits after a point from `seek`. At a missing or damaged object, call `note`, and end or skip it."""
     expected: Point | None = point
-    for start in series.starts(point):
+    for start, chunks in prefetched(series, point):
         if expected is not None and start < expected:  # Its writer has lost a race for an earlier name.
             continue
         if expected is not None and start > expected:
@@ -132,7 +120,7 @@ def recorded_commits(series: Series, point: Point, note: Warn, *, skips: bool) -
         if start != expected and not skips:
             return
         expected = None
-        with noting_damage(note), series.open(start) as (file, end):
+        with noting_damage(note), series.open(start, chunks) as (file, end):
             yield from read_commits(file, SALT_BYTES)
             expected = end
     if expected is not None and expected < series.bases[-1].point:

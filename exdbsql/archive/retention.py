@@ -36,17 +36,23 @@ def expired(current: Series, horizon_us: int, now_us: int = NEVER) -> Iterator[s
     anchors = {one: _anchor(one, horizon_us, now_us) for one in _own(current)}
     newest = max(filter(None, anchors.values()), key=lambda base: base.taken_us, default=None)
     for series, anchor in anchors.items():
-        starts = series.starts(Point(0, 0, 0))
         if series.id != current.id and newest is not None and _ends_before(series, newest, now_us):
-            yield from map(series.name, starts)
-            yield from map(series.backup_name, series.bases)
+            yield from (name for _, name, _ in series.objects())
+            yield from map(series.marker_name, series.writers.values())
+            yield from sorted(series.backups, key=series.backups.__getitem__)
         elif anchor is not None:
-            yield from map(series.backup_name, takewhile(anchor.__gt__, series.bases))
-            yield from map(series.name, takewhile(anchor.point.__gt__, starts))
+            yield from _before(series, anchor)
+
+
+def _before(series: Series, anchor: Base) -> Iterator[str]:
+    yield from (name for name, base in series.backups.items() if base < anchor)
+    yield from (name for _, name, _ in takewhile(lambda one: one[0] < anchor.point, series.objects()))
+    yield from (series.marker_name(one) for one, later in pairwise(series.branch) if later.start < anchor.point)
 
 
 def _own(current: Series) -> list[Series]:
-    return [one for one in list_series(current.store) if (one.timeline, one.node) == (current.timeline, current.node)]
+    own = (one for one in list_series(current.store) if (one.timeline, one.node) == (current.timeline, current.node))
+    return [one.up_to(current.writer) if one.id == current.id else one for one in own]
 
 
 def _anchor(series: Series, horizon_us: int, now_us: int) -> Base | None:
@@ -59,6 +65,6 @@ def _ends_before(series: Series, later: Base, now_us: int) -> bool:
     def is_earlier(point: Point, time_us: int) -> bool:
         return point.number <= later.point.number and not later.taken_us <= time_us <= now_us
 
-    return all(is_earlier(*base) for base in series.bases) and all(
-        is_earlier(start, start.time_us) for start in series.starts(Point(later.taken_us, 0, 0))
-    )
+    hour = series.name(Point(later.taken_us, 0, 0)).rpartition("/")[0]
+    starts = (start for start, _, _ in series.objects(hour) if start.time_us >= later.taken_us)
+    return all(is_earlier(*base) for base in series.bases) and all(is_earlier(one, one.time_us) for one in starts)

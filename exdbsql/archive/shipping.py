@@ -1,11 +1,12 @@
 """Uploads a node's history to a series, as byte ranges of its segments."""
 
+import secrets
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import IO
 
 from exdbsql.archive.chain import Chain
-from exdbsql.archive.layout import SALT_BYTES, Point, Series
+from exdbsql.archive.layout import SALT_BYTES, Point, Series, Writer
 from exdbsql.backup.files import BLOCK_BYTES
 from exdbsql.engine.history.recorder import History
 from exdbsql.engine.history.records import read_commits, read_frames
@@ -29,13 +30,27 @@ class ForkError(GapError):
 class Shipper:
     """Continues a series with the commits of a `run` after `point`. `proceed` is called for each block.
 
-    `lock` lets another thread read a `point` and a `chain` that agree.
+    Attributes:
+        lock: lets another thread read a `point` and a `chain` that agree.
+        writer: the ID of the last writer of its branch.
+        is_writer: whether that writer is this start of the node.
     """
 
     def __init__(self, history: History, series: Series, run: str, point: Point, proceed: Callable[[], None]) -> None:
         self.series, self.run, self.point, self.chain = series, run, point, Chain()
         self._history, self._proceed, self.lock = history, proceed, new_lock()
         self._offsets: dict[Path, int] = {}
+        self._attempted, self._new_writer = point, Writer(point, "", "")
+        self.writer, self.is_writer = series.id, False
+
+    def begin_writer(self) -> None:
+        """Store the marker of a new writer. The caller saves its ID before the next upload."""
+        if not (self._new_writer.id and self._new_writer.start == self.point):  # A retry adds no second marker.
+            self._new_writer = Writer(self.point, secrets.token_hex(4), self.writer)
+        self.series.store.put(self.series.marker_name(writer := self._new_writer), [])
+        with self.lock:
+            self.series.branch.append(writer)
+            self.writer, self.is_writer = writer.id, True
 
     def next_segment(self) -> Segment | None:
         """The segment with the next commit, or None if there is none yet. Raises GapError."""
@@ -68,6 +83,7 @@ class Shipper:
 
     def _put(self, segment: Segment, file: IO[bytes], end: Point) -> None:
         series, start = self.series, self.point
+        end = self._attempted = self._attempted if self._attempted.number > start.number else end
         first = self._offsets.get(segment.path) or _offset(segment, file, segment.body, start)
         last = _offset(segment, file, first, end)
         for _ in read_frames(file, first, last):  # Local damage must cause a new backup.

@@ -9,6 +9,7 @@ from operator import eq
 from typing import NamedTuple
 
 from exdbsql.archive.clock_steps import find_step
+from exdbsql.archive.forks import timelines, without_forks
 from exdbsql.archive.layout import NEVER, Point, Series
 from exdbsql.archive.reading import (
     Warn,
@@ -21,7 +22,6 @@ from exdbsql.archive.reading import (
     periods,
     point_of,
     seek,
-    timelines,
 )
 from exdbsql.backup.stores import ObjectStore
 from exdbsql.schema.errors import InvalidParameterError
@@ -77,6 +77,7 @@ def choose(store: ObjectStore, moment: Moment, warn: Warn) -> tuple[list[Series]
         detail, hint = periods(list(chain(*(line for line, _ in found)))), "Choose one with --timeline."
         raise InvalidParameterError("the archive has several timelines", detail=detail, hint=hint)
     line, target = found[0]
+    line = without_forks(line, NEVER if to is None else target.time_us)
     _refuse_copies(line, target)
     return line, target if to is None else _at_time(line, target.time_us, warn)
 

@@ -2,8 +2,9 @@
 
 from itertools import chain
 
+from exdbsql.archive.forks import forks, timelines
 from exdbsql.archive.layout import Series, shown
-from exdbsql.archive.reading import commits, end_of, noting_damage, timelines
+from exdbsql.archive.reading import commits, end_of, noting_damage
 from exdbsql.backup.file_format import BackupFile
 from exdbsql.backup.information import Progress
 from exdbsql.backup.stores import ObjectStore
@@ -13,15 +14,17 @@ from exdbsql.schema.sqlstate import DATA_CORRUPTED
 
 
 def verify_archive(store: ObjectStore, progress: Progress | None) -> Verification:
-    """Raise XX001 with all missing and damaged objects. Gaps are warnings."""
+    """Raise XX001 with all missing and damaged objects. Gaps and forks are warnings."""
     result = Verification(checked=[store.location])
     damage: list[str] = []
-    ends: dict[str, int] = {}
-    for series in chain(*timelines(store)):
-        if (node := f"node {series.node} of timeline {series.timeline}") in ends:
+    ends: dict[str, tuple[str, int]] = {}
+    lines = timelines(store)
+    result.warnings.extend(description for line in lines for _, description in forks(line))
+    for series in chain(*lines):
+        if (node := f"node {series.node} of timeline {series.timeline}") in ends and ends[node][0] != series.id:
             start = shown(series.start_us)
-            result.warnings.append(f"{node} has a gap from {shown(ends[node])} to {start}")
-        ends[node] = _check(series, damage, progress)
+            result.warnings.append(f"{node} has a gap from {shown(ends[node][1])} to {start}")
+        ends[node] = series.id, _check(series, damage, progress)
     if damage:
         raise OperationalError(damage[0], sqlstate=DATA_CORRUPTED, detail="\n".join(damage[1:]) or None)
     return result

@@ -67,6 +67,7 @@ class ArchiveParams:
         backup_interval: the time between backups. The retention limits it.
         recipients: the age public keys for which the archive is encrypted.
         history_limit: the most bytes of commits that wait on the node. The default is the last one, or 4 GB.
+        interval: the time between uploads of commits. The default is 2 seconds.
     """
 
     url: PathName
@@ -74,9 +75,10 @@ class ArchiveParams:
     backup_interval: timedelta = timedelta(days=1)
     recipients: str | Sequence[str] = ()
     history_limit: int | None = None
+    interval: timedelta | None = None
 
     def __post_init__(self) -> None:
-        for name in ("retention", "backup_interval"):
+        for name in ("retention", "backup_interval", *["interval"] * (self.interval is not None)):
             if not isinstance(value := getattr(self, name), timedelta) or value <= timedelta():
                 raise InvalidParameterError(f"{name}: expected a positive timedelta, got {value!r}")
         if (limit := self.history_limit) is not None and (type(limit) is not int or limit < 1):

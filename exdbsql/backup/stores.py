@@ -6,6 +6,7 @@ existing one, XX001 for damaged encryption, and otherwise those of file access. 
 
 import os
 import re
+import secrets
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator
@@ -14,19 +15,23 @@ from datetime import timedelta
 from itertools import chain
 from pathlib import Path
 from tempfile import TemporaryFile, gettempdir
-from typing import BinaryIO, Final, cast
+from typing import Any, BinaryIO, Final, cast
 from urllib.parse import parse_qsl
 
 from exdbsql.backup.encryption import AGE_MAGIC, Keys
 from exdbsql.backup.files import BLOCK_BYTES, UNFINISHED, Write, as_path, atomic_file, blocks, extra, file_errors
 from exdbsql.backup.information import PathName
-from exdbsql.schema.errors import InvalidParameterError, OperationalError
+from exdbsql.schema.errors import Error, InvalidParameterError, OperationalError
 from exdbsql.schema.files.disk_sync import make_folder, sync_folder
 from exdbsql.schema.sqlstate import DUPLICATE_FILE, IO_ERROR, UNDEFINED_FILE
 
 PART_BYTES: Final = 8 << 20
 """A larger object is uploaded in parts of this size."""
 _URL: Final = re.compile(r"((?:s3|gs|az)://[\w.-]+)((?:/[^/?#\0-\x1f]+)*)/?(?:\?(.*))?", re.ASCII)
+_REPEATABLE_BYTES: Final = 4 * PART_BYTES
+"""Two parts are under way at a time, so a refusal of the first one is known before so much is written."""
+_LACKS_CONDITIONS: Final = re.compile(r"status code: 501|<Code>NotImplemented<|not yet implemented", re.IGNORECASE)
+_WANTS_CHECKSUM: Final = re.compile(r"status code: 4\d\d.*(?:checksum|content-?md5)", re.IGNORECASE | re.DOTALL)
 _OPTIONS: Final = {
     "endpoint": r"https?://([\w.-]+|\[[\da-fA-F:]+\])(:\d{1,5})?(/[\w./-]*)?",
     "region": r"[\w-]+",
@@ -62,6 +67,10 @@ class ObjectStore(ABC):
             counted(head)
             self.keys.encrypt(chunks, counted)
         return size
+
+    def has_conditional_writes(self) -> bool:
+        """Whether `create` excludes a concurrent writer. The first call may write and delete a small object."""
+        return True
 
     def open(self, name: str) -> AbstractContextManager[BinaryIO]:
         """The decrypted object as a seekable file."""
@@ -199,11 +208,26 @@ class _Bucket(ObjectStore):
                 options["endpoint"], client["allow_http"] = endpoint, endpoint.startswith("http:")
                 if os.environ.get("AWS_ENDPOINT_URL_S3", endpoint) != endpoint:  # obstore would prefer it.
                     raise InvalidParameterError(f"{option}: the endpoint differs from AWS_ENDPOINT_URL_S3")
+        self._options, self._is_conditional = options, cast(bool | None, None)
+        self._settings = {"client_options": client, "retry_config": {"max_retries": 4, "retry_timeout": timeout}}
         with self._errors(""):
-            retries = {"max_retries": 4, "retry_timeout": timeout}
-            self._client = self._library.store.from_url(
-                self.location, config=options, client_options=client, retry_config=retries
-            )
+            self._client = self._library.store.from_url(self.location, config=options, **self._settings)
+
+    def has_conditional_writes(self) -> bool:
+        if self._is_conditional is None:  # Some servers ignore the condition, so only a refusal proves it.
+            name = f"probe-{secrets.token_hex(8)}"
+            with self._errors(name):
+                try:
+                    self._put(name, b"", create=True)
+                    if self._is_conditional is None:
+                        self._put(name, b"", create=True)
+                    self._is_conditional = False
+                except self._library.exceptions.AlreadyExistsError:
+                    self._is_conditional = True
+                finally:
+                    with suppress(Error):
+                        self.delete(name)
+        return self._is_conditional
 
     def stream(self, name: str) -> Iterator[bytes]:
         with self._errors(name):
@@ -226,28 +250,61 @@ class _Bucket(ObjectStore):
 
     @contextmanager
     def _writing(self, name: str, create: bool) -> Iterator[Write]:
-        pending, upload = bytearray(), None
+        pending, upload, client = bytearray(), None, self._client
+        sent: list[bytes] | None = []
 
-        def write(data: bytes) -> None:
-            nonlocal upload
+        def send(pieces: list[bytes], *, is_last: bool) -> None:
+            nonlocal upload, client
+            try:
+                upload = upload or self._library.open_writer(client, name, buffer_size=PART_BYTES, max_concurrency=2)
+                for piece in pieces:
+                    upload.write(piece)
+                if is_last:
+                    upload.close()
+            except (self._library.exceptions.BaseError, OSError) as problem:
+                if not self._adds_checksums(client, problem) or sent is None:
+                    raise
+                upload, client = None, self._client
+                send(sent, is_last=is_last)
+
+        def write(data: bytes, *, is_last: bool = False) -> None:
+            nonlocal sent
             pending.extend(data)
-            if len(pending) >= (BLOCK_BYTES if upload else PART_BYTES):
-                with self._errors(name):
-                    upload = upload or self._library.open_writer(
-                        self._client, name, buffer_size=PART_BYTES, max_concurrency=2
-                    )
-                    upload.write(bytes(pending))
+            if is_last or len(pending) >= (BLOCK_BYTES if upload else PART_BYTES):
+                piece = bytes(pending)
                 pending.clear()
+                sent = [*sent, piece] if sent is not None and sum(map(len, sent)) < _REPEATABLE_BYTES else None
+                with self._errors(name):
+                    send([piece], is_last=is_last)
 
         if create and self.size(name) is not None:
             raise self._exists(name)
         yield write
-        with self._errors(name):
-            if upload is None:
-                self._client.put(name, bytes(pending), mode="create" if create else "overwrite", use_multipart=False)
-            else:
-                upload.write(bytes(pending))
-                upload.close()
+        if upload is None:
+            with self._errors(name):
+                self._put(name, bytes(pending), create=create)
+        else:
+            write(b"", is_last=True)
+
+    def _put(self, name: str, data: bytes, *, create: bool) -> None:
+        """Repeat the request in the form that the server takes, and keep that form."""
+        client, has_condition = self._client, create and self._is_conditional is not False
+        try:
+            client.put(name, data, mode="create" if has_condition else "overwrite", use_multipart=False)
+        except (self._library.exceptions.BaseError, OSError, NotImplementedError) as problem:
+            if has_condition and _LACKS_CONDITIONS.search(str(problem)):
+                self._is_conditional = False
+            elif not self._adds_checksums(client, problem):
+                raise
+            self._put(name, data, create=create)
+
+    def _adds_checksums(self, client: Any, problem: Exception) -> bool:
+        """Whether the server has demanded a checksum from a client without them. Other servers may refuse one."""
+        is_plain = self.location.startswith("s3") and "checksum_algorithm" not in client.config
+        if is_wanted := bool(is_plain and _WANTS_CHECKSUM.search(str(problem))):
+            options = self._options | {"checksum_algorithm": "SHA256"}
+            self._client = self._library.store.from_url(self.location, config=options, **self._settings)
+        return is_wanted
 
     @contextmanager
     def _errors(self, name: str) -> Iterator[None]:

@@ -210,12 +210,15 @@ class ArchiveSection(_Section):
     url: str = Field(min_length=1)
     retention: Duration = "7d"
     backup_interval: Duration = "1d"
+    interval: Duration = "2s"
     recipients: list[str] = []
 
     def parameters(self, resolve: Callable[[str], Path]) -> ArchiveParams:
         """The same as an object for `open_database`; `resolve` locates a folder."""
-        retention, interval = (timedelta(seconds=_seconds(one)) for one in (self.retention, self.backup_interval))
-        return ArchiveParams(self.url if ":/" in self.url else resolve(self.url), retention, interval, self.recipients)
+        periods = self.retention, self.backup_interval, self.interval
+        retention, backup_interval, interval = (timedelta(seconds=_seconds(one)) for one in periods)
+        url = self.url if ":/" in self.url else resolve(self.url)
+        return ArchiveParams(url, retention, backup_interval, self.recipients, interval=interval)
 
 
 class _TablesSection(_ScheduleSection):

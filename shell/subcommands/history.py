@@ -46,9 +46,10 @@ def history(
 
     The ID is for restore --before. The exit code is 1 if an object is missing or damaged.
     """
+    from exdbsql.archive.forks import timelines, without_forks
     from exdbsql.archive.layout import NEVER, shown
     from exdbsql.archive.listing import summaries
-    from exdbsql.archive.reading import end_of, parse_time, periods, timelines
+    from exdbsql.archive.reading import end_of, parse_time, periods
     from exdbsql.backup.encryption import Keys
     from exdbsql.backup.stores import open_store
     from exdbsql.shell.render.progress import print_beside_bar
@@ -73,7 +74,7 @@ def history(
             return
         is_found = False
         with suppress(BrokenPipeError):
-            for line in lines:
+            for line in [without_forks(one, last) for one in lines]:
                 if len(lines) > 1:
                     print_beside_bar(f"timeline {line[0].timeline}")
                 start, end = max(first, line[0].start_us), min(last, max(map(end_of, line)))

@@ -40,14 +40,19 @@ def is_listening(port):
 
 
 @pytest.fixture
-def s3(request, tmp_path, monkeypatch):
-    """A server with an empty bucket. The environment has its keys, and no others."""
+def keys(monkeypatch):
+    """The environment has the keys of the test servers, and no others."""
     assert [name for _, name in socket.if_nameindex()] == ["lo"], "run make test-object-store"
     for name in list(os.environ):
         if name.startswith(("AWS_", "RCLONE_")) or name.lower().endswith("_proxy"):
             monkeypatch.delenv(name)
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", ACCESS_KEY)
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", SECRET_KEY)
+
+
+@pytest.fixture
+def s3(request, tmp_path, keys):
+    """A server with an empty bucket."""
     (tmp_path / "s3/backups").mkdir(parents=True)
     port = next(PORTS)
     options = ["--addr", f"127.0.0.1:{port}", "--auth-key", f"{ACCESS_KEY},{SECRET_KEY}", "--config", os.devnull]

@@ -32,5 +32,5 @@ def test_only_a_damaged_chain_causes_a_backup(s3, tmp_path):
         with exdbsql.connect(tmp_path / "db", archive=url) as con:
             con.execute(f"CREATE TABLE t{n} AS SELECT 1")
             con.commit()
-        assert len(list(store.list("backups"))) == 1 + (n == 3)
+        assert sum(name.endswith(".backup") for name in store.list("backups")) == 1 + (n == 3)
     assert exdbsql.restore(url, tmp_path / "copy").rows == 4
