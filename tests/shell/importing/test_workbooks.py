@@ -1,6 +1,7 @@
 """The sheets, types and notes of imported workbooks."""
 
 import re
+import zipfile
 from datetime import date, datetime, time, timedelta
 
 import openpyxl
@@ -9,6 +10,7 @@ from click.testing import CliRunner
 
 from exdbsql import DataError
 from exdbsql.shell.cli import main
+from exdbsql.shell.importing.files.number_formats import unread_formats
 from imported_files import imported
 
 
@@ -98,3 +100,68 @@ def test_the_choice_of_sheets(save, tmp_path, options, code, output):
     result = CliRunner().invoke(main, ["import", str(path), str(tmp_path / "data"), *options])
     assert result.exit_code == code
     assert re.search(output, result.output, re.DOTALL)
+
+
+def formatted(path, code, values):
+    """The table begins at C3."""
+    sheet = (book := openpyxl.Workbook()).create_sheet("a & b")
+    for row, (key, value) in enumerate([("id", "v"), *enumerate(values)], 3):
+        sheet.cell(row, 3, key)
+        sheet.cell(row, 4, value).number_format = code
+    book.save(path / "book.xlsx")
+    return path / "book.xlsx"
+
+
+@pytest.mark.parametrize(
+    ("code", "values", "stored", "note"),
+    [
+        ("00000", [90210, 2134, None, 0], ["90210", "02134", None, "00000"], 'row 5, column "v": the number 2134'),
+        ("00000", [2134, "K1A"], ["02134", "K1A"], "shows, 02134"),
+        (r"00000\-0000", [21341234], ["02134-1234"], "shows"),
+        (r"[<=9999999]###\-####;\(###\)\ ###\-####", [5551234, 6175551234], ["555-1234", "(617) 555-1234"], "shows"),
+        (r'0#" "##" "##', [12345], ["01 23 45"], "shows"),
+        (r"00\.000\.000", [1234567], ["01.234.567"], "shows"),
+        ('[Red]"ID-"000', [7, 1234], ["ID-007", "ID-1234"], "shows"),
+        ('#,##0.0,,"M"', [1500000], ["1500000"], "gives its number, 1500000"),
+        ("#,##0,", [1500], ["1500"], "gives its number"),
+        ('"yes";;"no"', [1, 0], ["1", "0"], "gives its number, 1 (2)"),
+        (";;;", [1], ["1"], "gives its number"),
+        ("000.00", [1.5], ["1.5"], "gives its number"),
+        ("00000", [-12], ["-12"], "gives its number"),
+        *(
+            (code, [12345, -5.5, 0], ["12345", "-5.5", "0"], "")
+            for code in ("0.0%", "0.0E+00", "# ??/??", "@", "0.000")
+        ),
+        (r'_("$"* #,##0_);_("$"* \(#,##0\);_("$"* "-"_);_(@_)', [5, -5, 0], ["5", "-5", "0"], ""),
+        (r"#,##0.00\ [$€-407]", [5], ["5"], ""),
+        ("00", [12], ["12"], ""),
+    ],
+)
+def test_number_formats(tmp_path, code, values, stored, note):
+    found = imported(formatted(tmp_path, code, values))
+    assert [value for _, value in found.rows] == stored
+    assert (found.types[1] == "text") == ("shows" in note or "the number" in note)
+    assert note in found.notes if note else not found.notes
+
+
+def test_a_column_for_numbers_gets_the_number_of_a_code(tmp_path):
+    path = formatted(tmp_path, r"000\-00", [2134])
+    for found in (imported(path, types={"v": "integer"}), imported(path, "id int, v int")):
+        assert found.rows == [("0", "2134")]
+    assert imported(path, "id int, v varchar(9)").rows == [("0", "021-34")]
+
+
+@pytest.mark.parametrize(
+    ("member", "data"),
+    [
+        (None, b"\x1e\x04\x0a\0\xa4\0\5\0\0" + b"00000"),
+        ("xl/styles.bin", b"\x2c\x10\xa4\0\5\0\0\0" + "00000".encode("utf-16-le")),
+        ("content.xml", b'<number:number number:decimal-places="0" number:min-integer-digits="5"/>'),
+    ],
+)
+def test_the_formats_of_other_workbooks_are_found(tmp_path, member, data):
+    (path := tmp_path / "book").write_bytes(data)
+    if member:
+        with zipfile.ZipFile(path, "w") as archive:
+            archive.writestr(member, data)
+    assert unread_formats(path) == ["00000"]
