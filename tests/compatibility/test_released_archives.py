@@ -5,6 +5,7 @@ import released
 
 import exdbsql
 import loopback
+from exdbsql.backup.stores import ObjectStore
 from waiting import eventually
 
 pytestmark = pytest.mark.slow
@@ -42,6 +43,19 @@ def test_a_backup_follows_the_upgrade(tmp_path):
     max((tmp_path / "archive").glob("commits/*/*/*/*")).unlink()
     exdbsql.connect(tmp_path / "db", archive=tmp_path / "archive").close()
     assert exdbsql.restore(tmp_path / "archive", tmp_path / "copy").rows == 1
+
+
+def test_a_series_of_the_release_continues_without_conditional_writes(tmp_path, monkeypatch):
+    """The release must not take the commits that it can find for the whole archive."""
+    monkeypatch.setattr(ObjectStore, "has_conditional_writes", lambda store: False)
+    run(tmp_path)
+    with exdbsql.connect(tmp_path / "db", archive=tmp_path / "archive") as con:
+        con.execute("INSERT INTO t DEFAULT VALUES")
+        con.commit()
+    assert len(list((tmp_path / "archive").glob("backups/*/*.after-*"))) == 1
+    assert exdbsql.restore(tmp_path / "archive", tmp_path / "copy").rows == 2
+    code = "try: exdbsql.restore(*sys.argv[1:])\nexcept exdbsql.Error as error: print(error.sqlstate)"
+    assert released.run(code, tmp_path / "archive", tmp_path / "old", commit=released.LEVEL_4_COMMIT) == "XX001\n"
 
 
 def test_the_release_restores_what_a_new_node_beside_it_has_archived(tmp_path):

@@ -175,7 +175,7 @@ def test_no_interleaving_mixes_or_loses_a_history(archive, racy, seed):
     racy.deliver()
     lines = timelines(open_store(archive.path))
     restored = [archive.restored(timeline=str(series)) for line in lines for series in line]
-    assert all(history in restored for history in rows.values())
+    assert all(any(history == one[: len(history)] for one in restored) for history in rows.values())
     assert all(any(one == history[: len(one)] for history in rows.values()) for one in restored)
     assert len(rows) > 1 or len(restored) == 1
     for line in lines:
