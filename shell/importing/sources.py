@@ -17,10 +17,13 @@ from typing import Final
 from exdbsql.schema.errors import DataError, Error, InterfaceError
 from exdbsql.schema.files.encodings import BYTE_ORDER_MARK, marked_encoding
 from exdbsql.schema.files.local_paths import refuse_url
+from exdbsql.shell.importing.collation import collated
+from exdbsql.shell.importing.dialects import SCRIPT, dialect_of
 from exdbsql.shell.importing.files.discovery import format_of
 from exdbsql.shell.importing.steps import Options, Plan
 
 _HEAD_BYTES: Final = 64 * 1024
+_LONG_HEAD_BYTES: Final = 4 << 20
 _DATABASE_OPTIONS: Final = {
     "sqlite": ("keep_case", "types", "encoding"),
     "mysql": ("keep_case", "types", "encoding"),
@@ -34,20 +37,6 @@ _OPTIONS: Final = _DATABASE_OPTIONS | {
     "jsonl": (*_FILE_OPTIONS, "null", "encoding", "skip_lines", "sheet"),
     "parquet": _FILE_OPTIONS,
 }
-_SCRIPT: Final = re.compile(
-    r"(?>\s|--[^\n]*|/\*(?!M?!).*?\*/)*+(?:/\*M?!|\\\w|PRAGMA \w+ ?=|(?:BEGIN|START)(?: TRANSACTION)?;|SET \S+ ?="
-    r"|SET NAMES |INSERT INTO |(?:CREATE|DROP) (?:TABLE|DATABASE|SCHEMA|EXTENSION|TYPE|SEQUENCE) )",
-    re.IGNORECASE | re.DOTALL,
-)
-# The first match decides. Headers come first, because the other signs can also occur in data.
-_DIALECTS: Final = (
-    ("sqlite", r"\A(?:/\*.*\*/\s*)?(?:PRAGMA |BEGIN TRANSACTION;)"),
-    ("postgresql", r"\A--\s+-- (?:PostgreSQL database|Selected TOC Entries)"),
-    ("mysql", r"^-- (?:MySQL|MariaDB|phpMyAdmin)|^/\*M?!\d|\) ?ENGINE ?=|\bAUTO_INCREMENT\b"),
-    ("postgresql", r"^SET (?:client_encoding|standard_conforming_strings)|^COPY .* FROM stdin|^\\c"),
-    ("sqlite", r"\bAUTOINCREMENT\b|^CREATE TABLE \["),
-    ("mysql", r"(?i)^USE [\w`]|^CREATE DATABASE .*`|\bAUTO_INCREMENT\b"),
-)
 
 
 @contextmanager
@@ -62,7 +51,7 @@ def open_plan(source: str, options: Options) -> Iterator[Plan]:
 
         _check_options("postgresql", options)
         with open_server(source, options) as plan:
-            yield plan
+            yield collated(plan, options)
         return
     refuse_url("SOURCE", source)
     with _plain_file(source) as path:
@@ -70,7 +59,7 @@ def open_plan(source: str, options: Options) -> Iterator[Plan]:
         _check_options(found, options)
         package = found if found in _DATABASE_OPTIONS else "files"
         with import_module(f"exdbsql.shell.importing.{package}.source").open_source(path, options) as plan:
-            yield plan
+            yield collated(plan, options)
 
 
 def detect_format(path: Path) -> str:
@@ -81,17 +70,20 @@ def detect_format(path: Path) -> str:
     for found, magic in (("sqlite", b"SQLite format 3\0"), ("postgresql", (b"PGDMP\1", b"toc.dat\0"))):
         if head.startswith(magic):
             return found
-    text = head.decode(marked_encoding(head) or "utf-8", "replace").removeprefix(BYTE_ORDER_MARK)
-    if not _SCRIPT.match(text) and path.suffix.lower() != ".sql":
+    text = _text(head)
+    if not SCRIPT.match(text) and path.suffix.lower() != ".sql":
         return format_of(path, None)
-    for dialect, sign in _DIALECTS:
-        if re.search(sign, text, re.MULTILINE):
-            return dialect
+    if dialect := dialect_of(text) or dialect_of(_text(_head(path, _LONG_HEAD_BYTES))):
+        return dialect
     raise DataError(f"cannot tell the SQL dialect of {path}", hint="Set --format to sqlite, mysql or postgresql.")
 
 
+def _text(head: bytes) -> str:
+    return head.decode(marked_encoding(head) or "utf-8", "replace").removeprefix(BYTE_ORDER_MARK)
+
+
 def _check_options(found: str, options: Options) -> None:
-    given, defaults = replace(options, format=None, append=False), Options()
+    given, defaults = replace(options, format=None, collation=None, append=False), Options()
     names = [field.name for field in fields(Options)]
     allowed = _OPTIONS.get(found, names)
     for name in names:
@@ -100,9 +92,9 @@ def _check_options(found: str, options: Options) -> None:
             raise InterfaceError(f"--{flag} does not apply to {'an' if found == 'excel' else 'a'} {found} source")
 
 
-def _head(path: Path) -> bytes:
+def _head(path: Path, size: int = _HEAD_BYTES) -> bytes:
     with path.open("rb") as file:
-        return file.read(_HEAD_BYTES)
+        return file.read(size)
 
 
 @contextmanager

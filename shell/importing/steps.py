@@ -3,7 +3,7 @@
 A source never sees the target, and the loader knows no source format.
 """
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Literal, NamedTuple
 
@@ -14,6 +14,7 @@ class Options:
 
     keep_case: bool = False
     format: str | None = None  # of data files: "csv", "jsonl", "parquet" or "excel"
+    collation: str | None = None  # "source", or the locale of the text columns
     append: bool = False  # the rows go into existing tables
     table: str | None = None
     encoding: str | None = None
@@ -78,6 +79,8 @@ class Table:
     locate: Callable[[int], str]
     # The source's own count, if it is known before reading.
     row_count: int | None = None
+    # What follows FROM STDIN in a script. The chunks then have that format, and their `rows` are lines.
+    copy_options: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,9 +106,14 @@ class Plan:
     omissions: list[Omission] = field(default_factory=list)  # `Table.read` can add more
     # A source in the target's own dialect keeps its order. Its definitions create its tables.
     script: Sequence[Step] = ()
-    # The arguments of setval(), by the name of the sequence as SQL.
+    # The arguments of setval(), by the name of the sequence as SQL. A script also has these calls among its steps.
     positions: Mapping[str, tuple[int, bool]] = field(default_factory=dict)
     large_objects: Sequence[int] = ()
+    # The locale by which the source sorts text, or "" if it is unknown. The `binary` columns sort by code point.
+    locale: str = "C"
+    binary: Collection[tuple[Name, str]] = ()
+    collation: str = ""  # that the text columns get in the target
+    remarks: Sequence[str] = ()  # for the report; unlike omissions, they pass --strict
 
     def steps(self) -> list[Step]:
         """Returns everything to run, in order. As a step, a `Table` stands only for its rows."""

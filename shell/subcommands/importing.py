@@ -68,6 +68,12 @@ def _parse_encoding(_context: click.Context, _option: click.Parameter, value: st
     callback=_parse_types,
     help="The SQL type of a column; repeatable.",
 )
+@click.option(
+    "--collation",
+    metavar="source|LOCALE",
+    help="Sort text as the source does, or by a locale such as de-DE. This is slower, and indexes then do not serve "
+    "ranges or ORDER BY on text.  [default: by code point]",
+)
 @click.option("--table", metavar="NAME", help="The table for a data file.  [default: the file's name]")
 @click.option("--encoding", metavar="NAME", callback=_parse_encoding, help="The encoding of the text.")
 @click.option("--delimiter", metavar="CHAR", callback=_parse_delimiter, help="The field separator of CSV.")
@@ -103,6 +109,10 @@ def import_(
         raise click.UsageError("--replace and --append cannot be combined")
     if dry_run and (data_only or append):
         raise click.UsageError("--dry-run prints the DDL, and --data-only and --append run none")
+    if reading["collation"] is not None and (data_only or append or not reading["collation"]):
+        raise click.UsageError(
+            "--collation takes source or a locale, and applies only to tables that the import creates"
+        )
     if not source or not (target or dry_run):
         raise click.UsageError("give a SOURCE, and a TARGET such as ./data or --dry-run")
     options = Options(append=data_only or append, **reading)
@@ -148,7 +158,7 @@ def _import(
             outcome = "the commit had begun, so the target has either all of the import or none of it"
             connection.session.execute("COMMIT")
             outcome = "the import is complete"
-            _print_report(report)
+            _print_report(report, plan.remarks)
     except KeyboardInterrupt:
         raise KeyboardInterrupt(outcome) from None
 
@@ -160,7 +170,7 @@ def _print_ddl(source: str, options: "Options", *, strict: bool) -> None:
     with open_plan(source, options) as plan:
         for definition in definitions(plan):
             click.echo(f"{definition.sql};", color=True)  # otherwise click removes escape sequences from literals
-        for line in _omission_lines(plan.omissions):
+        for line in [*map(visible, plan.remarks), *_omission_lines(plan.omissions)]:
             click.echo(f"-- {line}")
         if strict:
             _refuse_omissions(plan.omissions)
@@ -173,7 +183,7 @@ def _refuse_omissions(omissions: "Sequence[Omission]") -> None:
         raise NotSupportedError("\n".join(["nothing was imported, because of --strict", *_omission_lines(omissions)]))
 
 
-def _print_report(report: "Report") -> None:
+def _print_report(report: "Report", remarks: "Sequence[str]") -> None:
     from exdbsql.shell.importing.translation.names import qualified
 
     total, tables = sum(report.rows.values()), len(report.rows)
@@ -181,7 +191,7 @@ def _print_report(report: "Report") -> None:
         click.echo(f"{count:>{len(f'{total:,}')},}  {visible(qualified(name))}")
     amount = f"{total:,} row{'s' * (total != 1)} into {tables} table{'s' * (tables != 1)}"
     click.echo(f"Imported {amount}. The row counts match the source.")
-    for line in _omission_lines(report.omissions):
+    for line in [*map(visible, remarks), *_omission_lines(report.omissions)]:
         click.echo(line)
 
 

@@ -4,6 +4,7 @@ import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import nullcontext
+from dataclasses import replace
 from typing import Final, Literal, NamedTuple
 
 from exdbsql import Connection
@@ -26,7 +27,9 @@ _SETTINGS: Final = (
 )
 # With a snapshot from before its locks, the import would conflict with each writer of a replaced table.
 _REPLACING_SETTINGS: Final = ("default_transaction_isolation = 'read committed'", "row_locks = wait")
-_INPUT_SETTING: Final = re.compile(r"SET\s+(DateStyle|IntervalStyle|Time\s*Zone)\b", re.IGNORECASE)
+_INPUT_SETTING: Final = re.compile(
+    r"(?:RE)?SET\s+(?:(?:SESSION|LOCAL)\s+)?(DateStyle|IntervalStyle|Time\s*Zone)\b", re.IGNORECASE
+)
 
 
 class Report(NamedTuple):
@@ -51,6 +54,8 @@ def load(connection: Connection, plan: Plan, *, if_exists: IfExists = "refuse", 
     target = Target(connection)
     for setting in _SETTINGS + (_REPLACING_SETTINGS if if_exists == "replace" else ()):
         target.query(f"SET {setting}")
+    if plan.collation:
+        target.require(Definition("--collation", f"SELECT 'a' < 'B' COLLATE {quote(plan.collation)}"))
     target.query("BEGIN")
     if if_exists == "replace":
         for oid in plan.large_objects:
@@ -72,7 +77,7 @@ def _create(target: Target, plan: Plan, if_exists: IfExists) -> dict[Name, int]:
     if not replaces:
         existing.refuse_existing(target, objects)
     with existing.replacing(target, objects) if replaces else nullcontext():
-        return dict.fromkeys(tables, 0) | _run(target, [*steps, *positions(plan)], {})
+        return dict.fromkeys(tables, 0) | _run(target, [*steps, *positions(plan)], {}, is_script=bool(plan.script))
 
 
 def _fill(target: Target, plan: Plan, if_exists: IfExists) -> dict[Name, int]:
@@ -104,8 +109,11 @@ def _names(steps: Sequence[Step]) -> list[Name]:
     return list(dict.fromkeys(step.name for step in steps if not isinstance(step, Definition) and step.name))
 
 
-def _run(target: Target, steps: Sequence[Step], rows_before: dict[Name, int]) -> dict[Name, int]:
+def _run(
+    target: Target, steps: Sequence[Step], rows_before: dict[Name, int], *, is_script: bool = False
+) -> dict[Name, int]:
     rows: Counter[Name] = Counter()
+    places: dict[Name, Name] = {}  # A script can change its search path after it has created a table.
     with progress_bar("import", unit=" steps") as report:
         for done, step in enumerate(steps, 1):
             if isinstance(step, Definition) and refreshed_view(step):
@@ -115,15 +123,25 @@ def _run(target: Target, steps: Sequence[Step], rows_before: dict[Name, int]) ->
                 target.query(f"SET TimeZone = {literal(zone)}")
             elif isinstance(step, Definition):
                 target.define(step)
+                if (
+                    is_script
+                    and (item := created_object(replace(step, schema=None)))
+                    and not item.name.schema
+                    and item.kind == "table"
+                ):
+                    places[Name(step.schema, item.name.name)] = Name(
+                        target.value("SELECT current_schema()"), item.name.name
+                    )
             elif isinstance(step, Table):
-                rows[step.name] += target.copy(step) if step.name in rows_before else target.copy_into_new(step)
+                table = replace(step, name=places.get(step.name, step.name))
+                rows[step.name] += target.copy(table) if step.name in rows_before else target.copy_into_new(table)
             else:
                 count = sum(map(target.require, step.read()))
                 if step.name is not None:
                     rows[step.name] += count
             report(done, len(steps))
     for name, count in rows.items():
-        if (found := target.count(name) - rows_before.get(name, 0)) != count:
+        if (found := target.count(places.get(name, name)) - rows_before.get(name, 0)) != count:
             raise DataError(f"the source has {count:,} rows for {qualified(name)}, but the table gained {found:,}")
     return dict(rows)
 
@@ -133,7 +151,7 @@ def positions(plan: Plan) -> Iterator[Definition]:
     for (name, column), value in plan.next_values.items():
         sql = f"SELECT setval({_sequence_of(name, column)}, {value}, false)"
         yield Definition(f"sequence of {qualified(name)}.{quote(column)}", sql)
-    for sequence, (value, is_called) in plan.positions.items():
+    for sequence, (value, is_called) in () if plan.script else plan.positions.items():
         yield Definition(f"sequence {sequence}", f"SELECT setval({literal(sequence)}, {value}, {is_called})")
 
 

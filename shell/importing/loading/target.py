@@ -2,14 +2,14 @@
 
 import re
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import suppress
 from dataclasses import replace
 from functools import cached_property
 from itertools import compress
 from typing import Any, Final
 
 from exdbsql import Connection
-from exdbsql.common.interface import CopyInput
+from exdbsql.common.result import result_of
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import ClusterError, DataError, Error
 from exdbsql.shell.importing.copy_text import select_fields
@@ -110,7 +110,7 @@ class Target:
         if is_violated and self.attempt(f"{definition.sql} NOT VALID") is None:
             reason = f"added as NOT VALID, so it checks only new rows: {reason}"
         elif definition.fallback is not None:
-            self.require(definition.fallback)
+            self.define(definition.fallback)
             reason += f"; replaced by {definition.fallback.subject}"
         elif definition.sql.startswith("CREATE "):
             reason = f"not created: {reason}"
@@ -153,33 +153,34 @@ class Target:
         def chunks() -> Iterator[bytes]:
             nonlocal sent
             for chunk in table.read([types[column] for column in table.columns]):
-                yield chunk.data if all(is_sent) else select_fields(chunk.data, is_sent)
+                yield chunk.data if all(is_sent) or table.copy_options else select_fields(chunk.data, is_sent)
                 sent += chunk.rows
                 report(sent, table.row_count)
 
         try:
-            with progress_bar(name) as report, self._copy_in(f"COPY {name} {columns} FROM STDIN") as copy:
-                copy.write_all(chunks())
+            with progress_bar(name) as report:
+                stored = self._copy_in(f"COPY {name} {columns} FROM STDIN {table.copy_options}", chunks())
         except Error as error:
             _locate(error, table)
             raise
+        if table.copy_options:  # They can skip lines, or join them.
+            return stored
         return sent if table.row_count is None else table.row_count
 
     def _generated_columns(self, name: Name) -> set[str]:
         sql = f"SELECT attname FROM pg_attribute WHERE attrelid = {self.oid(name) or 0} AND attgenerated <> ''"
         return {row[0] for row in self.query(sql)}
 
-    @contextmanager
-    def _copy_in(self, sql: str) -> Iterator[CopyInput]:
+    def _copy_in(self, sql: str, chunks: Iterator[bytes]) -> int:
         """Uses the session, as the shell does. A cursor would parse the statement, which loads the engine."""
         stream = self._connection.session.copy_in(sql)
         try:
-            yield stream
+            stream.write_all(chunks)
         except BaseException:
             with suppress(Error):
                 stream.abort("the import has stopped")
             raise
-        stream.finish()
+        return result_of(stream.finish()).rowcount
 
     def _execute(self, sql: str) -> int:
         result = self._connection.session.execute(sql)
@@ -198,6 +199,8 @@ def _names_role(sql: str) -> bool:
 def _locate(error: Error, table: Table) -> None:
     """Replaces the error's place in the COPY stream by its place in the source."""
     if (place := _COPY_PLACE.search(error.context or "")) is None:
+        if table.copy_options:
+            error.message = f"{table.locate(0)}: {error.message}"
         return
     key = re.match(r"Key \((.*?)\)=", error.detail or "")
     column = place[2] or error.column or (key and key[1])

@@ -1,6 +1,7 @@
 """Decodes the constants of a dump into the input syntax of the target's types."""
 
 import re
+import struct
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from decimal import Decimal
@@ -88,6 +89,8 @@ def converter(
             return lambda constant: "\\x" + text(constant).encode().hex()
         size = int("".join(filter(str.isdecimal, arguments))[:3] or 1) if source_type == "binary" else 0
         return lambda constant: "\\x" + content(_printed(constant)).ljust(size, b"\0").hex()
+    if target_type == "point" and source_type in ("point", "geometry"):
+        return _point
     if target_type.startswith("bit"):
         width = re.sub(r"\D", "", target_type) or "1"
         return lambda constant: format(_bits(constant), f"0{width}b")
@@ -174,6 +177,12 @@ def _number(source_type: str | None, encoding: str, constant: bytes) -> str:
     if source_type is None and constant.startswith(b"'") and not _QUOTED_DECIMAL.fullmatch(constant):
         raise ConstantError("a quoted value can be digits or a BIT value; dump the table with its CREATE TABLE")
     return decode(content(constant), encoding)
+
+
+def _point(constant: bytes) -> str:
+    if len(data := content(constant)) != 25 or data[4:9] != b"\1\1\0\0\0":
+        raise ConstantError("the geometry is not a point")
+    return str(struct.unpack("<2d", data[9:]))
 
 
 def _bits(constant: bytes) -> int:

@@ -36,7 +36,13 @@ def find_differences(node: Node, *, only_utf8: bool) -> Iterator[str]:
     keeps_digits |= bool(re.fullmatch(r"numeric\(\d+,(9|\d\d)\)", node.meta.get("stored as", "")))  # MySQL computes 9.
     if (keeps_digits or node.key in {"add", "sub", "mul", "div", "sum", "avg"}) and has_quotient(node):
         yield "it calculates with unrounded quotients, so the last digits can differ"
-    if node.key == "anonymous" and node.name.lower() in {"length", "octet_length", "md5"} and not only_utf8:
+    if node.key == "anonymous" and node.name.lower().endswith(("fromtext", "fromwkb")) and node.expressions[1:]:
+        yield "coordinates keep their written order, while MySQL 8 swaps latitude and longitude"
+    if (
+        node.key == "anonymous"
+        and node.name.lower() in {"length", "octet_length", "md5", "sha", "sha1", "sha2"}
+        and not only_utf8
+    ):
         yield "length and md5 now read all text as UTF-8"
 
 

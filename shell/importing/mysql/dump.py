@@ -8,6 +8,7 @@ from typing import IO, Final, NamedTuple, TypeAlias
 from exdbsql.shell.importing.mysql.clauses import TOKEN, Clauses
 from exdbsql.shell.importing.mysql.constants import CODECS, decode
 from exdbsql.shell.importing.mysql.definitions import Key, SourceTable
+from exdbsql.shell.importing.mysql.evaluation import Evaluator
 from exdbsql.shell.importing.mysql.rows import Reading, Rows
 from exdbsql.shell.importing.mysql.script import DumpError, Script
 from exdbsql.shell.importing.steps import Omission
@@ -52,7 +53,9 @@ class SourceSequence:
 class Dump:
     """The contents of a dump."""
 
-    def __init__(self, file_name: str, script: Script, spool: IO[bytes], encoding: str | None) -> None:
+    def __init__(
+        self, file_name: str, script: Script, spool: IO[bytes], encoding: str | None, evaluator: Evaluator
+    ) -> None:
         self.file_name = file_name
         self.tables: dict[SourceName, SourceTable] = {}
         self.rows: dict[SourceName, Rows] = {}
@@ -61,7 +64,7 @@ class Dump:
         self.omissions: list[Omission] = []
         self.lacks_zone = False
         self._script, self._spool, self._encoding = script, spool, encoding
-        self._variables = Variables()
+        self._variables, self._evaluator = Variables(), evaluator
         self._database = ""
         self._awaited: set[str] = set()  # the statements that must still follow
         self._placeholders: set[SourceName] = set()  # the views whose definitions must still follow
@@ -196,7 +199,7 @@ class Dump:
         table = self._table(name)
         names = clauses.values() or [column.name for column in table.columns.values()]
         if not clauses.accept("VALUES", "VALUE"):
-            raise DumpError("an INSERT may have only rows of constants")
+            raise DumpError("an INSERT may have only rows of constants and expressions")
         if self._variables.has_mode("NO_BACKSLASH_ESCAPES"):
             raise DumpError("the SQL mode NO_BACKSLASH_ESCAPES is not supported")
         if len({*map(str.lower, names)}) < len(names):
@@ -205,7 +208,9 @@ class Dump:
             if table.columns and column.lower() not in table.columns:
                 raise DumpError(f'table "{table.name}" has no column "{column}"')
         if name not in self.rows:
-            self.rows[name] = Rows(self.file_name, self._spool, table, names, len(names) or self._script.row_width())
+            self.rows[name] = Rows(
+                self.file_name, self._spool, table, names, len(names) or self._script.row_width(), self._evaluator
+            )
         elif self.rows[name].names != names and not table.columns:
             raise DumpError(f'the INSERT statements of table "{table.name}" name different columns')
         for trigger in self._insert_triggers.pop(name, ()):

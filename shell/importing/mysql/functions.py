@@ -2,11 +2,14 @@
 
 import re
 from collections.abc import Callable
+from datetime import date, datetime
+from decimal import Decimal
 from functools import reduce
 from typing import Final
 
 from sqlglot import exp
 
+from exdbsql.shell.importing.mysql.folding import FAILURES, FOLDED
 from exdbsql.shell.importing.mysql.operands import (
     EXACT_TEXT,
     as_moment,
@@ -26,6 +29,7 @@ from exdbsql.shell.importing.translation.templates import build, enclosed, typed
 
 _DOUBLE: Final = "double precision"
 _DIVISION_PLACES: Final = 4  # div_precision_increment
+_JSON_VALUES: Final = (exp.DataType.Type.JSONB, exp.DataType.Type.BOOLEAN, *exp.DataType.NUMERIC_TYPES)
 _DATE_UNITS: Final = ("DAY", "WEEK", "MONTH", "YEAR")
 _FORMATS: Final = {
     "%Y": "YYYY",
@@ -47,6 +51,8 @@ _FORMATS: Final = {
     "%W": "FMDay",
     "%a": "Dy",
 }
+CLOCKS: Final = ("now", "sysdate", "current_timestamp", "localtime", "localtimestamp")
+_SHIFTS: Final = {"date_add": "+", "adddate": "+", "date_sub": "-", "subdate": "-"}
 # By function: the translation, its type, and the conversion of each argument.
 TEMPLATES: Final[dict[str, tuple[str, str, list[Callable[[Node], Node]]]]] = {
     **{
@@ -70,12 +76,42 @@ TEMPLATES: Final[dict[str, tuple[str, str, list[Callable[[Node], Node]]]]] = {
     "dayofweek": ("CAST(EXTRACT(dow FROM a) AS int) + 1", "int", [as_moment]),
     "to_days": ("CAST(a AS date) - CAST('0001-01-01' AS date) + 366", "int", [as_moment]),
     "datediff": ("CAST(a AS date) - CAST(b AS date)", "int", [as_moment] * 2),
-    "curdate": ("CURRENT_DATE", "date", []),
+    **dict.fromkeys(["curdate", "current_date"], ("CURRENT_DATE", "date", [])),
+    **dict.fromkeys(["curtime", "current_time"], ("CAST(date_trunc('second', now()) AS time)", "time", [])),
+    "utc_timestamp": ("date_trunc('second', now()) AT TIME ZONE 'UTC'", "timestamp", []),
+    "utc_date": ("CAST(now() AT TIME ZONE 'UTC' AS date)", "date", []),
     "unix_timestamp": ("CAST(floor(EXTRACT(epoch FROM now())) AS bigint)", "bigint", []),
+    "from_unixtime": ("CASE WHEN a >= 0 THEN CAST(to_timestamp(a) AS timestamp) END", "timestamp", [as_number]),
+    "timestamp": ("CAST(a AS timestamp)", "timestamp", [as_moment]),
+    "last_day": ("CAST(date_trunc('month', a) + INTERVAL '1 month -1 day' AS date)", "date", [as_moment]),
+    **{
+        name: (
+            f"CASE WHEN b >= 0 AND c <> '' THEN {name}(a, CAST(b AS int), c) END",
+            "text",
+            [as_text, as_number, as_text],
+        )
+        for name in ("lpad", "rpad")
+    },
+    "rand": ("random()", _DOUBLE, []),
+    "unhex": ("decode(repeat('0', length(a) % 2) || a, 'hex')", "bytea", [as_text]),
+    "from_base64": ("decode(a, 'base64')", "bytea", [as_text]),
     "uuid": ("gen_random_uuid()", "uuid", []),
 }
 # sqlglot must leave these calls as they are written.
-CALLS: Final = frozenset({*TEMPLATES, "now", "date_format", "concat", "concat_ws", "json_extract"})
+CALLS: Final = frozenset(
+    {
+        *TEMPLATES,
+        *FOLDED,
+        *CLOCKS,
+        *_SHIFTS,
+        "date_format",
+        "concat",
+        "concat_ws",
+        "json_extract",
+        "json_object",
+        "json_array",
+    }
+)
 
 
 def _call(node: Node) -> Node:
@@ -86,8 +122,22 @@ def _call(node: Node) -> Node:
             template, type_name, *(convert(each) for convert, each in zip(conversions, arguments, strict=True))
         )
     match name, arguments:
-        case "now", _:
+        case _ if name in CLOCKS:
             return _now(node)
+        case _, [moment, interval] if name in _SHIFTS:
+            days = exp.Interval(this=interval.copy(), unit=exp.var("DAY"))
+            return _shift(as_moment(moment), _SHIFTS[name], interval if interval.key == "interval" else days)
+        case "unix_timestamp", [moment]:
+            return build(
+                "CAST(floor(EXTRACT(epoch FROM CAST(a AS timestamptz))) AS bigint)", "bigint", as_moment(moment)
+            )
+        case "uuid_to_bin", [value] if has_type(value, exp.DataType.Type.UUID):
+            return build("decode(replace(CAST(a AS text), '-', ''), 'hex')", "bytea", value)
+        case _ if name in FOLDED:
+            return _folded(name, arguments)
+        case "json_object" | "json_array", _:
+            values = [each if has_type(each, *_JSON_VALUES) else as_text(each) for each in arguments]
+            return typed(exp.Anonymous(this=name.replace("json", "jsonb_build"), expressions=values), "jsonb")
         case "concat", [_, *_]:
             parts = [enclosed(as_text(each)) for each in arguments]
             return typed(enclosed(reduce(lambda left, right: exp.DPipe(this=left, expression=right), parts)), "text")
@@ -97,6 +147,38 @@ def _call(node: Node) -> Node:
             picture = exp.Literal.string("".join(map(_format_part, re.findall(r"%.?|[^%]+", pattern.name))))
             return typed(exp.Anonymous(this="to_char", expressions=[as_moment(moment), picture]), "text")
     raise UntranslatableError(f"the function {name} is not translated")
+
+
+def _folded(name: str, arguments: list[Node]) -> Node:
+    if any(isinstance(each, exp.Null) for each in arguments):
+        return exp.Null()
+    try:
+        value = FOLDED[name](*map(_constant, arguments))
+    except FAILURES:
+        raise UntranslatableError(f"the function {name} is translated only for valid constants") from None
+    if isinstance(value, bytes):
+        return _bytes(value)
+    kind = {str: "text", int: "bigint", date: "date", datetime: "timestamp"}[type(value)]
+    return build(f"CAST(a AS {kind})", kind, exp.Literal.string(str(value)))
+
+
+def _constant(node: Node) -> object:
+    """Returns the value of a translated constant, or raises TypeError."""
+    if "bytes" in node.meta:
+        return node.meta["bytes"]
+    if isinstance(node, exp.Paren) or (isinstance(node, exp.Cast) and is_float(node)):
+        return _constant(node.this)
+    if isinstance(node, exp.Neg) and isinstance(number := _constant(node.this), int | Decimal):
+        return -number
+    if not isinstance(node, exp.Literal):
+        raise TypeError
+    return node.name if node.is_string else int(node.name) if node.name.isdecimal() else Decimal(node.name)
+
+
+def _bytes(value: bytes) -> Node:
+    node = build("CAST(a AS bytea)", "bytea", exp.Literal.string(f"\\x{value.hex()}"))
+    node.meta["bytes"] = value
+    return node
 
 
 def _extract(node: Node) -> Node:
@@ -118,7 +200,7 @@ def _now(node: Node) -> Node:
 
 def _literal(node: Node) -> Node:
     if node.is_string or (node.name.isdecimal() and int(node.name) < 2**63):
-        return node
+        return node if node.type else typed(node, "text" if node.is_string else "bigint")  # as inside a cast
     if "e" in node.name.lower():
         return build(f"CAST(a AS {_DOUBLE})", _DOUBLE, node)
     return typed(node, decimal(len(node.name.partition(".")[2])))
@@ -237,8 +319,11 @@ def _cast(node: Node) -> Node:
     name = node.to.this.name
     if is_text(node) and not node.to.expressions:
         return typed(as_text(node.this), "text")
-    if name == "DATE":
-        return build("CAST(a AS date)", "date", as_moment(node.this))
+    if name in {"DATE", "DATETIME", "TIMESTAMP", "TIMESTAMPTZ"} and not node.to.expressions:
+        kind = "date" if name == "DATE" else "timestamp"
+        return build(f"CAST(a AS {kind})", kind, as_moment(node.this))
+    if name == "JSON" and node.this.is_string:
+        return build("CAST(a AS jsonb)", "jsonb", node.this)
     if name in {"BIGINT", "DECIMAL", "DOUBLE"}:
         node.set("this", as_number(node.this))
         return node
@@ -272,11 +357,14 @@ RULES: Final[dict[str, Callable[[Node], Node]]] = {
     **dict.fromkeys(["sum", "avg", "abs", "neg", "floor", "ceil"], _numeric),
     "anonymous": _call,
     "cast": _cast,
-    "currenttimestamp": _now,
+    **dict.fromkeys(["currenttimestamp", "localtime", "localtimestamp"], _now),
+    "currenttime": lambda _: _call(exp.Anonymous(this="curtime")),
     "extract": _extract,
     "groupconcat": _group_concat,
     "introducer": _introducer,
     "literal": _literal,
+    "national": lambda node: typed(exp.Literal.string(node.name), "text"),
+    "concat": lambda node: _call(exp.Anonymous(this="concat", expressions=node.expressions)),  # adjacent strings
     "round": _round,
     "substring": _substring,
     "trim": _trim,

@@ -41,7 +41,7 @@ from exdbsql.shell.importing.translation.templates import build, enclosed, typed
 
 _TYPE: Final = exp.DataType.Type
 _CALL_PREFIX: Final = "mysql_call_"
-_NOW: Final = re.compile(r"(?i)\(?(?:now|current_timestamp)(?:\(\))?\)?")
+_NOW: Final = re.compile(r"(?i)\(?(?:now|sysdate|current_timestamp)(?:\(\))?\)?")
 _UNCHANGED: Final = frozenset(
     {
         *("select", "from", "table", "tablealias", "identifier", "star", "with", "cte", "group", "order", "limit"),

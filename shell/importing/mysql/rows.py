@@ -6,23 +6,22 @@ created. The file saves parsing it twice.
 
 import marshal
 import os
-import re
 from collections.abc import Iterator, Sequence
-from datetime import UTC, datetime
+from contextlib import suppress
 from itertools import product
 from typing import IO, Final, NamedTuple
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError
 from exdbsql.shell.importing.copy_text import CHUNK_BYTES, NULL, escape
-from exdbsql.shell.importing.mysql.column_types import DATES, count_misfits
-from exdbsql.shell.importing.mysql.constants import CONSTANT, ConstantError, content, converter
+from exdbsql.shell.importing.mysql.column_types import count_misfits, target_type
+from exdbsql.shell.importing.mysql.constants import CONSTANT, NUMBER_TYPES, ConstantError, content, converter, decode
 from exdbsql.shell.importing.mysql.definitions import SourceColumn, SourceTable
-from exdbsql.shell.importing.mysql.script import Script
+from exdbsql.shell.importing.mysql.evaluation import Evaluator
+from exdbsql.shell.importing.mysql.script import DumpError, Script
 from exdbsql.shell.importing.steps import Chunk
 
 _NULLS: Final = frozenset(map(bytes, product(b"Nn", b"Uu", b"Ll", b"Ll")))
-_NOW: Final = re.compile(rb"(?i)(?:now|current_timestamp)(?:\(\d?\))?")
 _DEFAULT: Final = b"DEFAULT"
 
 
@@ -38,12 +37,14 @@ class Reading(NamedTuple):
 class Rows:
     """The rows of one table. `names` has the columns of all its INSERTs, if the dump names them."""
 
-    def __init__(self, file_name: str, spool: IO[bytes], table: SourceTable, names: list[str], width: int) -> None:
+    def __init__(
+        self, file_name: str, spool: IO[bytes], table: SourceTable, names: list[str], width: int, evaluator: Evaluator
+    ) -> None:
         self.names, self.width = names, width
         self.count = 0
         self.omitted: set[str] = set()  # the columns for which some row has no value
         self.differences: set[tuple[str, str]] = set()  # a column and what differs for it
-        self._now = f"{datetime.now(UTC):%F %T}"
+        self._evaluator = evaluator
         self.largest: dict[str, int] = {}  # of each column that has AUTO_INCREMENT, or may get it with its key
         self._file_name, self._spool, self._table = file_name, spool, table
         self._batches: list[tuple[int, int, Reading]] = []
@@ -58,7 +59,7 @@ class Rows:
             self.flush()
             self._reading = reading
             self.include(reading.names)
-        for row in script.rows(len(reading.names) or self.width):
+        for row in script.rows(len(reading.names) or self.width, self._evaluate):
             self._pending.append(row)
             self._lines.append(script.line)
             self._pending_bytes += len(b",".join(row))
@@ -104,14 +105,26 @@ class Rows:
             row -= len(lines)
         return self._file_name
 
+    def _evaluate(self, position: int, written: bytes) -> bytes:
+        name = self._reading.names[position] if self._reading.names else str(position + 1)
+        expression, column = decode(written, self._reading.encoding).strip(), self._table.columns.get(name.lower())
+        try:
+            self._note(name, expression, _usual_type(column))
+            return self._evaluator.constant(expression, _usual_type(column), self._reading.zone)
+        except ConstantError as error:
+            raise DumpError(f'column "{name}": {error}') from error
+
+    def _note(self, name: str, expression: str, type_name: str) -> None:
+        self.differences.update((name, each) for each in self._evaluator.translation(expression, type_name)[1])
+
     def _examine(self, column: SourceColumn, constants: Sequence[bytes]) -> None:
-        name, words = column.name.lower(), set(map(bytes.upper, constants))
-        if _DEFAULT in words:
+        name = column.name.lower()
+        if _DEFAULT in set(map(bytes.upper, constants)):
             self.omitted.add(name)
             constants = [each for each in constants if each.upper() != _DEFAULT]
-            words.add(_default(column))
-        if column.type in DATES and any(map(_NOW.fullmatch, words)):
-            self.differences.add((column.name, "rows that ask for the current time get that of the import, in UTC"))
+            if column.default and not CONSTANT.fullmatch(column.default):
+                with suppress(ConstantError):  # Reading the row reports it.
+                    self._note(column.name, column.default, _usual_type(column))
         if constants:
             self._table.misfits[name] += count_misfits(column, constants)
             if column.auto_increment or ("int" in column.type and not self._table.keys):
@@ -153,8 +166,8 @@ class Rows:
             for constant in columns.get(name.lower()) or [_DEFAULT] * len(lines):
                 if constant in _NULLS:
                     text = None
-                elif constant[0] in b"cCdDnN" and not constant.endswith(b"'"):
-                    text = self._implied(column, constant, type_name, reading.zone)
+                elif constant[0] in b"dD":
+                    text = self._default(column, type_name, reading.zone)
                 else:
                     text = convert(constant)
                 fields.append(NULL if text is None else escape(text))
@@ -165,21 +178,23 @@ class Rows:
             raise self._error(lines[len(fields)], f', column "{name}": {error}') from error
         return fields
 
-    def _implied(self, column: SourceColumn | None, word: bytes, type_name: str, zone: str) -> str | None:
-        """Returns the value of DEFAULT or NOW()."""
-        if column:
-            word = _default(column) if word.upper() == _DEFAULT else word
-            if not word:
-                return column.arguments[0] if column.type == "enum" and column.not_null and column.arguments else None
-            if column.type in DATES and _NOW.fullmatch(word):
-                return self._now
-            if CONSTANT.fullmatch(word.decode("latin-1")):
-                return converter(column.type, column.arguments, type_name, "utf-8", zone)(word)
-        raise ConstantError(f"an INSERT may have only rows of constants, but this value is {word.decode('latin-1')}")
+    def _default(self, column: SourceColumn | None, type_name: str, zone: str) -> str | None:
+        if column is None:
+            raise ConstantError("the value is DEFAULT, but the dump does not define the table")
+        if not column.default:
+            return column.arguments[0] if column.type == "enum" and column.not_null and column.arguments else None
+        constant = column.default.encode(errors="surrogateescape")
+        if not CONSTANT.fullmatch(column.default):
+            constant = self._evaluator.constant(column.default, _usual_type(column), zone)
+        return (
+            None if constant in _NULLS else converter(column.type, column.arguments, type_name, "utf-8", zone)(constant)
+        )
 
     def _error(self, line: int, problem: str) -> DataError:
         return DataError(f"{self._file_name}, line {line}{problem}", sqlstate=sqlstate.BAD_COPY_FILE_FORMAT)
 
 
-def _default(column: SourceColumn) -> bytes:
-    return column.default.encode(errors="surrogateescape")
+def _usual_type(column: SourceColumn | None) -> str:
+    """Only numbers need their type to be computed. Other values are converted like constants."""
+    type_name = target_type(column, has_misfits=False, keep_number=True) if column else ""
+    return type_name if type_name.startswith(NUMBER_TYPES) else ""

@@ -7,7 +7,7 @@ one row if that is longer.
 import codecs
 import re
 from collections.abc import Callable, Iterator
-from functools import lru_cache
+from functools import lru_cache, reduce
 from typing import Final
 
 BLOCK_BYTES: Final = 256 * 1024
@@ -17,16 +17,19 @@ _STRING: Final = rb"""(?:'[^'\\]*+(?>(?:\\.|'')[^'\\]*+)*+'|"[^"\\]*+(?>(?:\\.|"
 _NAME: Final = rb"(?>`[^`]*+`)++"
 _COMMENT: Final = rb"(?:--(?!\S)|\#)[^\r\n]*+|/\*(?:M?!999999|(?!M?!)).*?\*/"
 _NUMBER: Final = rb"[-+]?+(?:\d++\.?+\d*+|\.\d++)(?>[eE][-+]?\d++)?+"
-_WORDS: Final = rb"NULL|TRUE|FALSE|DEFAULT|(?:NOW|CURRENT_TIMESTAMP)\(\)|CURRENT_TIMESTAMP"
+_WORDS: Final = rb"NULL|TRUE|FALSE|DEFAULT"
 _VALUE: Final = rb"\s*+(?>_binary\s*+)?+((?>[nN](?=')|_\w++\s*+)?+(?:%b|%b|(?i:%b|%b)))\s*+" % (
     _STRING,
     _NUMBER,
     _WORDS,
     rb"0x[0-9a-f]*+|x'[0-9a-f]*+'|b'[01]*+'|0b[01]++",
 )
-_ANY_ROW: Final = re.compile(
-    rb"""\((?>%b|%b|\(\)|[^'")])*+\)(?>\s|%b)*+(?:,|(?=\S))""" % (_STRING, _COMMENT, _COMMENT), re.DOTALL
+_CONSTANT: Final = re.compile(_VALUE, re.DOTALL)
+_GROUP: Final = reduce(  # with up to ten levels of parentheses
+    lambda inner, _: rb"""\((?>%b|%b|%b|[^'"()])*+\)""" % (_STRING, _COMMENT, inner), range(10), rb"(?!)"
 )
+_ANY_ROW: Final = re.compile(rb"%b(?>\s|%b)*+(?:,|(?=\S))" % (_GROUP, _COMMENT), re.DOTALL)
+_ITEM: Final = re.compile(rb"""[(,]((?>%b|%b|[^'"(),])*+)""" % (_STRING, _GROUP), re.DOTALL)
 _STRING_OR_COMMENT: Final = re.compile(rb"(%b)|%b|/\*M?!(?:\d{5,6})?|\*/" % (_STRING, _COMMENT), re.DOTALL)
 _BLANK: Final = re.compile(rb"(?>\s++|%b|%b)*+" % (_COMMENT, codecs.BOM_UTF8), re.DOTALL)
 _DELIMITER: Final = re.compile(rb"(?i)delimiter[ \t]+(\S+)")
@@ -63,22 +66,20 @@ class Script:
             elif statement := self._statement():
                 yield statement
 
-    def rows(self, width: int) -> Iterator[tuple[bytes, ...]]:
-        """Yields the constants of each row of an INSERT as they are written."""
+    def rows(self, width: int, evaluate: Callable[[int, bytes], bytes]) -> Iterator[tuple[bytes, ...]]:
+        """Yields the constants of each row of an INSERT. `evaluate` gives one for an expression at a position."""
         match_row = _row_pattern(width, self._delimiter[:1]).match
         self._skip_blanks()
         while True:
             match = written = match_row(self._buffer, self._position)
             if match is None or written is None:
-                written, row = self._next_row()
-                match = match_row(row)
+                written, items, end = self._next_row()
+                if len(items) != width:
+                    raise DumpError(f"expected a row of {width} constants, but found {len(items)}")
+                items = [item if _CONSTANT.fullmatch(item) else evaluate(at, item) for at, item in enumerate(items)]
+                match = match_row(b"(%b%b" % (b",".join(items), end))
                 if match is None:
-                    found = self.row_width()
-                    raise DumpError(
-                        "an INSERT may have only rows of constants"
-                        if found == width
-                        else f"expected a row of {width} constants, but found {found}"
-                    )
+                    raise DumpError("an INSERT may have only rows of constants and expressions")
             self.line = self._next_line
             self._advance(written.end())
             values = match.groups()
@@ -88,15 +89,19 @@ class Script:
 
     def row_width(self) -> int:
         """Returns the number of values in the next row, which it reads into the buffer."""
-        return re.sub(_STRING, b"", self._next_row()[1], flags=re.DOTALL).rpartition(b")")[0].count(b",") + 1
+        return len(self._next_row()[1])
 
-    def _next_row(self) -> tuple[re.Match[bytes], bytes]:
-        """Finds the next row. Its text includes one more byte, and of the comments only the versioned ones' contents."""
+    def _next_row(self) -> tuple[re.Match[bytes], list[bytes], bytes]:
+        """Finds the next row, its values, and the rest with one more byte. Only versioned comments keep their text."""
         self._skip_blanks()
         if self._buffer[self._position : self._position + 1] not in b"(":
             raise DumpError("expected a row in parentheses")
         match = self._peek(_ANY_ROW)
-        return match, _STRING_OR_COMMENT.sub(rb"\1 ", self._buffer[match.start() : match.end() + 1])
+        row, items, at = _STRING_OR_COMMENT.sub(rb"\1 ", self._buffer[match.start() : match.end() + 1]), [], 0
+        while item := _ITEM.match(row, at):
+            items.append(item[1])
+            at = item.end()
+        return match, items, row[at:]
 
     def _statement(self) -> bytes:
         pattern, parts, conditional = _piece_pattern(self._delimiter), list[bytes](), False

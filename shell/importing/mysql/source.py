@@ -3,9 +3,9 @@
 import codecs
 import re
 import tempfile
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from functools import partial
 from io import BufferedReader
 from pathlib import Path
@@ -19,6 +19,7 @@ from exdbsql.schema.errors import DataError, ProgrammingError
 from exdbsql.shell.importing.mysql.constants import CONSTANT
 from exdbsql.shell.importing.mysql.definitions import CASE_SENSITIVE
 from exdbsql.shell.importing.mysql.dump import Dump, SourceName, SourceView
+from exdbsql.shell.importing.mysql.evaluation import Evaluator
 from exdbsql.shell.importing.mysql.keys import primary_key, primary_key_columns, translate_key
 from exdbsql.shell.importing.mysql.rewrites import MySQLTranslator
 from exdbsql.shell.importing.mysql.script import DumpError, Script
@@ -30,19 +31,50 @@ from exdbsql.shell.importing.translation.values import noting_losses
 from exdbsql.shell.importing.translation.views import View, omitted_view, translate_views
 
 _CHECK_OPTION: Final = re.compile(r"(?i)(\sWITH\s+(?:CASCADED\s+|LOCAL\s+)?CHECK\s+OPTION)$")
-_CASE_INSENSITIVE: Final = Omission(
+_CASE_INSENSITIVE: Final = (
     "case-insensitive collations",
-    "case, accents and trailing spaces now count, also in unique keys, and text sorts by code point",
+    "case, accents and trailing spaces now count, also in unique keys",
 )
-_CASE_SENSITIVE: Final = Omission("case-sensitive collations", "trailing spaces count, and text sorts by code point")
+_CASE_SENSITIVE: Final = "case-sensitive collations", "trailing spaces count"
+# The languages in the names of collations. Those of MySQL 8 have a code instead, as in utf8mb4_sv_0900_ai_ci.
+_LANGUAGES: Final = {
+    "swedish": "sv",
+    "danish": "da",
+    "german1": "de",
+    "german2": "de",
+    "spanish": "es",
+    "spanish2": "es",
+    "polish": "pl",
+    "czech": "cs",
+    "slovak": "sk",
+    "slovenian": "sl",
+    "croatian": "hr",
+    "hungarian": "hu",
+    "romanian": "ro",
+    "turkish": "tr",
+    "estonian": "et",
+    "latvian": "lv",
+    "lithuanian": "lt",
+    "icelandic": "is",
+    "ukrainian": "uk",
+    "bulgarian": "bg",
+    "persian": "fa",
+    "vietnamese": "vi",
+    "esperanto": "eo",
+    "thai": "th",
+    "sinhala": "si",
+    "japanese": "ja",
+    "korean": "ko",
+    "chinese": "zh",
+}
 
 
 @contextmanager
 def open_source(path: Path, options: Options) -> Iterator[Plan]:
     """Reads the dump. Raises `DataError` if it is damaged or incomplete."""
-    with path.open("rb") as file, tempfile.TemporaryFile() as spool:
+    with path.open("rb") as file, tempfile.TemporaryFile() as spool, closing(Evaluator()) as evaluator:
         script = Script(_reader(file))
-        dump = Dump(str(path), script, spool, options.encoding)
+        dump = Dump(str(path), script, spool, options.encoding, evaluator)
         try:
             dump.read()
         except (DumpError, UnicodeError) as error:
@@ -59,6 +91,14 @@ def _reader(file: BufferedReader) -> Callable[[int], bytes]:
     if file.peek(2).startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         return codecs.EncodedFile(file, "utf-8", "utf-16").read
     return file.read
+
+
+def _locale(collation: str) -> str:
+    """Returns the ICU locale that is closest to a collation, or to the default one of a character set."""
+    if collation.endswith(("_bin", "binary")):
+        return "C"
+    part = "swedish" if collation == "latin1" else f"{collation}_".split("_")[1]
+    return part if len(part) == 2 and "_0900_" in collation else _LANGUAGES.get(part, "und")
 
 
 def _alias_namesakes(tree: Node) -> None:
@@ -102,7 +142,16 @@ class _Planner:
         steps = [*self._after(), *views, *self._differences()]
         omissions = self._omissions + [step for step in steps if isinstance(step, Omission)]
         after = [step for step in steps if isinstance(step, Definition)]
+        locales = {
+            (table.name, table.columns[key].name): _locale(collation)
+            for table in self._targets.values()
+            for key, collation in table.source.collations().items()
+        }
+        # Columns with different collations could not be compared, so all get the most common one.
+        common = Counter(locale for locale in locales.values() if locale != "C").most_common(1)
         return Plan(
+            locale=common[0][0] if common else "C",
+            binary={column for column, locale in locales.items() if locale == "C"},
             before=before,
             tables=tables,
             after=after,
@@ -225,7 +274,8 @@ class _Planner:
                 yield Omission(f'table "{self._label(name)}"', reason)
         for collation in self._collations:
             if not collation.endswith(("nopad_bin", "0900_bin", "binary")):
-                yield _CASE_SENSITIVE if collation.endswith(CASE_SENSITIVE) else _CASE_INSENSITIVE
+                subject, reason = _CASE_SENSITIVE if collation.endswith(CASE_SENSITIVE) else _CASE_INSENSITIVE
+                yield Omission(subject, reason + ", and text sorts by code point" * (not self._options.collation))
         for difference, labels in columns.items():
             yield Omission(f"column{'s' * (len(labels) > 1)} {', '.join(labels)}", difference)
         for names in self._names.values():

@@ -1,4 +1,4 @@
-"""Turns the script of pg_dump into a plan.
+"""Turns a script, such as that of pg_dump, into a plan.
 
 Only the kinds of statement that build a database run. Transaction control and the drops of ``--clean`` are skipped,
 because the loader decides both. Backslash commands and all other statements become omissions.
@@ -8,7 +8,7 @@ import os
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
-from itertools import islice, takewhile
+from itertools import islice, pairwise, takewhile
 from typing import IO, Any, Final
 
 import msgpack
@@ -21,12 +21,17 @@ from exdbsql.shell.commands.scripts import inputs, with_dump_settings
 from exdbsql.shell.execution.script_lines import Lines, ScriptEncodingError
 from exdbsql.shell.importing.copy_text import encode_lines
 from exdbsql.shell.importing.objects import RELATIONS, created_object, read_name
+from exdbsql.shell.importing.postgresql.settings import SearchPath, read_setting
 from exdbsql.shell.importing.steps import Chunk, Definition, Name, Omission, Plan, Step, Table, Writes
 from exdbsql.shell.importing.translation.names import qualified, quote
 from exdbsql.shell.render.progress import progress_bar
 
 _CALL: Final = re.compile(r"SELECT (?:pg_catalog\.)?(\w+) ?\(", re.IGNORECASE)
 _SETVAL: Final = re.compile(r"'((?:[^']|'')+)', *(-?\d+)(?:, *(true|false|'[tf]'))?\)", re.IGNORECASE)
+_SET_CONFIG: Final = re.compile(r"'search_path', *'((?:[^']|'')*)', *(true|false)\)", re.IGNORECASE)
+_LISTED: Final = re.compile(r'"[^"]*"|[^\s,]+')
+_COPY_COMMAND: Final = re.compile(r"\s*\\(copy\s.*\sfrom\s+stdin\b.*?)[;\s]*", re.IGNORECASE)
+_LOCALE: Final = re.compile(r"\b(ICU_LOCALE|LC_COLLATE|LOCALE)\s*=?\s*'([^']*)'", re.IGNORECASE)
 _OPENING: Final = re.compile(r"""\$[^$]*\$|/\*|.*?['"]""")
 _PLAIN_STRING: Final = re.compile("[nN]?'")
 _SUBJECT_LENGTH: Final = 100
@@ -57,11 +62,11 @@ class _DumpLines(Lines):
             self.has_guessed |= self.escapes is None and "\\" in line and bool(was_open or line != written)
         return line
 
-    def copy_rows(self) -> Iterator[str]:
+    def copy_rows(self, *, keeps_returns: bool) -> Iterator[str]:
         for line in self._lines:
             if (row := line.rstrip("\r\n")) == "\\.":
                 return
-            yield row
+            yield line.removesuffix("\n") if keeps_returns else row
         raise DataError(f"{self.name} is incomplete: it ends inside the rows of a table")
 
 
@@ -101,7 +106,9 @@ class _Reader:
         self._lines, self._spool, self._encoding = lines, spool, encoding
         lines.encoding = encoding or lines.encoding
         self._place = lines.name
-        self._schema: str | None = None
+        self._path, self._locale, self._in_transaction = SearchPath(), "", False
+        self._settings: dict[str, str] = {}  # the last statement for each setting, except SET LOCAL
+        self._local: list[str] = []
         self._steps: list[Step] = []
         self._omissions: list[Omission] = []
         self._positions: dict[str, tuple[int, bool]] = {}
@@ -112,7 +119,9 @@ class _Reader:
     def read(self) -> Plan:
         for item in with_dump_settings(inputs(self._lines)):
             self._place = f"{self._lines.name}, line {item.line}"
-            if item.text.lstrip().startswith("\\"):
+            if copy := _COPY_COMMAND.fullmatch(item.text):
+                self._copy(copy[1])
+            elif item.text.lstrip().startswith("\\"):
                 self._command(item.text)
             else:
                 for sql in self._split(item.text):
@@ -125,7 +134,11 @@ class _Reader:
         elif self._lines.is_unfinished:
             raise DataError(f"{self._lines.name} is incomplete: the closing comment of pg_dump is missing")
         return Plan(
-            script=self._steps, positions=self._positions, large_objects=self._large_objects, omissions=self._omissions
+            script=self._steps,
+            positions=self._positions,
+            large_objects=self._large_objects,
+            omissions=self._omissions,
+            locale=self._locale,
         )
 
     def _split(self, text: str) -> list[str]:
@@ -148,9 +161,17 @@ class _Reader:
         if "\\" in sql and any(token.is_symbol("\\") for token in scan(sql)):
             raise DataError(f"{self._place}: an import runs no backslash commands")
         match first_keywords(sql, 3):
-            case ("BEGIN" | "START" | "COMMIT" | "END", *_) | ("CREATE", "DATABASE", *_):
-                pass
+            case ("BEGIN" | "START" | "COMMIT" | "END" as word, *_):
+                self._in_transaction = word in ("BEGIN", "START")
+                while self._local and not self._in_transaction:
+                    name = self._local.pop()
+                    self._set(self._settings.get(name) or _reset(name))
+            case ("CREATE", "DATABASE", *_):
+                locales = {key.upper(): value for key, value in _LOCALE.findall(sql)}
+                self._locale = locales.get("ICU_LOCALE") or locales.get("LC_COLLATE") or locales.get("LOCALE", "")
             case ("DROP", *_) if not self._relations:
+                pass
+            case ("DROP", "TABLE" | "VIEW", *_) if self._names_nothing(sql):
                 pass
             case _ if _PLPGSQL.match(sql) or (self._lines.is_version_7 and _TRIGGER_SWITCH.match(sql)):
                 pass
@@ -162,17 +183,27 @@ class _Reader:
                 self._omit(sql, "an import changes only the contents of the database")
             case ("CREATE" | "ALTER" | "COMMENT" | "GRANT" | "REVOKE" | "REFRESH", *_):
                 self._define(sql)
-            case ("SET", *_):
+            case ("RESET", "ALL"):
+                for name in [*self._settings, *self._local]:
+                    if name not in ("role", "session", "constraints", "transaction", "characteristics"):
+                        self._set(_reset(name))
+            case ("SET" | "RESET", *_):
                 self._set(sql)
             case ("INSERT", "INTO", *_):
-                self._write(read_name(list(islice(scan(sql), 2, 8)), self._schema)[0], sql)
+                self._write(self._find(list(islice(scan(sql), 2, 8))), sql)
             case ("COPY", *_):
                 self._copy(sql)
             case _:
                 self._call(sql)
 
+    def _find(self, tokens: Sequence[Token]) -> Name:
+        return self._path.find(read_name(tokens, None)[0], self._relations)
+
+    def _names_nothing(self, sql: str) -> bool:
+        return {token.value for token in scan(sql)}.isdisjoint(each.name for each in self._relations)
+
     def _define(self, sql: str) -> None:
-        definition, tokens = Definition(_subject(sql), sql, schema=self._schema), list(scan(sql))
+        definition, tokens = Definition(_subject(sql), sql, schema=self._path.first), list(scan(sql))
         words = " ".join(token.value if token.kind is TokenKind.WORD else "_" for token in tokens)
         if words.startswith("create function ") and self._lines.escapes and "\\" in sql:
             self._omit(sql, "a backslash in the body's strings now starts an escape only in E'...'")
@@ -183,43 +214,58 @@ class _Reader:
             if item.kind in RELATIONS:
                 self._relations.add(item.name)
         elif words.startswith("alter table "):
-            if read_name(tokens[2:], self._schema)[0] not in self._relations:
+            if self._find(tokens[2:]) not in self._relations:
                 if not re.search(" drop | trigger all$", words):  # from --clean and --disable-triggers
                     self._omit(sql, "the dump does not create this table")
                 return
             definition = replace(definition, required=" row level security" in words or " attach partition " in words)
         elif words.startswith("create policy ") and " as restrictive" in words:
-            table = qualified(read_name(tokens[4:], self._schema)[0])
+            table = qualified(self._find(tokens[4:]))
             denial = f"CREATE POLICY {quote(tokens[2].value)} ON {table} AS RESTRICTIVE USING (false)"
-            definition = replace(definition, fallback=Definition("a policy that hides all rows", denial))
+            definition = replace(definition, fallback=Definition("a policy that hides all rows", denial, required=True))
         self._steps.append(definition)
 
     def _set(self, sql: str) -> None:
-        match [token.value for token in scan(sql)][1:]:
-            case ["client_encoding", _, name]:
-                encoding = self._encoding or ("utf-8" if name.upper() == "SQL_ASCII" else python_encoding(name))
-                if encoding is None:
-                    raise DataError(f'{self._place}: the encoding "{name}" is unknown')
-                self._lines.encoding = encoding
-            case ["standard_conforming_strings", _, value]:
-                self._lines.escapes = value.lower() in ("off", "false", "no", "0")
-            case ["check_function_bodies", *_] if not self._steps and self._lines.is_unfinished:
+        """The import is one transaction, so the end of the script's own one must undo SET LOCAL."""
+        name, values, is_local = read_setting(sql)
+        if is_local and not self._in_transaction:
+            return
+        if is_local:
+            self._local.append(name)
+        else:
+            self._settings[name] = sql
+        match name:
+            case "client_encoding":
+                self._lines.encoding = self._codec(values[0] if values else "UTF8")
+            case "standard_conforming_strings":
+                self._lines.escapes = "".join(values).lower() in ("off", "false", "no", "0")
+            case "check_function_bodies" if not self._steps and self._lines.is_unfinished:
                 self._lines.predates_setting = True  # Later versions set standard_conforming_strings before this.
                 self._steps.append(Definition(_subject(sql), sql))
-            case ["search_path", _, schema, *_]:
-                self._schema = None if schema in ("", "$user", "default") else schema
+            case "search_path":
+                self._path = SearchPath(values)
                 self._steps.append(Definition(_subject(sql), sql, required=True))
-            case ["transaction_timeout" | "default_with_oids" | "client_min_messages", *_]:
+            case "transaction_timeout" | "default_with_oids" | "client_min_messages":
                 pass
             case _:
                 self._steps.append(Definition(_subject(sql), sql))
+
+    def _codec(self, name: str) -> str:
+        encoding = self._encoding or ("utf-8" if name.upper() == "SQL_ASCII" else python_encoding(name))
+        if encoding is None:
+            raise DataError(f'{self._place}: the encoding "{name}" is unknown')
+        return encoding
 
     def _call(self, sql: str) -> None:
         call = _CALL.match(sql)
         function, arguments = (call[1].lower(), sql[call.end() :]) if call else ("", "")
         if function == "setval" and (found := _SETVAL.fullmatch(arguments)):
-            name = read_name(list(scan(found[1].replace("''", "'"))), self._schema)[0]
+            name = self._find(list(scan(found[1].replace("''", "'"))))
             self._positions[qualified(name)] = int(found[2]), str(found[3]).lower() not in ("false", "'f'")
+            self._steps.append(Definition(f"sequence {qualified(name)}", sql))
+        elif function == "set_config" and (found := _SET_CONFIG.fullmatch(arguments)) and found[1]:
+            schemas = [quote(name.strip('"') if '"' in name else name.lower()) for name in _LISTED.findall(found[1])]
+            self._set(f"SET {'LOCAL ' * (found[2].lower() == 'true')}search_path = {', '.join(schemas)}")
         elif function in ("setval", "set_config"):
             self._steps.append(Definition(_subject(sql), sql))
         elif function in ("lo_create", "lo_open", "lowrite", "lo_close"):
@@ -237,29 +283,37 @@ class _Reader:
         self._writes.append(self._place, sql)
 
     def _copy(self, sql: str) -> None:
-        name, rest = read_name(list(scan(sql))[1:], self._schema)
+        """The target reads the options. It gets the rows in UTF-8."""
+        tokens = list(scan(sql))[1:]
+        name, rest = self._find(tokens), read_name(tokens, None)[1]
         listed = list(takewhile(lambda token: not token.is_word("from", "to"), rest))
-        if not _is_from_stdin(rest[len(listed) :]):
-            raise DataError(f"{self._place}: an import runs only COPY ... FROM stdin without options")
+        if not _is_from_stdin(rest := rest[len(listed) :]):
+            raise DataError(f"{self._place}: an import runs only COPY ... FROM stdin", hint="exdbsql shell -f runs it.")
+        options, encoding = sql[rest[1].end :].strip(), self._lines.encoding
+        for word, value in pairwise(takewhile(lambda token: not token.is_word("where"), rest)):
+            if word.is_word("encoding") and value.kind is not TokenKind.SYMBOL:
+                self._lines.encoding = self._codec(value.value)
+                options = f"{sql[rest[1].end : value.start]} 'UTF8' {sql[value.end :]}"
         records, file, first, count = Records(self._spool), self._lines.name, self._lines.number, 0
         with progress_bar(f"reading {qualified(name)}") as report:
-            for chunk in encode_lines(self._lines.copy_rows()):
+            for chunk in encode_lines(self._lines.copy_rows(keeps_returns=bool(options))):
                 records.append(*chunk)
                 count += chunk.rows
                 report(count, None)
-        columns = [token.value for token in listed[1::2]]
-        self._steps.append(
-            Table(
-                name, "", columns, lambda _: map(Chunk._make, records), lambda row: f"{file}, line {first + row}", count
-            )
-        )
+        self._lines.encoding, columns = encoding, [token.value for token in listed[1::2]]
+        table = Table(name, "", columns, lambda _: map(Chunk._make, records), lambda row: f"{file}, line {first + row}")
+        self._steps.append(replace(table, row_count=count, copy_options=options))
 
     def _omit(self, sql: str, reason: str) -> None:
         self._omissions.append(Omission(_subject(sql), reason))
 
 
 def _is_from_stdin(tokens: Sequence[Token]) -> bool:
-    return len(tokens) == 2 and tokens[0].is_word("from") and tokens[1].is_word("stdin")
+    return len(tokens) >= 2 and tokens[0].is_word("from") and tokens[1].is_word("stdin")
+
+
+def _reset(name: str) -> str:
+    return "RESET SESSION AUTHORIZATION" if name == "session" else f"RESET {'.'.join(map(quote, name.split('.')))}"
 
 
 def _subject(sql: str) -> str:

@@ -147,3 +147,21 @@ def test_a_domain_is_read_as_its_base_type(importer):
         importer.connection.execute(f"CREATE {sql}")
     importer.connection.commit()
     assert "rounded" in str(importer.load(one_value("double", 1.25), append=True))
+
+
+def test_all_clocks_give_the_time_of_the_import_in_the_zone_of_the_script(importer):
+    clocks = "sysdate()", "NOW ()", "localtimestamp", "current_timestamp()", "utc_timestamp() + INTERVAL 8 HOUR"
+    rows = ", ".join(f"({clock}, {clock}, {clock}, curdate(), curtime())" for clock in clocks)
+    omissions = importer.load(f"""SET time_zone = '+08:00';
+        CREATE TABLE t (a datetime, b timestamp, c text, d date, e time, f datetime DEFAULT sysdate(),
+          id char(36) DEFAULT (uuid()));
+        INSERT INTO t (a, b, c, d, e) VALUES {rows};""")
+    assert not any("default" in subject for subject in omissions)
+    same = "a = b AT TIME ZONE INTERVAL '8 h' AND a::text = c AND a = d + e AND a = f AND b <= now()"
+    assert importer.rows(f"SELECT count(DISTINCT a), count(DISTINCT id), bool_and({same}) FROM t") == [(1, 5, True)]
+
+
+def test_a_geometry_can_become_a_point(importer):
+    script = "CREATE TABLE t (p point); INSERT INTO t VALUES (ST_GeomFromText('POINT(3 -4.5)', 4326));"
+    assert "latitude" in importer.load(script, types={"p": "point"})['column "t.p"']
+    assert importer.rows("SELECT p::text FROM t") == [("(3,-4.5)",)]

@@ -178,3 +178,54 @@ def test_a_generated_quotient_keeps_its_digits(importer, run, places, differs):
     assert ("digits can differ" in str(importer.load(script))) == differs
     assert ("not generated" in str(importer.load(run("mariadb-dump", "q"), if_exists="replace"))) == differs
     assert [str(q) for (q,) in importer.rows(query)] == expected
+
+
+EXPRESSIONS = {
+    "text": [
+        *("concat('a,(', 1, \"')\")", "upper('é')", "lpad(7, 3, '0')", "rpad('abc', 2, '-')", "md5('a')", "sha1('é')"),
+        *(
+            "SHA2('a', 256)",
+            "ifnull(NULL, 'b')",
+            "if(1 > 2, 'a', 'b')",
+            "replace('a.b', '.', '\\\\')",
+            "('a')",
+            "1 + 2",
+        ),
+        *("concat('a', NULL)", "date_format('2024-03-04', '%d.%m.%Y')", "concat(_utf8mb4'é', N'a')", "'a' 'b'"),
+    ],
+    "varchar(9)": ["CONVERT('a' USING utf8)", "CAST(1 + 1 AS CHAR)", 'left("xy", 1)', "trim(' a ')"],
+    "decimal(18,6)": [
+        "CAST('1.5' AS DECIMAL(4,2))",
+        "1/3",
+        "-(2 * 1.5)",
+        "round(2.345, 2)",
+        "unix_timestamp('2024-03-04 05:06:07')",
+    ],
+    "bigint": ["inet_aton('10.0.0.1')", "7 DIV 2", "floor(rand())", "datediff('2024-03-01', '2024-02-01')", "1 = 1"],
+    "datetime": [
+        *("str_to_date('4/3/2024 5:06 PM', '%e/%c/%Y %l:%i %p')", "STR_TO_DATE('04-Mar-69', '%d-%b-%y')"),
+        *("date_add('2024-01-31', INTERVAL 1 MONTH)", "adddate('2024-01-31', 2)", "from_unixtime(86400)"),
+        *("DATE_SUB('2024-01-01 00:00:00', INTERVAL 90 MINUTE)", "DATE '2024-03-04'", "last_day('2024-02-04')"),
+        *("TIMESTAMP '2024-03-04 05:06:07'", "CAST('2024-03-04 05:06:07' AS DATETIME)", "timestamp('2024-03-04')"),
+    ],
+    "blob": ["unhex('ABC')", "from_base64('YWI=')"],
+    "json": ["json_object('a', 1.5, 'b', json_array('x', NULL, true))"],
+    "geometry": [
+        *("POINT(1, -2.5)", "ST_GeomFromText('point(3 4)', 4326)", "GeomFromText('LINESTRING(0 0,1e2 1)')"),
+        *("ST_PolygonFromText('POLYGON((0 0,0 1,1 1,0 0))')", "ST_GeomFromText('MULTIPOINT(1 1, 2 2)')"),
+        "ST_GeomFromText('GEOMETRYCOLLECTION(POINT(1 1),MULTIPOLYGON(((0 0,0 1,1 1,0 0))))')",
+    ],
+}
+
+
+def test_expressions_in_rows_have_the_values_of_the_server(importer, run):
+    script = "SET time_zone = '+00:00';\n"
+    for at, (kind, values) in enumerate(EXPRESSIONS.items()):
+        rows = ", ".join(f"({n}, {value})" for n, value in enumerate(values))
+        script += f"CREATE TABLE t{at} (n int, v {kind}) CHARSET utf8mb4; INSERT INTO t{at} VALUES {rows};\n"
+    run("mariadb", sql=f"CREATE DATABASE evaluated; USE evaluated; {script}")
+    results = []
+    for source in (script, run("mariadb-dump", "--hex-blob", "evaluated")):
+        importer.load(source, if_exists="replace")
+        results.append([importer.rows(f"SELECT * FROM t{at} ORDER BY n") for at in range(len(EXPRESSIONS))])
+    assert results[0] == results[1]
