@@ -63,6 +63,11 @@ class Racy:
         if worker._uploader:
             worker._uploader.join()
 
+    def close(self, con, fate):
+        self.fate = fate
+        con.close()
+        self.fate = None
+
     def deliver(self):
         while self.late:
             self.late.pop()()
@@ -93,9 +98,9 @@ def test_each_start_has_its_own_names_and_needs_no_backup(archive, racy):
 
 @pytest.mark.parametrize("goes_on", [False, True])
 def test_an_upload_that_arrives_after_the_next_start_is_no_fork(archive, racy, goes_on):
-    with racy.open() as con:
-        racy.step(con, insert(1))
-        racy.step(con, insert(2), fate="late")
+    racy.step(con := racy.open(), insert(1))
+    con.execute(insert(2))
+    racy.close(con, "late")
     with racy.open() as con:
         racy.step(con, *[insert(3)] * goes_on)
         racy.deliver()
@@ -157,7 +162,9 @@ def test_no_interleaving_mixes_or_loses_a_history(archive, racy, seed):
     for n in range(30):
         name, action = rng.choice(sorted(cons)), rng.random()
         if action < 0.15:
-            cons[name].close()
+            cons[name].execute(insert(n))
+            rows[name].append(n)
+            racy.close(cons[name], rng.choice([None, "late", "late", "unanswered"]))
             cons[name] = racy.open(name)
         elif action < 0.3 and len(cons) <= seed % 3:
             racy.step(cons[name], fate=rng.choice([None, "lost"]))
