@@ -13,7 +13,7 @@ from exdbsql.engine.query.binder.queries.view_rules import Updatability
 from exdbsql.engine.query.catalog.source import CatalogSource
 from exdbsql.engine.query.catalog.system_dictionary import system_dictionary
 from exdbsql.engine.query.catalog.view_text import with_column_names
-from exdbsql.engine.query.ir.plan import output_columns
+from exdbsql.engine.query.ir.plan import Origin, output_columns
 from exdbsql.engine.query.semantics.collation_keys import result_collations
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Scope, table_source
@@ -58,6 +58,7 @@ class BoundSource(CatalogSource):
     def __init__(self, names: Names) -> None:
         super().__init__(names)
         self._columns: dict[str, tuple[Column, ...]] = {}
+        self._origins: dict[str, list[Origin]] = {}
 
     @cached_property
     def _updatability(self) -> Updatability:
@@ -83,6 +84,7 @@ class BoundSource(CatalogSource):
         context.only_checks = True
         _, plan = QueryBinder(context).bind_text(context.text, 0)
         columns, collations = output_columns(plan), result_collations(self.dictionary, plan)
+        self._origins[name] = [one.origin or (0, 0) for one in columns]
         return tuple(
             Column(one.name, one.type or TEXT, domain=one.domain, collation=collations.get(at))
             for at, one in enumerate(columns)
@@ -94,6 +96,13 @@ class BoundSource(CatalogSource):
             return ()
         names, defaults = (*view.columns, *(one.name for one in columns[len(view.columns) :])), dict(view.defaults)
         return tuple(replace(old, name=new, default=defaults.get(new)) for new, old in zip(names, columns, strict=True))
+
+    def column_origins(self, name: str) -> list[tuple[str, Origin]]:
+        own, declared = ([c.name for c in columns] for columns in (self._query_columns(name), self.columns(name)))
+        origins = self._origins.get(name, [])
+        if len(own) != len(declared):  # See `column_positions`.
+            origins = [origins[own.index(one)] if own.count(one) == 1 else (0, 0) for one in declared]
+        return list(zip(declared, origins, strict=True))
 
     def accepted_changes(self, name: str, column: int | None = None, *, with_triggers: bool = False) -> frozenset[str]:
         try:

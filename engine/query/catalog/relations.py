@@ -26,8 +26,6 @@ from exdbsql.schema.changes.entries import security_of
 from exdbsql.schema.lexer.stored_names import TEMPORARY_SCHEMA, bare_name
 from exdbsql.schema.model.entries.oids import NAMESPACES
 from exdbsql.schema.model.entries.refs import Ref, routine_ref
-from exdbsql.schema.model.entries.stored_texts import StoredText
-from exdbsql.schema.model.names.search_path import Names
 from exdbsql.schema.model.objects.access import ObjectKey
 from exdbsql.schema.model.objects.publications import DEFAULT_IDENTITY
 from exdbsql.schema.model.objects.table import (
@@ -334,14 +332,6 @@ def pg_namespace(source: CatalogSource) -> Rows:
             roles.owner_id(source.access, key),
             roles.acl_items(source.access, key) if name in source.names.schemas else None,
         )
-
-
-def pg_rewrite(source: CatalogSource) -> Rows:
-    """The rows of ``pg_rewrite``."""
-    qualified = Names(source.dictionary, source.names.path._replace(schemas=()))
-    for name, query in source.queries.items():
-        action = source.dictionary.binder.shown(StoredText(query, "query", None), qualified, False)
-        yield source.oid_of.rule(name), "_RETURN", source.oid_of.relation(name), "1", "O", True, "<>", action
 
 
 def pg_tablespace(source: CatalogSource) -> Rows:

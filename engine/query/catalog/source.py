@@ -149,6 +149,10 @@ class CatalogSource(ABC):
         """The columns of a view."""
 
     @abstractmethod
+    def column_origins(self, name: str) -> list[tuple[str, tuple[int, int]]]:
+        """The columns of any kind of view, each with the OID and number of the column that it repeats, or zeros."""
+
+    @abstractmethod
     def expression_sql(self, text: str, table: Table | None, pretty: bool = False) -> str:
         """A stored expression as PostgreSQL prints it."""
 
