@@ -82,7 +82,7 @@ def is_repeatable(transaction: Transaction) -> bool:
     catalog = transaction.catalog
     return (
         catalog is not None
-        and not catalog.truncated
+        and not (catalog.truncated or transaction.has_fired_event_triggers)
         and transaction.temporary is transaction.temporary_before
         and not (has_client_writes(transaction, catalog) or transaction.replaced_tables() or transaction.shared)
         and not (isinstance(transaction, SerializableTransaction) and transaction.has_unlisted_reads)

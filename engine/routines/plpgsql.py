@@ -46,7 +46,7 @@ from exdbsql.schema.syntax.parse import parse_statement
 from exdbsql.schema.threads.decimal_context import NumericContext
 from exdbsql.schema.types.catalog_types import CatalogType
 from exdbsql.schema.types.domain_types import base_and_domain
-from exdbsql.schema.types.pseudo_types import POLYMORPHIC, TRIGGER, VOID, is_polymorphic, is_pseudo
+from exdbsql.schema.types.pseudo_types import EVENT_TRIGGER, POLYMORPHIC, TRIGGER, VOID, is_polymorphic, is_pseudo
 from exdbsql.schema.types.sql_types import BOOLEAN, INTEGER, NAME, OID, RECORD, TEXT, SqlType, array_of, record_of
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.array_bounds import zero_based
@@ -202,7 +202,10 @@ def parse_routine(routine: Routine, names: Names, check: Callable[[str], None]) 
 
 def _check_signature(routine: Routine, result: SqlType, arguments: Sequence[SqlType]) -> None:
     """Refuse the pseudo-types that PL/pgSQL has no values of."""
-    for verb, allowed, types in (("return", (RECORD, VOID, TRIGGER), [result]), ("accept", (RECORD,), arguments)):
+    for verb, allowed, types in (
+        ("return", (RECORD, VOID, TRIGGER, EVENT_TRIGGER), [result]),
+        ("accept", (RECORD,), arguments),
+    ):
         for kind in types:
             if is_pseudo(kind) and kind not in allowed and not is_polymorphic(kind):
                 raise NotSupportedError(f"PL/pgSQL functions cannot {verb} type {kind}")
@@ -294,6 +297,8 @@ class _Frame:
                 outputs.append(variable)
         if routine.result in POLYMORPHIC and not outputs:
             self.initial[Variable("$0", _variable_type(result))] = None
+        if result == EVENT_TRIGGER:
+            self.inputs, result = [Variable("tg_event", TEXT), Variable("tg_tag", TEXT)], VOID
         if trigger is not None:
             self.inputs = [Variable("old", result), Variable("new", result)]
             self.initial |= {Variable(name, kind): trigger[name] for name, kind in _TRIGGER_VARIABLES.items()}

@@ -91,6 +91,13 @@ class TriggerCall(NamedTuple):
         return self._replace(routine=routine, owner=dictionary.access.acl(routine.key).owner if routine else "")
 
 
+class DdlEvent(NamedTuple):
+    """The event of the running event trigger. `command` is the catalogs' `DdlCommand`, once it has taken effect."""
+
+    name: str
+    command: Any
+
+
 Columns = tuple[tuple[str, SqlType], ...]
 
 RoutineFunction = Callable[..., Any]
@@ -184,6 +191,7 @@ class RoutineHost(Protocol):
 
     linked: dict[object, Any]
     plans: CatalogHolder
+    ddl_event: DdlEvent | None
 
     @property
     def dictionary(self) -> Dictionary:

@@ -97,6 +97,7 @@ class SessionValues:
     Attributes:
         by_id: the last value of each sequence.
         constants: the values of `keep_constants`, by key. They last until a setting or a role changes.
+        ddl_results: while a command with event triggers runs, the dictionaries before and after each of its steps.
         is_copy: whether this is a result of `again`.
         current_user, session_user: the roles of the session.
         is_replica: whether ``session_replication_role`` is ``replica``.
@@ -132,6 +133,7 @@ class SessionValues:
     host: "RoutineHost | None" = None
     settings: SessionSettings | None = None
     work_memory: int | None = None
+    ddl_results: list[Any] | None = None
     statement: dict[int, list[Any]] | None = None
     last_copy: "SessionValues | None" = None
     former: dict[int, Iterator[Any]] = field(default_factory=dict)

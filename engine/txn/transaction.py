@@ -133,6 +133,7 @@ class Transaction(Reads):
         emptied: the tables that TRUNCATE has emptied, or whose rows have all got new keys.
         waivers: the values of foreign keys that its statements have not checked, or None.
         read_at: by table id, the snapshot of the first statement that has read the table since the first DDL.
+        has_fired_event_triggers: if so, its DDL must not be repeated without them.
         has_unlisted_reads: whether statements may have run before the first DDL.
         first_snapshot: its first snapshot, once `refresh` has moved it.
         began_during_ddl: whether its snapshot may have constraints that its plans do not know.
@@ -172,6 +173,7 @@ class Transaction(Reads):
     departures: Mapping[int, list[Key]] = MappingProxyType({})
     newer_tables: Mapping[StoredTable, int] = MappingProxyType({})
     has_unlisted_reads = True
+    has_fired_event_triggers = False
     first_snapshot = review_offset = 0
     waivers: list[Waiver] | None = None
     needed_tables: set[int] | None = None
@@ -473,6 +475,8 @@ class Transaction(Reads):
         before = self.dictionary
         self._database.execute_ddl_in(self, statement)
         check_definitions_kept(self, before)
+        if self.given_values.ddl_results is not None:
+            self.given_values.ddl_results += before, self.dictionary
 
     def own_builds(self) -> Builds:
         """Return `builds`, which is created on first use."""

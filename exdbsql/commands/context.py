@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from exdbsql.schema.model.names.search_path import Names
 from exdbsql.schema.values.object_names import Resolver
@@ -29,6 +29,8 @@ if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary
     from exdbsql.schema.model.objects.table import Table
     from exdbsql.schema.model.statements.ddl_statements import AlterDatabase, CreateDatabase, DropDatabase
+
+T = TypeVar("T")
 
 
 class CommandModes(Protocol):
@@ -91,6 +93,16 @@ class CommandBlock(Protocol):
 
     def set_modes(self, modes: Modes) -> None:
         """Execute SET TRANSACTION."""
+
+    @property
+    def is_implicit(self) -> bool:
+        """Whether the transaction ends with the running statement of the client."""
+
+    def savepoint(self, transaction: Transaction | None) -> Any:
+        """The argument for `go_back`."""
+
+    def go_back(self, transaction: Transaction | None, savepoint: Any) -> None:
+        """Undo the changes, locks, settings and cursors since a savepoint."""
 
     def set_savepoint(self, name: str) -> None:
         """Execute SAVEPOINT."""
@@ -264,6 +276,9 @@ class CommandSession(Protocol):
 
     def perform(self, change: Callable[[Transaction], None], *, replicated: bool = True) -> None:
         """Apply a change as one atomic statement."""
+
+    def run_as_transaction(self, work: Callable[[], T]) -> T:
+        """In autocommit, run the steps of `work` in one transaction, and again after a conflict."""
 
     def enter_statement(self, *, replicated: bool) -> Transaction:
         """Return the transaction for a new statement."""

@@ -6,7 +6,7 @@ undo them.
 """
 
 from dataclasses import replace
-from functools import cache
+from functools import cache, partial
 from typing import Final
 
 from exdbsql.commands.cluster_calls import ClusterSession
@@ -21,6 +21,7 @@ from exdbsql.commands.definitions.catalog_update import invalidate_constraints
 from exdbsql.commands.definitions.create_table_as import create_table_as
 from exdbsql.commands.definitions.ddl import execute_ddl
 from exdbsql.commands.definitions.ddl_notices import ddl_notices
+from exdbsql.commands.definitions.event_triggers import with_event_triggers
 from exdbsql.commands.definitions.materialized_views import materialize
 from exdbsql.commands.definitions.roles import has_effect, parse_access, skips_unknown_role
 from exdbsql.commands.definitions.truncate import truncate
@@ -71,6 +72,7 @@ from exdbsql.schema.credentials.passwords import redact
 from exdbsql.schema.errors import InternalError, OperationalError, ProgrammingError
 from exdbsql.schema.lexer.statements import first_keywords
 from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.model.statements import ddl_statements as ddl
 from exdbsql.schema.model.statements.access_actions import ConfigureRole
 from exdbsql.schema.notices import Notice
 
@@ -115,11 +117,10 @@ def run_utility(session: CopyingSession, statement: Control | DdlText) -> Answer
             return _set_constraints(session, names, deferred)
         case CreateTableAs():
             block.check_writable("CREATE TABLE AS")
-            return _create_table_as(session, statement)
+            named = ddl.NoEffect("SELECT INTO" if statement.is_select_into else "CREATE TABLE AS", statement.name)
+            return with_event_triggers(session, named.tag, named, partial(_create_table_as, session, statement))
         case Materialize():
-            session.database.require_quorum()
-            tag, count = materialize(session, statement)
-            return Shape(tag), None, count, None
+            return _materialize(session, statement)
         case Truncate():
             block.check_writable("TRUNCATE")
             truncate(session, statement)
@@ -167,19 +168,35 @@ def run_utility(session: CopyingSession, statement: Control | DdlText) -> Answer
                 session.run_cancellable(session.database.storage.request_checkpoint)
             return _done("CHECKPOINT")
         case CommentOnLargeObject(oid, text):
-            large_objects.set_comment(session, oid, text)
+            work = partial(large_objects.set_comment, session, oid, text)
+            with_event_triggers(session, "COMMENT", ddl.NoEffect("COMMENT"), work)
             return _done("COMMENT")
         case AccessText():
-            return _change_access(session, statement)
+            change = parse_access(session, statement)
+            return with_event_triggers(session, change.tag, change, partial(_change_access, session, statement, change))
         case DdlText():
-            block.check_writable(statement.tag)
-            session.coordination.verify()
-            before = session.dictionary
-            execute_ddl(session, statement)
-            for notice in ddl_notices(statement.statement, before, session.dictionary):
-                session.notice(notice)
-            return _done(statement.tag)
+            return with_event_triggers(
+                session, statement.tag, statement.statement, partial(_define, session, statement)
+            )
     raise InternalError(f"unhandled utility statement {statement}")
+
+
+def _define(session: CommandSession, statement: DdlText) -> Answer:
+    session.block.check_writable(statement.tag)
+    session.coordination.verify()
+    before = session.dictionary
+    execute_ddl(session, statement)
+    for notice in ddl_notices(statement.statement, before, session.dictionary):
+        session.notice(notice)
+    return _done(statement.tag)
+
+
+def _materialize(session: CopyingSession, statement: Materialize) -> Answer:
+    session.database.require_quorum()
+    resolve = session.names.relation if statement.query is None else session.names.new
+    named = ddl.NoEffect(statement.tag, resolve(statement.name))
+    tag, count = with_event_triggers(session, named.tag, named, partial(materialize, session, statement))
+    return Shape(tag), None, count, None
 
 
 def _listen_or_notify(session: CommandSession, statement: Listen | Notify) -> Answer:
@@ -193,8 +210,7 @@ def _listen_or_notify(session: CommandSession, statement: Listen | Notify) -> An
     return _done("NOTIFY" if isinstance(statement, Notify) else "LISTEN" if statement.listens else "UNLISTEN")
 
 
-def _change_access(session: CommandSession, statement: AccessText) -> Answer:
-    change = parse_access(session, statement)
+def _change_access(session: CommandSession, statement: AccessText, change: ddl.AccessChange) -> Answer:
     session.block.check_writable(change.tag)
     action = change.action
     if isinstance(action, ConfigureRole) and action.setting is not None:

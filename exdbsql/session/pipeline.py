@@ -13,7 +13,7 @@ from contextlib import suppress
 from decimal import getcontext
 from functools import partial
 from time import perf_counter
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 from exdbsql.cluster.threads.callbacks import inside as in_callbacks
 from exdbsql.commands.planning.statement_cache import DefinitionsChanged, PlannedStatement
@@ -42,6 +42,8 @@ from exdbsql.session.transactions.read_committed import Call, follow, kept_rows,
 from exdbsql.session.transactions.statement_restart import run_restartable, with_late_locks
 from exdbsql.session.transactions.transaction_block import TransactionBlock
 from exdbsql.session.utilities import Utilities, match_savepoint
+
+T = TypeVar("T")
 
 _LOCKED_ATTEMPTS: Final = 3
 """A waiting autocommit statement keeps its locks after so many conflicts. After more, it asks for priority instead."""
@@ -553,6 +555,26 @@ class Pipeline:
                 follow(block)
         self._plans.follow_ddl()
         return block.enter()  # a replay replaces the transaction
+
+    def run_as_transaction(self, work: Callable[[], T]) -> T:
+        """In autocommit, run the steps of `work` in one transaction, and again after a conflict."""
+
+        def attempt(conflict: ConflictError | None = None, _: int = 0) -> T:
+            if conflict is not None:
+                self._database.catch_up()
+            self._block.autocommitting = False
+            try:
+                result = work()
+                self._committer.commit()
+            except BaseException:
+                self._block.rollback()
+                raise
+            return result
+
+        try:
+            return attempt()
+        except ConflictError as conflict:
+            return retry(self._locks, conflict, attempt)
 
     def perform(self, change: Callable[[Transaction], None], *, replicated: bool = True) -> None:
         """Run a change in the open transaction, or as a transaction of its own. It must have its table locks."""

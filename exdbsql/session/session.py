@@ -165,6 +165,7 @@ class Session:
             pipeline.perform,
             pipeline.enter_statement,
         )
+        self.run_as_transaction = pipeline.run_as_transaction
         self.check_may_run, self.lock_tables = pipeline.check_may_run, pipeline.lock_tables
         self.commit, self.rollback, self.renew = committer.commit, committer.rollback, committer.renew
         self.fire_deferred = committer.fire_deferred

@@ -20,6 +20,7 @@ from exdbsql.schema.model.entries.parts import value_of
 from exdbsql.schema.model.entries.stored_texts import TEXT_PARTS
 from exdbsql.schema.model.names.search_path import Names, SearchPath
 from exdbsql.schema.model.objects.access import PUBLIC, ROUTINE_KINDS, SUPERUSER, Access, Grant, ObjectKey, initial_acl
+from exdbsql.schema.model.objects.event_triggers import event_trigger_sql
 from exdbsql.schema.model.objects.extensions import create_extension_sql
 from exdbsql.schema.model.objects.large_objects import PAGE_BYTES, LargeObject
 from exdbsql.schema.model.objects.table import Check, CommentKey, Table, TableKind
@@ -106,6 +107,9 @@ class DumpScript:
         for item in self._in_dependency_order(own, items + materialized) if materialized else ():
             if item.part == "tables" and own.tables[item.name].is_populated:
                 yield f"REFRESH MATERIALIZED VIEW {shown(item.name)};"
+        for one in own.event_triggers.values():  # They come last, so that the script does not fire them.
+            yield from map(self.names.shown_sql, event_trigger_sql(one, bare_name))
+            yield from self._object_privileges(ObjectKey("event trigger", one.name))
         yield from ["RESET exdbsql.check_implied_operators;"] * self.names.has_operators
 
     def _in_dependency_order(self, created: Dictionary, items: list[Item]) -> list[Item]:
@@ -152,7 +156,11 @@ class DumpScript:
         return "DOMAIN" if kind == "TYPE" and isinstance(own.types[name], Domain) else kind
 
     def _name(self, kind: str, name: str) -> str:
-        return quote_name(bare_name(name)) if kind in ("SCHEMA", "PUBLICATION") else self.names.qualified(name)
+        return (
+            quote_name(bare_name(name))
+            if kind in ("SCHEMA", "PUBLICATION", "EVENT TRIGGER")
+            else self.names.qualified(name)
+        )
 
     def _commented(self, key: CommentKey) -> str:
         name = self._name(key.kind, key.name)
@@ -168,7 +176,7 @@ class DumpScript:
             if view in own.views:
                 yield f"ALTER VIEW {self.names.qualified(view)} SET ({option} = true);"
         keys = [key for key in access.objects if split_name(key.name)[0] == self._database]
-        keys = [key for key in keys if key.kind not in ("database", "extension")]
+        keys = [key for key in keys if key.kind not in ("database", "extension", "event trigger")]
         for key in sorted(keys, key=lambda key: (key.kind == "sequence", key)):  # a sequence may follow its table
             yield from self._object_privileges(key)
         for scope, grants in sorted(access.defaults.items()):

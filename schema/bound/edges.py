@@ -43,6 +43,7 @@ KINDS: Final = {
     **dict.fromkeys(("tables", "views", "sequences", "indexes"), "relation"),
     **{f"{kind}s": kind for kind in ("type", "schema", "extension", "collation", "publication")},
     "statistics": "statistics",
+    "event_triggers": "event trigger",
 }
 """The kind of `Ref` for each part whose entries are single objects."""
 
@@ -103,6 +104,8 @@ def _declared_edges(dictionary: Dictionary, part: str, key: str, value: Any) -> 
                 own = Ref("trigger", key, trigger.name)
                 yield from (Edge(own, relation, AUTOMATIC), Edge(own, Ref("routine", trigger.function)))
                 yield from _to_columns(own, key, trigger.columns)
+        case "event_triggers":
+            yield Edge(own, Ref("routine", value.function))
         case "policies":
             yield from (Edge(Ref("policy", key, one.name), relation, AUTOMATIC) for one in value.policies)
         case "statistics":

@@ -25,6 +25,9 @@ def with_declarations(before: Dictionary, made: Dictionary, changes: Changes) ->
     for part, key, value in entries_with(before, *(term for ref in changes.renamed for term in terms_for(ref))):
         if part == "routines":
             routines |= {replace(one, name=changes.routine(one).name): _routine(before, one, changes) for one in value}
+        elif part == "event_triggers":
+            named = value._replace(function=changes.renamed.get(Ref("routine", value.function), value.function))
+            made = replace(made, event_triggers=made.event_triggers.set(key, named))
         elif part == "types" and (function := difference_function(before, value)):
             name, kind = changes.name(key), cast(RangeType, made.types[changes.name(key)])
             types = made.types.set(name, replace(kind, difference=changes.routine(function).name))

@@ -19,6 +19,7 @@ from exdbsql.schema.model.delta import sharing_oid
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entries.oids import LABEL_RENAMES, TO_PRIMARY_KEY, Oids, SeedKey, relations_of, seed_term
 from exdbsql.schema.model.entries.parts import changed_entries, parts_of
+from exdbsql.schema.model.objects.schema_objects import PARTS
 from exdbsql.schema.model.partitioning.partition_members import table_of_index
 from exdbsql.schema.model.statements.ddl_statements import (
     AlterTable,
@@ -35,6 +36,7 @@ _Place = tuple[str, str, int]
 _Objects = Iterator[tuple[SeedKey, _Place]]
 _Lister = Callable[[Oids, str, Any, Any], _Objects]
 _NO_PLACE: Final = "", "", 0
+_NAMED_KINDS: Final = {"types": "type", "databases": "database"} | {part: kind for kind, part in PARTS.items()}
 
 
 def with_seeds(before: Dictionary, made: Dictionary, statement: DdlStatement) -> Dictionary:
@@ -112,8 +114,8 @@ def _listed(listed: _Lister, dictionary: Dictionary, entries: list[tuple[str, An
 def _objects(_: Oids, part: str, key: Any, value: Any) -> _Objects:
     for name in relations_of(part, key, value):
         yield SeedKey("class", "", name), (*split_name(name)[1:], 0)
-    if part in ("types", "databases", "collations", "statistics", "publications"):
-        yield SeedKey(part if part == "statistics" else part[:-1], "", key), (*split_name(key)[1:], 0)
+    if part in _NAMED_KINDS:
+        yield SeedKey(_NAMED_KINDS[part], "", key), (*split_name(key)[1:], 0)
     if part == "routines":
         yield from ((SeedKey("routine", "", one.key.name), (*split_name(key)[1:], at)) for at, one in enumerate(value))
 

@@ -298,7 +298,10 @@ class _Changes(RoleChanges):
         self._transfer(key, action.owner)
 
     def _transfer(self, key: ObjectKey, owner: str) -> None:
-        if not self.access.is_superuser(self.user) and key.kind != LARGE_OBJECT:
+        if key.kind == "event trigger":
+            if not self.access.is_superuser(owner):
+                raise denied(f'the owner of event trigger "{bare_name(key.name)}" must be a superuser')
+        elif not self.access.is_superuser(self.user) and key.kind != LARGE_OBJECT:
             container = database_key(key.name) if key.kind in ("schema", "publication") else schema_key(key.name)
             self.access.require(owner, key if key.kind == "database" else container, "CREATE")
             if key.kind == "publication":

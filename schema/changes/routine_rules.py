@@ -1,5 +1,7 @@
 """PostgreSQL's rules for the definition of a routine, and for its replacement."""
 
+from typing import Final
+
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.identifiers import quote_name
@@ -24,6 +26,8 @@ from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.type_names import parse_type
 
 _ANY = quote_name("any")
+
+_TRIGGERS: Final = ("trigger", "event_trigger")
 
 
 def invalid(message: str, detail: str | None = None, hint: str | None = None) -> ProgrammingError:
@@ -168,18 +172,16 @@ def _check_pseudo_types(routine: Routine) -> None:
     result, is_sql = routine.result, routine.language == "sql"
     for kind in (result, *(one.type for one in routine.outputs)):
         check_polymorphic(routine, kind)
-    if result == "event_trigger":
-        raise NotSupportedError("event triggers are not supported")
     if routine.body_form != "string" and any(one.type in POLYMORPHIC for one in routine.inputs):
         raise invalid("SQL function with unquoted function body cannot have polymorphic arguments")
-    if result.strip('"') in PSEUDO_TYPES and result not in (*POLYMORPHIC, "record", "void", *(() if is_sql else ("trigger",))):  # fmt: skip
+    if result.strip('"') in PSEUDO_TYPES and result not in (*POLYMORPHIC, "record", "void", *(() if is_sql else _TRIGGERS)):  # fmt: skip
         raise _wrong_type(routine, f"cannot return type {result}")
     for one in routine.inputs if is_sql else routine.arguments:
         if one.type.strip('"') in PSEUDO_TYPES and one.type not in (*POLYMORPHIC, *(() if is_sql else ("record",))):
             raise _wrong_type(routine, f"cannot {'have arguments of' if is_sql else 'accept'} type {one.type}")
-    if result == "trigger" and routine.inputs:
+    if result in _TRIGGERS and routine.inputs:
         hint = "The arguments of the trigger can be accessed through TG_NARGS and TG_ARGV instead."
-        raise invalid("trigger functions cannot have declared arguments", hint=hint)
+        raise invalid("trigger functions cannot have declared arguments", hint=hint if result == "trigger" else None)
 
 
 def _wrong_type(routine: Routine, what: str) -> ProgrammingError | NotSupportedError:

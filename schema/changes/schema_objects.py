@@ -1,4 +1,4 @@
-"""Applies CREATE, ALTER, COMMENT and DROP for collations, statistics objects and publications, and checks privileges."""
+"""Applies CREATE, ALTER, COMMENT and DROP for the objects of `schema_objects.PARTS`, and checks privileges."""
 
 from collections.abc import Mapping
 
@@ -8,13 +8,15 @@ from exdbsql.schema.changes.drops import without_objects
 from exdbsql.schema.changes.entries import with_entry, with_members_moved
 from exdbsql.schema.changes.ownership import require_schema
 from exdbsql.schema.changes.statistics_changes import check_statistics
+from exdbsql.schema.changes.trigger_changes import check_event_trigger
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import bare_name, is_temporary_name, schema_of, split_name, stored_name
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entries.parts import value_of, with_entries
 from exdbsql.schema.model.entries.refs import Ref
 from exdbsql.schema.model.objects.access import SUPERUSER, ObjectKey, database_key, initial_acl, schema_key
-from exdbsql.schema.model.objects.schema_objects import PARTS, Collation, ExtendedStatistics
+from exdbsql.schema.model.objects.event_triggers import EventTrigger
+from exdbsql.schema.model.objects.schema_objects import OF_DATABASE, PARTS, Collation, ExtendedStatistics
 from exdbsql.schema.model.statements import ddl_statements as ddl
 from exdbsql.schema.types.collations import is_collation
 
@@ -34,7 +36,7 @@ def object_key(dictionary: Dictionary, kind: str, name: str) -> ObjectKey:
 def _require_new(dictionary: Dictionary, kind: str, name: str, role: str) -> None:
     if is_temporary_name(name):
         raise NotSupportedError(f"{described_object(kind, name)} is not supported in a temporary schema")
-    container = database_key(name) if kind == "publication" else require_schema(dictionary, schema_of(name))
+    container = database_key(name) if kind in OF_DATABASE else require_schema(dictionary, schema_of(name))
     dictionary.access.require(role, container, "CREATE")
     if value_of(dictionary, PARTS[kind], name) is not None:
         raise ProgrammingError(f"{described_object(kind, name)} already exists", sqlstate=sqlstate.DUPLICATE_OBJECT)
@@ -47,6 +49,8 @@ def create(dictionary: Dictionary, statement: ddl.CreateObject) -> Dictionary:
     kind, made, role = statement.kind, statement.definition, statement.role
     if statement.if_not_exists and value_of(dictionary, PARTS[kind], made.name) is not None:
         return dictionary
+    if isinstance(made, EventTrigger):
+        check_event_trigger(dictionary, made, role)
     _require_new(dictionary, kind, made.name, role)
     if isinstance(made, Collation):
         made = made if made.provider else collation_changes.copied(dictionary, made.locale, made.name)

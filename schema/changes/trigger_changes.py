@@ -6,7 +6,8 @@ from exdbsql.schema.errors import NotSupportedError, ProgrammingError, invalid_o
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.names.routine_lookup import find_routine, written_name
-from exdbsql.schema.model.objects.access import SYSTEM_COLUMNS, ObjectKey, schema_key
+from exdbsql.schema.model.objects.access import SYSTEM_COLUMNS, ObjectKey, denied, schema_key
+from exdbsql.schema.model.objects.event_triggers import EventTrigger
 from exdbsql.schema.model.objects.object_errors import required_by, undefined_column
 from exdbsql.schema.model.objects.routines import RoutineName
 from exdbsql.schema.model.objects.table import Table
@@ -73,6 +74,17 @@ def _check_function(dictionary: Dictionary, name: str, role: str) -> None:
     dictionary.access.require_use(role, function.key, "EXECUTE")
     if function.result != "trigger":
         raise invalid_object(f"function {written_name(name)} must return type trigger")
+
+
+def check_event_trigger(dictionary: Dictionary, trigger: EventTrigger, role: str) -> None:
+    """Raise an error unless a role can create an event trigger. Its function will run with the rights of others."""
+    if not dictionary.access.is_superuser(role):
+        raise denied(f'must be superuser to create event trigger "{bare_name(trigger.name)}"')
+    function = find_routine(dictionary, RoutineName("routine", trigger.function, ()))
+    if function.result != "event_trigger":
+        raise invalid_object(f"function {written_name(function.name)} must return type event_trigger")
+    if function.is_temporary:
+        raise NotSupportedError("a temporary function in an event trigger is not supported")
 
 
 def _check_kind(trigger: Trigger, *, is_view: bool) -> None:

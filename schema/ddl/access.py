@@ -16,14 +16,14 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.credentials.passwords import make_verifier, parse_verifier
 from exdbsql.schema.ddl.names import read_cascade, read_column_names, read_if_exists, read_relation_name
 from exdbsql.schema.ddl.namespaces import read_setting_value
-from exdbsql.schema.ddl.publications import read_publication_name
+from exdbsql.schema.ddl.publications import read_database_member
 from exdbsql.schema.ddl.resolving_reader import ResolvingReader
 from exdbsql.schema.ddl.routine_names import ROUTINE_KINDS, read_routine_name
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.tokens import TokenKind
 from exdbsql.schema.model.objects.access import ATTRIBUTES, LARGE_OBJECT, access_from_wire
 from exdbsql.schema.model.objects.routines import RoutineName
-from exdbsql.schema.model.objects.schema_objects import PARTS
+from exdbsql.schema.model.objects.schema_objects import OF_DATABASE, PARTS
 from exdbsql.schema.model.statements import access_actions as actions
 from exdbsql.schema.model.statements.ddl_statements import AccessChange
 from exdbsql.schema.syntax.reader import END
@@ -57,8 +57,8 @@ def is_access_statement(reader: UtilityReader) -> bool:
             return True
         case ["create" | "alter" | "drop", "role" | "user" | "group", *_] | ["alter", "large", "object", *_]:
             return True
-        case ["alter", kind, *_] if kind in (*_OWNED_KINDS, "materialized"):
-            at = 3 if kind == "materialized" else 2
+        case ["alter", kind, *_] if kind in (*_OWNED_KINDS, "materialized", "event"):
+            at = 2 if kind in _OWNED_KINDS else 3
             at += 2 if words[at : at + 2] == ["if", "exists"] else 0
             at += 2 if words[at] == "only" else 1
             for symbol, ahead, length in (("(", -1, 1), (".", 0, 2), (")", 0, 1), ("*", 0, 1)):
@@ -122,6 +122,9 @@ class AccessParser:
         if kind == "materialized":
             reader.expect("view")
             return "alter materialized view", self._owner("table")
+        if kind == "event":
+            reader.expect("trigger")
+            kind = "event trigger"
         if kind in ROUTINE_KINDS:
             routine = read_routine_name(reader, kind)
             reader.expect("owner", "to")
@@ -311,8 +314,8 @@ class AccessParser:
         return kind, ()
 
     def _name(self, kind: str) -> str:
-        if kind == "publication":
-            return read_publication_name(self._reader)
+        if kind in OF_DATABASE:
+            return read_database_member(self._reader)
         if kind in PARTS:
             return self._reader.entry_name(PARTS[kind])
         if kind == "database":

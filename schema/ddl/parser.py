@@ -17,6 +17,7 @@ from exdbsql.schema.changes.namespace_changes import moved_types
 from exdbsql.schema.ddl.access import AccessParser, is_access_statement
 from exdbsql.schema.ddl.alter import read_alter_table
 from exdbsql.schema.ddl.comments import read_comment
+from exdbsql.schema.ddl.event_triggers import read_event_trigger_statement
 from exdbsql.schema.ddl.extensions import read_extension_statement
 from exdbsql.schema.ddl.indexes import read_index_statement
 from exdbsql.schema.ddl.materialized_views import read_materialized_view_statement
@@ -56,6 +57,7 @@ _READERS: Final[tuple[Callable[[UtilityReader], DdlStatement | None], ...]] = (
     read_trigger_statement,
     read_policy_statement,
     read_publication_statement,
+    read_event_trigger_statement,
     read_object_statement,
     read_extension_statement,
     read_comment,

@@ -24,28 +24,28 @@ from exdbsql.schema.types.utility_reader import REPEATED_OPTION, UtilityReader
 def read_publication_statement(reader: UtilityReader) -> ddl.DdlStatement | None:
     """The next statement if it is one of this module's. Otherwise nothing is consumed."""
     if reader.accept("create", "publication"):
-        name, all_tables = read_publication_name(reader), reader.accept("for", "all", "tables")
+        name, all_tables = read_database_member(reader), reader.accept("for", "all", "tables")
         members = _read_members(reader, name) if not all_tables and reader.accept("for") else ((), ())
         options = _read_options(reader) if reader.accept("with") else {}
         return ddl.CreatePublication(name, "add", *members, options | {"all_tables": all_tables})
     if reader.accept("alter", "publication"):
-        name = read_publication_name(reader)
+        name = read_database_member(reader)
         if reader.accept("rename", "to"):
-            return ddl.AlterObject("publication", name, {"name": read_publication_name(reader)})
+            return ddl.AlterObject("publication", name, {"name": read_database_member(reader)})
         verb = reader.expect_one_of("add", "set", "drop", expected="ADD, SET, DROP, OWNER TO or RENAME TO")
         if verb == "set" and reader.next_is("("):
             return ddl.AlterPublication(name, "add", (), (), _read_options(reader))
         return ddl.AlterPublication(name, verb, *_read_members(reader, name), {})
     if reader.accept("comment", "on", "publication"):
-        return ddl.AlterObject("publication", read_publication_name(reader), {"comment": read_comment_text(reader)})
+        return ddl.AlterObject("publication", read_database_member(reader), {"comment": read_comment_text(reader)})
     if reader.accept("drop", "publication"):
-        return ddl.DropObject("publication", *read_dropped(reader, read_publication_name))
+        return ddl.DropObject("publication", *read_dropped(reader, read_database_member))
     return None
 
 
-def read_publication_name(reader: UtilityReader) -> str:
-    """Consume the name of a publication, and return its stored name. Like a schema, it belongs to a database."""
-    database, _, name = split_name(reader.schema_name("a publication name"))
+def read_database_member(reader: UtilityReader) -> str:
+    """Consume the name of a publication or an event trigger. Like a schema, it belongs to a database."""
+    database, _, name = split_name(reader.schema_name("a name"))
     return publication_name(database, name)
 
 

@@ -7,7 +7,14 @@ from exdbsql.schema.ddl.names import read_constant, read_if_exists, read_relatio
 from exdbsql.schema.ddl.routine_names import read_function_parts, stored_routine
 from exdbsql.schema.errors import NotSupportedError, invalid_object
 from exdbsql.schema.model.objects.routines import RoutineName
-from exdbsql.schema.model.objects.triggers import BUILT_IN_TRIGGER_FUNCTIONS, EVENTS, Event, Firing, Timing, Trigger
+from exdbsql.schema.model.objects.triggers import (
+    BUILT_IN_TRIGGER_FUNCTIONS,
+    EVENTS,
+    FIRING_WORDS,
+    Event,
+    Timing,
+    Trigger,
+)
 from exdbsql.schema.model.statements.ddl_actions import SetFiring
 from exdbsql.schema.model.statements.ddl_statements import AlterTrigger, CreateTrigger, DdlStatement, DropTrigger
 from exdbsql.schema.model.text.expressions import trigger_condition
@@ -43,13 +50,7 @@ def read_trigger_name(reader: UtilityReader) -> tuple[str, str]:
 
 def read_firing(reader: UtilityReader) -> SetFiring | None:
     """Consume ENABLE TRIGGER or DISABLE TRIGGER of ALTER TABLE, if it comes next."""
-    forms: dict[Firing, tuple[str, ...]] = {
-        "origin": ("enable",),
-        "disabled": ("disable",),
-        "replica": ("enable", "replica"),
-        "always": ("enable", "always"),
-    }
-    for firing, words in forms.items():
+    for firing, words in FIRING_WORDS.items():
         if reader.accept(*words, "trigger"):
             group = reader.accept_token("all", "user") if len(words) == 1 else None
             name = None if group else reader.name("a trigger name")

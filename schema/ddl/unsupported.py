@@ -12,7 +12,7 @@ _SUPPORTED: Final = (
     *("function", "procedure", "aggregate", "trigger", "policy", "extension", "publication"),
 )
 _OTHERS: Final = (
-    "access method", "default privileges", "event trigger", "foreign data wrapper",
+    "access method", "default privileges", "foreign data wrapper",
     "foreign table", "large object", "operator class", "operator family", "text search configuration",
     "text search dictionary", "text search parser", "text search template", "user mapping", "role", "rule", "server",
     "tablespace",

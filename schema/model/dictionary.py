@@ -28,6 +28,7 @@ from exdbsql.schema.model.entries.oids import Oids, SeedKey
 from exdbsql.schema.model.entries.optional_parts import OPTIONAL_PARTS, described_entry
 from exdbsql.schema.model.entries.parts import Entry, changed_entries, changed_optional_entries, parts_of
 from exdbsql.schema.model.objects.access import INITIAL_ACCESS, Access
+from exdbsql.schema.model.objects.event_triggers import EventTrigger
 from exdbsql.schema.model.objects.extensions import Extension
 from exdbsql.schema.model.objects.object_errors import undefined_relation
 from exdbsql.schema.model.objects.policies import RowSecurity
@@ -83,6 +84,7 @@ class Dictionary(ABC):
         publications: by name. `published_tables` and `published_schemas` have their members.
         replica_identities: by table, except the default. They count in a start-up schema, in `to_sql` and in
             `difference` only beside a publication.
+        event_triggers: by name.
         layouts: the permanent IDs of columns and labels. Only a commit updates them; `with_ddl` does not.
         column_ids: see `column_ids_of`. Only a commit updates them. They are neither stored nor sent.
         shared_column_ids: like `column_ids`, but equal on all nodes. They cover the same DDL as `layouts`.
@@ -113,6 +115,7 @@ class Dictionary(ABC):
     published_tables: PersistentMap[str, Members] = field(default_factory=PersistentMap, kw_only=True)
     published_schemas: PersistentMap[str, Members] = field(default_factory=PersistentMap, kw_only=True)
     replica_identities: PersistentMap[str, ReplicaIdentity] = field(default_factory=PersistentMap, kw_only=True)
+    event_triggers: PersistentMap[str, EventTrigger] = field(default_factory=PersistentMap, kw_only=True)
     layouts: Layouts = field(default=NO_LAYOUTS, compare=False, repr=False)
     column_ids: PersistentMap[int, Mapping[str, object]] = field(
         default_factory=PersistentMap, compare=False, repr=False, kw_only=True

@@ -18,6 +18,7 @@ from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, bare_name, sibling_
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entries.dependencies import routine_constant_term, structural_terms, textual_terms
 from exdbsql.schema.model.entries.lookups import Term
+from exdbsql.schema.model.objects.event_triggers import event_trigger_sql
 from exdbsql.schema.model.objects.extensions import create_extension_sql
 from exdbsql.schema.model.objects.publications import IDENTITY_KINDS
 from exdbsql.schema.model.objects.routines import Routine
@@ -183,7 +184,10 @@ def dictionary_sql(
     script += triggers_sql(dictionary) if with_triggers else ()
     script += publications_sql(dictionary) if with_triggers and dictionary.publications else ()
     comments = sorted(dictionary.comments.items(), key=lambda item: (item[0].kind, item[0].name, item[0].part))
-    return script + [f"{comment_sql(key, text)};" for key, text in comments]
+    script += [f"{comment_sql(key, text)};" for key, text in comments]
+    return script + [
+        sql for one in sorted(dictionary.event_triggers.values()) if with_triggers for sql in event_trigger_sql(one)
+    ]
 
 
 def _types_sql(waiting: dict[str, SqlType], absent: set[str]) -> list[Item]:

@@ -101,6 +101,11 @@ or  CREATE TABLE name (...) [REPLICATED | DISTRIBUTED | LOCAL]""",
     "CREATE VIEW": ("create a view", "CREATE [OR REPLACE] VIEW name [(column, ...)] AS query"),
     "ALTER VIEW": ("rename a view", "ALTER VIEW [IF EXISTS] name RENAME TO name"),
     "DROP VIEW": ("remove views", "DROP VIEW [IF EXISTS] name, ... [CASCADE]"),
+    "CREATE EVENT TRIGGER": (
+        "call a function for each DDL command",
+        """CREATE EVENT TRIGGER name ON {ddl_command_start | ddl_command_end | sql_drop}
+    [WHEN TAG IN ('tag', ...)] EXECUTE FUNCTION function()""",
+    ),
     "CREATE PUBLICATION": (
         "choose the changes that a consumer receives",
         """CREATE PUBLICATION name

@@ -14,6 +14,7 @@ LEVEL_4 = [
     "CREATE VIEW typed_array AS SELECT j ? ANY (ARRAY['a']) a, j @> ANY ('{1}') b FROM t",
     "CREATE VIEW ruled AS SELECT pg_relation_is_publishable('t'), hours('1:00', '2:00') @> time '1:30' a",
     "CREATE VIEW untyped AS SELECT 'a'::unknown = 'a' a",
+    "CREATE FUNCTION watch() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN END'",
 ]
 LEVEL_5 = [
     "ALTER TABLE t ADD CHECK (j ? ANY ('{a}') OR true)",
@@ -22,6 +23,7 @@ LEVEL_5 = [
     "ALTER ROLE exdb IN DATABASE other SET work_mem = '8MB'",
     "CREATE VIEW jobs AS TABLE exdb_jobs",
     "CREATE FUNCTION stop() RETURNS boolean LANGUAGE plpgsql AS 'BEGIN RETURN exdb_cancel_job(0); END'",
+    "CREATE EVENT TRIGGER watching ON sql_drop EXECUTE FUNCTION watch()",
 ]
 
 

@@ -91,9 +91,11 @@ REFUSED = {
     "routines#plpgsql": [
         ("0A000", "SET plpgsql.extra_errors = 'all'"),
     ],
+    "routines#event-triggers": [
+        ("0A000", "CREATE EVENT TRIGGER e ON table_rewrite EXECUTE FUNCTION f()"),
+    ],
     "routines#triggers": [
         ("55006", f"CREATE FUNCTION f() {TRIGGER} {DEFERRED} BEGIN; DELETE FROM t; ALTER TABLE t RENAME TO u"),
-        ("0A000", "CREATE EVENT TRIGGER e ON ddl_command_end EXECUTE FUNCTION f()"),
         (
             "42883",
             f"CREATE FUNCTION pg_temp.f() {TRIGGER} CREATE TRIGGER g AFTER INSERT ON t EXECUTE FUNCTION pg_temp.f()",

@@ -23,6 +23,7 @@ from exdbsql.schema.model.entries.refs import Ref
 from exdbsql.schema.model.objects.publications import PublicationMember
 
 _NARROWED: Final = ("tables", "views", "sequences", "indexes", "types", "routines", "triggers", "policies")
+_CATALOGS: Final = {"statistics": "pg_statistic_ext", "event trigger": "pg_event_trigger"}
 Address = tuple[int, int, int]
 _Edges = Iterator[tuple[Address, Address, str]]
 """The dependent object, the referenced object, and the ``deptype`` (PostgreSQL's manual, section 53.18)."""
@@ -44,6 +45,8 @@ def address_of(source: CatalogSource, ref: Ref) -> Address | None:
         return _address("pg_namespace", oid_of.schema(split_name(name)[0], bare_name(name))) if exists else None
     if kind == "database":
         return _address("pg_database", oid_of.database(name))
+    if kind == "relation" and name in known.types:
+        return _relation(source, name)
     if kind == "language":
         return _address("pg_language", oids.LANGUAGES[bare_name(name)][0])
     if (value := value_of(known, *entry_of(known, whole_of(known, ref)))) is None:
@@ -76,7 +79,7 @@ def address_of(source: CatalogSource, ref: Ref) -> Address | None:
             is_schema = kind == "published_schemas"
             oid, _, _ = member_oids(source, PublicationMember(member, name), is_schema=is_schema)
             return _address("pg_publication_namespace" if is_schema else "pg_publication_rel", oid)
-    return _address("pg_statistic_ext" if kind == "statistics" else f"pg_{kind}", oid_of.named(kind, name))
+    return _address(_CATALOGS.get(kind, f"pg_{kind}"), oid_of.named(kind, name))
 
 
 def _addressed(source: CatalogSource, edges: Iterable[Edge]) -> _Edges:

@@ -25,6 +25,7 @@ _NAMED: Final = {
     "pg_authid": ("role", "rol"),
     "pg_collation": ("collation", "coll"),
     "pg_database": ("database", "dat"),
+    "pg_event_trigger": ("event trigger", "evt"),
     "pg_extension": ("extension", "ext"),
     "pg_language": ("language", "lan"),
     "pg_namespace": ("schema", "nsp"),

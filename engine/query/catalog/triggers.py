@@ -6,11 +6,15 @@ As in PostgreSQL, a foreign key appears as four internal triggers. Its enforceme
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
-from exdbsql.engine.query.catalog import oids
+from exdbsql.engine.query.catalog import oids, roles
 from exdbsql.engine.query.catalog.partitions import parent_trigger
 from exdbsql.engine.query.catalog.procedures import Procedure, Procedures
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, array, row
 from exdbsql.schema.lexer.identifiers import quote_name, quote_names, quote_text
+from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.model.names.routine_lookup import find_routine
+from exdbsql.schema.model.objects.access import ObjectKey
+from exdbsql.schema.model.objects.routines import RoutineName
 from exdbsql.schema.model.objects.table import ForeignKey, ReferentialAction, Table
 from exdbsql.schema.model.objects.triggers import Event, Trigger
 
@@ -118,3 +122,12 @@ def pg_trigger(source: CatalogSource) -> Rows:
             tgattr=array(numbers), tgargs="".join(f"{text}\0" for text in one.arguments).encode(),
             tgqual=one.condition, tgoldtable=one.old_table, tgnewtable=one.new_table, tgparentid=parent_trigger(source, one),
         )  # fmt: skip
+
+
+def pg_event_trigger(source: CatalogSource) -> Rows:
+    """The rows of ``pg_event_trigger``."""
+    for name, one in source.whole.listed(source.dictionary.event_triggers).items():
+        owner = roles.owner_id(source.access, ObjectKey("event trigger", name))
+        function = source.oid_of.routine(find_routine(source.dictionary, RoutineName("routine", one.function, ())))
+        oid, firing = source.oid_of.named("event trigger", name), one.firing[0].upper()
+        yield oid, bare_name(name), one.event, owner, function, firing, array(one.tags) or None

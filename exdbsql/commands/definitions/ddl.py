@@ -11,7 +11,7 @@ from exdbsql.commands.definitions.create_table_like import create_table_like
 from exdbsql.commands.definitions.large_objects import follow_ddl
 from exdbsql.commands.definitions.partition_bounds import with_constant_bound
 from exdbsql.commands.definitions.routine_ddl import check_code, with_session_settings
-from exdbsql.commands.planning.statement_cache import DdlText
+from exdbsql.commands.planning.statement_cache import DdlText, DefinitionsChanged
 from exdbsql.engine.ddl.definition_changes import only_renames
 from exdbsql.engine.ddl.padded_columns import trimming_steps
 from exdbsql.engine.ddl.table_locks import (
@@ -115,8 +115,11 @@ def _execute(session: CommandSession, ddl: DdlText, trimming: list[AlterTable]) 
                 authorize_ddl(session.dictionary, step)  # before any row is read, locked or logged
     session.database.require_quorum()
     is_alone = session.block.autocommitting
-    if is_alone and session.settings.get("read_consistency") == "local":
+    if session.block.is_implicit and session.settings.get("read_consistency") == "local":
+        triggers = session.engine.dictionary.event_triggers
         session.database.catch_up()  # the statement must see the definitions that other nodes have committed
+        if session.engine.dictionary.event_triggers != triggers:
+            raise DefinitionsChanged
     statement = with_constant_bound(session, _for_feature_level(session, statement))
     statement = with_history(session.engine, statement)  # so that it can reuse the preview for its locks
     if session.coordination.waits:

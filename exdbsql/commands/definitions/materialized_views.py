@@ -42,8 +42,7 @@ from exdbsql.schema.versioning.overrides import in_startup_schema
 
 def materialize(session: CommandSession, statement: Materialize) -> tuple[str, int]:
     """Return the command tag and the row count."""
-    is_new, count = statement.query is not None, -1
-    tag = f"{'CREATE' if is_new else 'REFRESH'} MATERIALIZED VIEW"
+    is_new, tag, count = statement.query is not None, statement.tag, -1
     session.block.check_writable(tag)
     name = session.names.new(statement.name) if is_new else session.names.relation(statement.name)
     if statement.if_not_exists and name in session.permanent_dictionary.relation_names():

@@ -24,7 +24,7 @@ def with_constant_bound(session: CommandSession, statement: DdlStatement) -> Ddl
             return replace(statement, bound=_evaluated(session, statement.parent, statement.bound))
         case AlterTable(parent, (AttachPartition(name, bound),)):
             return replace(statement, actions=(AttachPartition(name, _evaluated(session, parent, bound)),))
-        case AlterTable(_, (DetachPartition(_, "concurrently"),)) if not session.block.autocommitting:
+        case AlterTable(_, (DetachPartition(_, "concurrently"),)) if not session.block.is_implicit:
             message = "ALTER TABLE ... DETACH CONCURRENTLY cannot run inside a transaction block"
             raise OperationalError(message, sqlstate=ACTIVE_SQL_TRANSACTION)
     return statement

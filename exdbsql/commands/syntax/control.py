@@ -207,6 +207,7 @@ class CreateTableAs(Control):
     on_commit: OnCommit | None
     parts: tuple[str, ...]
     with_clause: str
+    is_select_into: bool = field(default=False, kw_only=True)
     parameters: Parameters = field(default=None, repr=False)
     planned: Any = field(default=None, repr=False)
 

@@ -21,6 +21,11 @@ class Materialize(Control):
     concurrently: bool = False
     storage: StorageOption = "auto"
 
+    @property
+    def tag(self) -> str:
+        """The name of the command."""
+        return f"{'REFRESH' if self.query is None else 'CREATE'} MATERIALIZED VIEW"
+
 
 def read_create_materialized(reader: UtilityReader) -> Materialize | None:
     """What follows CREATE MATERIALIZED VIEW. The form with column types is plain DDL and gives None."""

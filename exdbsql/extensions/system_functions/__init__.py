@@ -119,6 +119,17 @@ IN_PYTHON: Final = {
         "_pg_truetypid(any, any) oid",
         "_pg_truetypmod(any, any) int4",
     ),
+    "event_triggers": (
+        (
+            "pg_event_trigger_ddl_commands() classid oid, objid oid, objsubid int4, command_tag text, object_type text,"
+            " schema_name text, object_identity text, in_extension bool"
+        ),
+        (
+            "pg_event_trigger_dropped_objects() classid oid, objid oid, objsubid int4, original bool, normal bool,"
+            " is_temporary bool, object_type text, schema_name text, object_name text, object_identity text,"
+            " address_names text[], address_args text[]"
+        ),
+    ),
     "logical_messages": tuple(
         f"pg_logical_emit_message(bool, text, {content}{flush}) pg_lsn"
         for content in ("text", "bytea")
@@ -202,7 +213,6 @@ _REFUSED: Final = """
     brin_desummarize_range pg_backup_start pg_backup_stop pg_collation_for pg_control_checkpoint pg_control_init
     pg_control_recovery pg_copy_logical_replication_slot pg_copy_physical_replication_slot
     pg_create_physical_replication_slot pg_create_restore_point
-    pg_event_trigger_ddl_commands pg_event_trigger_dropped_objects
     pg_event_trigger_table_rewrite_oid pg_event_trigger_table_rewrite_reason pg_extension_config_dump
     pg_get_catalog_foreign_keys pg_get_multixact_members pg_get_wal_resource_managers
     pg_import_system_collations pg_last_committed_xact pg_log_backend_memory_contexts

@@ -71,6 +71,7 @@ _KINDS: Final = {
     "rule": _Kind("pg_rewrite", "rulename", owner="ev_class"),
     "access method": _Kind("pg_am", "amname"),
     "database": _Kind("pg_database", "datname"),
+    "event trigger": _Kind("pg_event_trigger", "evtname"),
     "extension": _Kind("pg_extension", "extname"),
     "language": _Kind("pg_language", "lanname"),
     "publication": _Kind("pg_publication", "pubname"),

@@ -22,6 +22,7 @@ from exdbsql.engine.query.runtime.spilling.work_area import work_area
 from exdbsql.engine.routines.compiler import compile_block, compile_routine
 from exdbsql.engine.txn.routine_host import (
     CatalogHolder,
+    DdlEvent,
     NestedStatement,
     RoutineCall,
     RoutineFunction,
@@ -77,6 +78,7 @@ class SessionHost:
         self.linked: dict[object, Any] = {}
         self.plans: CatalogHolder = session.plans
         self.executed_ddl = self.stack.executed_ddl
+        self.ddl_event: DdlEvent | None = None
         self._portals = itertools.count(1)
         self._looped_cursors: list[OpenCursor] = []
 

@@ -128,6 +128,11 @@ class TransactionBlock:
         return self.is_explicit or self.transaction is not None or self.has_savepoints
 
     @property
+    def is_implicit(self) -> bool:
+        """Whether the transaction ends with the running statement of the client."""
+        return self.autocommitting or (self.default_autocommit and not (self.is_explicit or self.locks.in_routine))
+
+    @property
     def has_writes(self) -> bool:
         """Whether it has changed something."""
         transaction = self.transaction

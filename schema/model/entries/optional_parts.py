@@ -12,6 +12,7 @@ from typing import Any, Final, NamedTuple
 from exdbsql.schema.model.entries.oids import SeedKey, seed_term
 from exdbsql.schema.model.objects import publications
 from exdbsql.schema.model.objects.access import ObjectKey, database_key, schema_key
+from exdbsql.schema.model.objects.event_triggers import EventTrigger, event_trigger_terms
 from exdbsql.schema.model.objects.policies import RowSecurity, row_security_terms
 from exdbsql.schema.model.objects.schema_objects import Collation, ExtendedStatistics, object_terms
 
@@ -94,6 +95,12 @@ OPTIONAL_PARTS: Final[dict[str, OptionalPart]] = {
         publications.ReplicaIdentity,
         lambda table, one: [("columns", table), ("name", one.index_name or table)],
         guards=_table_guards,
+    ),
+    "event_triggers": OptionalPart(
+        "event trigger",
+        EventTrigger,
+        event_trigger_terms,
+        guards=lambda name: (database_key(name), ObjectKey("event trigger", name)),
     ),
 }
 

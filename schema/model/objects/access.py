@@ -49,7 +49,7 @@ PRIVILEGES: Final[Mapping[str, tuple[str, ...]]] = {
     "type": ("USAGE",),
     "language": ("USAGE",),
     LARGE_OBJECT: ("SELECT", "UPDATE"),
-    **dict.fromkeys(("extension", "collation", "statistics", "publication"), ()),
+    **dict.fromkeys(("extension", "collation", "statistics", "publication", "event trigger"), ()),
     "schema": ("USAGE", "CREATE"),
     "database": ("CREATE", "TEMPORARY", "CONNECT"),
     **dict.fromkeys(ROUTINE_KINDS, ("EXECUTE",)),

@@ -7,8 +7,15 @@ from exdbsql.schema.lexer.identifiers import quote_name, quote_text
 from exdbsql.schema.lexer.stored_names import schema_of
 from exdbsql.schema.types.collations import icu_rule
 
-PARTS: Final = {"collation": "collations", "statistics": "statistics", "publication": "publications"}
+PARTS: Final = {
+    "collation": "collations",
+    "statistics": "statistics",
+    "publication": "publications",
+    "event trigger": "event_triggers",
+}
 """The part of the dictionary for the word by which DDL names each kind."""
+OF_DATABASE: Final = ("publication", "event trigger")
+"""The kinds that belong to a database, and to none of its schemas."""
 STATISTICS_KINDS: Final = {"ndistinct": "d", "dependencies": "f", "mcv": "m"}
 
 

@@ -9,6 +9,12 @@ from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 Timing = Literal["BEFORE", "AFTER", "INSTEAD OF"]
 Event = Literal["INSERT", "UPDATE", "DELETE", "TRUNCATE"]
 Firing = Literal["origin", "disabled", "replica", "always"]
+FIRING_WORDS: Final[dict[Firing, tuple[str, ...]]] = {
+    "origin": ("enable",),
+    "disabled": ("disable",),
+    "replica": ("enable", "replica"),
+    "always": ("enable", "always"),
+}
 BUILT_IN_TRIGGER_FUNCTIONS: Final = {"suppress_redundant_updates_trigger": None} | {
     name: manifest for manifest in manifests() for name in manifest.trigger_functions
 }

@@ -10,6 +10,7 @@ from dataclasses import field
 from typing import Any, NamedTuple, TypeAlias
 
 from exdbsql.schema.model.objects.access import SUPERUSER
+from exdbsql.schema.model.objects.event_triggers import EventTrigger
 from exdbsql.schema.model.objects.partitions import Bound
 from exdbsql.schema.model.objects.policies import Command, PolicyClauses
 from exdbsql.schema.model.objects.publications import Members, Publication
@@ -529,10 +530,10 @@ class CommentOnPolicy(DdlStatement):
 
 @lazy_dataclass(frozen=True)
 class CreateObject(DdlStatement):
-    """CREATE for a collation, a statistics object or an empty publication. `kind` is the second word, in lower case."""
+    """CREATE for an object without members. `kind` is a key of `schema_objects.PARTS`."""
 
     kind: str
-    definition: SchemaObject | Publication
+    definition: SchemaObject | Publication | EventTrigger
     if_not_exists: bool = False
 
 

@@ -144,7 +144,6 @@ def test_notices(database, script, notice):
     [
         "CREATE FUNCTION f() RETURNS int LANGUAGE c AS 'library', 'f'",
         "CREATE FUNCTION f() RETURNS int AS 'return 1' LANGUAGE plpython3u",
-        "CREATE FUNCTION f() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN END'",
         "CREATE TEMP TABLE s (a int); CREATE FUNCTION f(s) RETURNS int RETURN 1",
     ],
 )
