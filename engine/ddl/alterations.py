@@ -25,6 +25,7 @@ from exdbsql.schema.changes.action_order import in_steps
 from exdbsql.schema.changes.alter_changes import ordered
 from exdbsql.schema.changes.partition_statements import partition_steps
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.names.named_routines import REACHED_PARTS
 from exdbsql.schema.model.objects.domains import expanded, expanded_column
 from exdbsql.schema.model.objects.table import Check, Column, Table
 from exdbsql.schema.model.statements.ddl_actions import SetExpression, SetType
@@ -238,6 +239,6 @@ def check_expressions(before: Dictionary, made: Dictionary) -> None:
     """
     if made.views:
         ISO_LITERALS.run(compiler().check_views, before, made)
-    parts = "tables", "indexes", "types", "routines", "extensions"
+    parts = "tables", "indexes", *REACHED_PARTS
     if any(getattr(made, part) != getattr(before, part) for part in parts):
         ISO_LITERALS.run(compiler().check_definitions, before, made)

@@ -11,7 +11,7 @@ from typing import Final
 
 from exdbsql.commands.cluster_calls import ClusterSession
 from exdbsql.commands.cluster_statements import alter_cluster
-from exdbsql.commands.configuration.setting_definitions import OF_TRANSACTION
+from exdbsql.commands.configuration.setting_definitions import DECLARED, OF_TRANSACTION
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.copy.copy_in import CopyingSession
 from exdbsql.commands.copy.running import run_copy
@@ -75,6 +75,7 @@ from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.statements import ddl_statements as ddl
 from exdbsql.schema.model.statements.access_actions import ConfigureRole
 from exdbsql.schema.notices import Notice
+from exdbsql.schema.values.object_names import with_names
 
 NO_TRANSACTION: Final = Notice("WARNING: there is no transaction in progress", states.NO_ACTIVE_SQL_TRANSACTION)
 _ROLLED_BACK: Final = Notice(
@@ -351,7 +352,11 @@ def _set(session: CommandSession, statement: SetVariable) -> Answer:
             session.settings.copy().set(name, statement.value)  # only checks the value
     elif not skips_unknown_role(session, name, statement.value):
         undone = statement.local or _is_undone(session, name)
-        session.settings.set(name, statement.value, local=statement.local, in_transaction=undone)
+        change = partial(session.settings.set, name, statement.value, local=statement.local, in_transaction=undone)
+        if name in DECLARED:  # Its value may name an object.
+            with_names(session.object_names, change)
+        else:
+            change()
         if name == "client_encoding" and session.settings.get(name) not in ("UTF8", "SQL_ASCII"):
             session.notice(_ENCODING_IGNORED)
     return _done(statement.tag)

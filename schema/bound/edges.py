@@ -22,6 +22,7 @@ from exdbsql.schema.model.names.routine_lookup import difference_function, suppo
 from exdbsql.schema.model.objects.extensions import mentioned_extensions, providers
 from exdbsql.schema.model.objects.routines import Routine, user_type_name
 from exdbsql.schema.model.objects.table import ForeignKey, IndexDef, Table
+from exdbsql.schema.model.objects.text_search import SEARCH_PARTS, search_terms
 from exdbsql.schema.model.partitioning.partition_members import key_columns
 from exdbsql.schema.model.partitioning.partition_tree import original_of
 from exdbsql.schema.model.text.expressions import referenced_columns
@@ -44,6 +45,7 @@ KINDS: Final = {
     **{f"{kind}s": kind for kind in ("type", "schema", "extension", "collation", "publication")},
     "statistics": "statistics",
     "event_triggers": "event trigger",
+    **{part: kind for kind, part in SEARCH_PARTS.items()},
 }
 """The kind of `Ref` for each part whose entries are single objects."""
 
@@ -104,6 +106,9 @@ def _declared_edges(dictionary: Dictionary, part: str, key: str, value: Any) -> 
                 own = Ref("trigger", key, trigger.name)
                 yield from (Edge(own, relation, AUTOMATIC), Edge(own, Ref("routine", trigger.function)))
                 yield from _to_columns(own, key, trigger.columns)
+        case "search_configurations" | "search_dictionaries":
+            terms = ((word, name) for word, name in search_terms(key, value) if word != "schema")
+            yield from (Edge(own, Ref(KINDS.get(word, word), name)) for word, name in terms)
         case "event_triggers":
             yield Edge(own, Ref("routine", value.function))
         case "policies":

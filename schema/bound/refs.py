@@ -6,6 +6,7 @@ from exdbsql.schema.lexer.identifiers import split_identifiers
 from exdbsql.schema.lexer.stored_names import is_temporary_name, split_name, stored_schema
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entries.refs import Ref, routine_ref
+from exdbsql.schema.model.entries.search_constants import search_constants
 from exdbsql.schema.model.entries.stored_texts import StoredText
 from exdbsql.schema.model.names.search_path import STORED_PATH, Names
 from exdbsql.schema.model.objects.access import ROUTINE_KINDS, SIGNATURE_SEPARATOR, ObjectKey
@@ -74,7 +75,7 @@ def database_of(text: StoredText) -> str:
 
 
 def spelled_objects(text: StoredText, dictionary: Dictionary) -> dict[Reference, Ref]:
-    """The relations, types and collations that a text has by their stored names. They need no binding."""
+    """The relations, types, collations and text search objects that a text has by their stored names. They need no binding."""
     names, found = Names(dictionary, STORED_PATH._replace(database=database_of(text))), {}
     # As in releases, nextval('s'::text) is a dependency unless a temporary table names a permanent sequence.
     late = set(cast_strings(text.text)) if isinstance(text.owner, Table) and text.owner.is_temporary else ()
@@ -84,7 +85,7 @@ def spelled_objects(text: StoredText, dictionary: Dictionary) -> dict[Reference,
             found[one] = type_ref(dictionary, name) if one.kind == "type" else Ref("relation", name)
     for parts, start, end in collate_clauses(text.text):
         found[Reference("collation", parts, start, end)] = Ref("collation", parts[-1])
-    return found
+    return found | {one: Ref(one.kind, one.parts[-1]) for one in search_constants(text.text)}
 
 
 def named_schemas(text: StoredText) -> set[Ref]:

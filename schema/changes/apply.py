@@ -86,6 +86,7 @@ _CHANGES: Final[dict[type[ddl.DdlStatement], Callable[[Dictionary, Any], Diction
     ddl.DropDatabase: namespace_changes.drop_database,
     ddl.CreateObject: schema_objects.create,
     ddl.AlterObject: schema_objects.alter,
+    ddl.AlterMapping: schema_objects.alter,
     ddl.DropObject: schema_objects.drop,
     ddl.CreateExtension: extension_changes.create,
     ddl.AlterExtension: extension_changes.alter,

@@ -11,6 +11,7 @@ from dataclasses import replace
 from typing import Any
 
 from exdbsql.schema.bound.binder import checked_definition, explicit_query
+from exdbsql.schema.bound.edges import KINDS
 from exdbsql.schema.changes.dependents import Place, place_of, reprinted
 from exdbsql.schema.changes.uses import views_reading
 from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
@@ -68,8 +69,8 @@ def _oids(dictionary: Dictionary, part: str, name: str, value: Any) -> Iterator[
             yield from ((Ref("label", name, one), oid_of.member("label", name, one)) for one in value.labels or ())
         case "views" | "indexes":
             yield Ref("relation", name), oid_of.relation(name)
-        case "collations":
-            yield Ref("collation", name), oid_of.named("collation", name)
+        case "collations" | "search_configurations" | "search_dictionaries":
+            yield Ref(KINDS[part], name), oid_of.named(KINDS[part], name)
 
 
 def _note_positions(found: Changes, owner: str, former: Sequence[str], names: Sequence[str]) -> None:

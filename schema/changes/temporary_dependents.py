@@ -17,9 +17,11 @@ from exdbsql.schema.changes.uses import terms_for, views_reading
 from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.entries.optional_parts import BORROWED_PARTS
 from exdbsql.schema.model.entries.parts import Entry, changed_entries, parts_of, value_of, with_entries
 from exdbsql.schema.model.entries.refs import Changes, Ref
 from exdbsql.schema.model.entries.stored_texts import TEXT_PARTS
+from exdbsql.schema.model.objects.text_search import SEARCH_PARTS
 from exdbsql.schema.model.statements.ddl_statements import DdlStatement, DropDatabase, DropView
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
@@ -33,7 +35,7 @@ class PermanentDefinitions:
 
 
 def _changed_names(before: Dictionary, after: Dictionary) -> set[str]:
-    parts = ("tables", "views", "sequences", "indexes", "types", "routines", "extensions", "collations")
+    parts = ("tables", "views", "sequences", "indexes", "types", "routines", "extensions", *BORROWED_PARTS)
     return {key for part, key, _, _ in changed_entries(parts_of(before), parts_of(after)) if part in parts}
 
 
@@ -42,7 +44,10 @@ def affected_entries(own: Dictionary, before: Dictionary, after: Dictionary) -> 
     names = _changed_names(before, after)
     names |= views_reading(before, names, or_naming=True)
     terms = [
-        term for name in names for kind in ("relation", "routine", "collation") for term in terms_for(Ref(kind, name))
+        term
+        for name in names
+        for kind in ("relation", "routine", "collation", *SEARCH_PARTS)
+        for term in terms_for(Ref(kind, name))
     ]
     users = own.dependents(*terms, *(("extension", bare_name(name)) for name in names))
     relations = [key for part, key in users if part in ("tables", "views")]

@@ -105,7 +105,7 @@ def terms_for(ref: Ref) -> list[Term]:
             return [(word, ref.name) for word in ("name", "columns", "type")]
         case "routine":
             return [("routine", ref.name), routine_constant_term(bare_name(ref.name))]
-        case "collation" | "publication":
+        case "collation" | "publication" | "text search configuration" | "text search dictionary":
             return [(_PARTS[ref.kind], ref.name)]
         case "extension":  # The term of a temporary object has no database.
             return [("extension", ref.name), ("extension", bare_name(ref.name))]

@@ -51,14 +51,14 @@ def is_access_statement(reader: UtilityReader) -> bool:
         t.value if (t := reader.token(i)) is not None and t.kind is TokenKind.WORD else "" for i in range(LOOKAHEAD)
     ]
     match words:
-        case [_, "user", "mapping", "for" | "if", *_]:
+        case [_, "user", "mapping", "for" | "if", *_] | [_, "text", "search", "parser" | "template", *_]:
             return False
         case ["grant" | "revoke" | "reassign" | "restore", *_] | ["drop", "owned", *_] | ["alter", "default", *_]:
             return True
         case ["create" | "alter" | "drop", "role" | "user" | "group", *_] | ["alter", "large", "object", *_]:
             return True
-        case ["alter", kind, *_] if kind in (*_OWNED_KINDS, "materialized", "event"):
-            at = 2 if kind in _OWNED_KINDS else 3
+        case ["alter", kind, *_] if kind in (*_OWNED_KINDS, "materialized", "event", "text"):
+            at = 2 if kind in _OWNED_KINDS else 4 if kind == "text" else 3
             at += 2 if words[at : at + 2] == ["if", "exists"] else 0
             at += 2 if words[at] == "only" else 1
             for symbol, ahead, length in (("(", -1, 1), (".", 0, 2), (")", 0, 1), ("*", 0, 1)):
@@ -125,6 +125,9 @@ class AccessParser:
         if kind == "event":
             reader.expect("trigger")
             kind = "event trigger"
+        if kind == "text":
+            reader.expect("search")
+            kind = f"text search {reader.expect_one_of('configuration', 'dictionary', expected='CONFIGURATION or DICTIONARY')}"
         if kind in ROUTINE_KINDS:
             routine = read_routine_name(reader, kind)
             reader.expect("owner", "to")

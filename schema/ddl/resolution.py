@@ -14,7 +14,9 @@ from exdbsql.schema.lexer.identifiers import MAX_NAME_BYTES, quote_name
 from exdbsql.schema.lexer.statements import split_tokens
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.lexer.tokens import Token, TokenKind, closing_token, scan, tokenize
+from exdbsql.schema.model.entries.search_constants import search_constants
 from exdbsql.schema.model.names.search_path import Names
+from exdbsql.schema.model.objects.text_search import SEARCH_PARTS
 from exdbsql.schema.model.statements.ddl_statements import DdlStatement
 from exdbsql.schema.model.text.collate_clauses import collate_clauses
 from exdbsql.schema.model.text.references import (
@@ -76,6 +78,10 @@ def _resolve_slice(reader: ResolvingReader, start: int, end: int, names: Names) 
     for call in calls_in(text):
         if not is_contested(call, names):
             reader.resolve_call(call, start)
+    for constant in search_constants(text):
+        with reader.locating(start + constant.start):
+            stored = names.entry(SEARCH_PARTS[constant.kind], constant.parts)
+        reader.replacements[start + constant.start, start + constant.end] = constant.pointing_at(stored)
     for parts, first, last in collate_clauses(text):
         if (built_in := built_in_collation(parts)) is not None:  # Releases do not read a quoted "pg_catalog" here.
             reader.replacements[start + first, start + last] = f" {quote_name(built_in)} "

@@ -1,6 +1,6 @@
-"""Parses the statements on collations and statistics objects."""
+"""Parses the statements on collations, statistics objects and text search objects."""
 
-from operator import methodcaller
+from functools import partial
 from typing import Final
 
 from exdbsql.schema import sqlstate
@@ -8,11 +8,13 @@ from exdbsql.schema.ddl.comments import read_comment_text
 from exdbsql.schema.ddl.indexes import read_key_expression
 from exdbsql.schema.ddl.names import read_dropped, read_if_exists, read_if_not_exists, read_relation_name
 from exdbsql.schema.ddl.storage import read_collation_name
+from exdbsql.schema.ddl.text_search import read_changed_name, read_mapping_change, read_search_creation
 from exdbsql.schema.errors import ProgrammingError, invalid_object, invalid_option
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import in_schema, sibling_name
 from exdbsql.schema.lexer.tokens import TokenKind
 from exdbsql.schema.model.objects.schema_objects import PARTS, STATISTICS_KINDS, Collation, ExtendedStatistics
+from exdbsql.schema.model.objects.text_search import SEARCH_PARTS
 from exdbsql.schema.model.statements import ddl_statements as ddl
 from exdbsql.schema.model.text.canonical import canonical_text
 from exdbsql.schema.syntax.reader import END
@@ -27,17 +29,22 @@ _MAX_TARGET: Final = 10_000
 def read_object_statement(reader: UtilityReader) -> ddl.DdlStatement | None:
     """The next statement if it is one of this module's. Otherwise nothing is consumed."""
     for kind, part in PARTS.items():
-        if reader.accept("create", kind):
+        words = kind.split()
+        if reader.accept("create", *words):
+            if kind in SEARCH_PARTS:
+                return read_search_creation(reader, kind)
             if_not_exists, name = read_if_not_exists(reader), reader.entry_name(part, new=True)
             made = _read_collation(reader, name) if kind == "collation" else _read_statistics(reader, name)
             return ddl.CreateObject(kind, made, if_not_exists)
-        if reader.accept("alter", kind):
-            if_exists, name = read_if_exists(reader), reader.entry_name(part)
-            return ddl.AlterObject(kind, name, _read_change(reader, kind, name), if_exists)
-        if reader.accept("comment", "on", kind):
-            return ddl.AlterObject(kind, reader.entry_name(part), {"comment": read_comment_text(reader)})
-        if reader.accept("drop", kind):
-            return ddl.DropObject(kind, *read_dropped(reader, methodcaller("entry_name", part)))
+        if reader.accept("alter", *words):
+            if_exists, name = read_if_exists(reader), read_changed_name(reader, kind)
+            return read_mapping_change(reader, kind, name) or ddl.AlterObject(
+                kind, name, _read_change(reader, kind, name), if_exists
+            )
+        if reader.accept("comment", "on", *words):
+            return ddl.AlterObject(kind, read_changed_name(reader, kind), {"comment": read_comment_text(reader)})
+        if reader.accept("drop", *words):
+            return ddl.DropObject(kind, *read_dropped(reader, partial(read_changed_name, kind=kind)))
     return None
 
 
@@ -47,6 +54,8 @@ def _read_change(reader: UtilityReader, kind: str, name: str) -> dict[str, objec
     if reader.accept("set", "schema"):
         moved = in_schema(reader.schema_name(), name)
         return {} if moved == name else {"name": moved}
+    if kind in SEARCH_PARTS:
+        raise reader.error()
     if kind == "collation":  # No version is recorded, because indexes follow the library by themselves.
         reader.expect("refresh", "version")
         return {}

@@ -13,8 +13,8 @@ _SUPPORTED: Final = (
 )
 _OTHERS: Final = (
     "access method", "default privileges", "foreign data wrapper",
-    "foreign table", "large object", "operator class", "operator family", "text search configuration",
-    "text search dictionary", "text search parser", "text search template", "user mapping", "role", "rule", "server",
+    "foreign table", "large object", "operator class", "operator family",
+    "text search parser", "text search template", "user mapping", "role", "rule", "server",
     "tablespace",
 )  # fmt: skip
 

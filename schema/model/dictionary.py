@@ -43,6 +43,7 @@ from exdbsql.schema.model.objects.table import (
     Table,
     View,
 )
+from exdbsql.schema.model.objects.text_search import SearchConfiguration, SearchDictionary
 from exdbsql.schema.model.objects.triggers import Trigger
 from exdbsql.schema.model.printing.difference import SIDES, Definitions, Sides, differences
 from exdbsql.schema.model.statements.ddl_statements import (
@@ -84,7 +85,7 @@ class Dictionary(ABC):
         publications: by name. `published_tables` and `published_schemas` have their members.
         replica_identities: by table, except the default. They count in a start-up schema, in `to_sql` and in
             `difference` only beside a publication.
-        event_triggers: by name.
+        event_triggers, search_configurations, search_dictionaries: by name.
         layouts: the permanent IDs of columns and labels. Only a commit updates them; `with_ddl` does not.
         column_ids: see `column_ids_of`. Only a commit updates them. They are neither stored nor sent.
         shared_column_ids: like `column_ids`, but equal on all nodes. They cover the same DDL as `layouts`.
@@ -116,6 +117,8 @@ class Dictionary(ABC):
     published_schemas: PersistentMap[str, Members] = field(default_factory=PersistentMap, kw_only=True)
     replica_identities: PersistentMap[str, ReplicaIdentity] = field(default_factory=PersistentMap, kw_only=True)
     event_triggers: PersistentMap[str, EventTrigger] = field(default_factory=PersistentMap, kw_only=True)
+    search_configurations: PersistentMap[str, SearchConfiguration] = field(default_factory=PersistentMap, kw_only=True)
+    search_dictionaries: PersistentMap[str, SearchDictionary] = field(default_factory=PersistentMap, kw_only=True)
     layouts: Layouts = field(default=NO_LAYOUTS, compare=False, repr=False)
     column_ids: PersistentMap[int, Mapping[str, object]] = field(
         default_factory=PersistentMap, compare=False, repr=False, kw_only=True

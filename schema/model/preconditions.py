@@ -28,6 +28,7 @@ from exdbsql.schema.model.entries.lookups import Term
 from exdbsql.schema.model.entries.optional_parts import OPTIONAL_PARTS
 from exdbsql.schema.model.entries.parts import value_of
 from exdbsql.schema.model.entries.wire import column_to_wire
+from exdbsql.schema.model.names.named_routines import REACHED_PARTS
 from exdbsql.schema.model.objects.access import ROUTINE_KINDS, SUPERUSER, ObjectKey, database_key, schema_key
 from exdbsql.schema.model.objects.publications import MEMBER_PARTS
 from exdbsql.schema.model.objects.routines import Routine
@@ -166,7 +167,7 @@ def _needs(after: Dictionary, part: str, key: Any, old: Any, new: Any) -> Iterat
         yield "code", ""
     if part == "tables" and old is None and new is not None and _key_calls_routine(after, new):
         yield "code", ""
-    if part in ("routines", "types", "extensions"):
+    if part in REACHED_PARTS:
         yield "routine indexes", ""
     if part in MEMBER_PARTS:  # A publication cannot have both schemas and column lists.
         yield from (("listing", one.publication_key) for one in new or ())
@@ -308,7 +309,7 @@ def _state(dictionary: Dictionary, term: Term) -> tuple[int, Any]:
             listed, schemas = (members_of(dictionary, part, name).values() for part in MEMBER_PARTS)
             return 0, [any(one.columns for one in listed), bool(schemas)]
         case "code":
-            parts = [(part, sorted(getattr(dictionary, part).items())) for part in ("routines", "types", "extensions")]
+            parts = [(part, sorted(getattr(dictionary, part).items())) for part in REACHED_PARTS]
             return 0, [value_to_wire(part, value) for part, entries in parts for _, value in entries]
         case "routine indexes":
             indexes = (

@@ -25,6 +25,7 @@ from exdbsql.schema.model.objects.routines import Routine
 from exdbsql.schema.model.objects.row_types import relation_of
 from exdbsql.schema.model.objects.schema_objects import object_sql
 from exdbsql.schema.model.objects.table import ForeignKey, Table, View
+from exdbsql.schema.model.objects.text_search import search_sql
 from exdbsql.schema.model.partitioning.partition_members import row_triggers
 from exdbsql.schema.model.partitioning.partition_tree import ancestors_of
 from exdbsql.schema.model.printing.printer import (
@@ -178,6 +179,10 @@ def dictionary_sql(
         else:
             items.append(Item(f"{create_view_sql(view)};", "views", view.name))
     script = _namespaces_sql(dictionary) + list(map(object_sql, sorted(dictionary.collations.values())))
+    script += map(
+        search_sql,
+        [*sorted(dictionary.search_dictionaries.values()), *sorted(dictionary.search_configurations.values())],
+    )
     script += [item.sql for item in reordered(_with_routines_sql(dictionary, items))]
     script += list(map(object_sql, sorted(dictionary.statistics.values())))
     script += [sql for table in deepest_first(dictionary, ordered) for sql in attachment_sql(table)]

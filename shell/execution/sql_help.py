@@ -106,6 +106,11 @@ or  CREATE TABLE name (...) [REPLICATED | DISTRIBUTED | LOCAL]""",
         """CREATE EVENT TRIGGER name ON {ddl_command_start | ddl_command_end | sql_drop}
     [WHEN TAG IN ('tag', ...)] EXECUTE FUNCTION function()""",
     ),
+    "CREATE TEXT SEARCH CONFIGURATION": (
+        "choose the dictionaries of full-text search",
+        """CREATE TEXT SEARCH CONFIGURATION name ({COPY = configuration | PARSER = default})
+ALTER TEXT SEARCH CONFIGURATION name {ADD | ALTER} MAPPING FOR token_type, ... WITH dictionary, ...""",
+    ),
     "CREATE PUBLICATION": (
         "choose the changes that a consumer receives",
         """CREATE PUBLICATION name

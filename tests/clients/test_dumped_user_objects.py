@@ -1,4 +1,4 @@
-"""Domains, operators, collations, ranges, statistics and publications on three nodes, in binary results and in dumps."""
+"""Domains, operators, collations, ranges, publications and other objects on three nodes, in binary results and in dumps."""
 
 import json
 import sys
@@ -14,6 +14,7 @@ OTHERS = ["nested_domains", "enums_in_domains", "user_collations", "user_ranges"
 NAMES = [
     pytest.param("user_operators", marks=pytest.mark.slow),
     pytest.param("publications", marks=pytest.mark.slow),
+    pytest.param("search_configurations", marks=pytest.mark.slow),
     *(pytest.param(one, marks=pytest.mark.soak) for one in OTHERS),
 ]
 RELATIONS = "SELECT oid::regclass::text FROM pg_class WHERE oid > 16383 AND relkind IN ('r', 'v', 'm')"
@@ -24,6 +25,7 @@ DEFINITIONS = [
     "SELECT typname::text, format_type(typbasetype, typtypmod) FROM pg_type WHERE typtype = 'd' AND oid > 16383",
     "SELECT pg_get_statisticsobjdef(oid) FROM pg_statistic_ext",
     "SELECT t::text, pubupdate, pubviaroot, obj_description(oid) FROM pg_publication_tables t NATURAL JOIN pg_publication",
+    "SELECT mapcfg::regconfig::text, maptokentype, mapseqno, mapdict::regdictionary::text FROM pg_ts_config_map",
     "SELECT relname::text, pg_get_replica_identity_index(oid)::text FROM pg_class WHERE relreplident IN ('f', 'i')",
 ]
 
@@ -63,7 +65,7 @@ def test_other_nodes_and_restored_databases_agree(name, run, ports, theirs):
     with psycopg.connect(source, autocommit=True) as connection:
         for statement, expected in map(json.loads, (TRANSCRIPTS / f"{name}.jsonl").read_text().splitlines()):
             assert outcome(connection, statement) == expected, statement
-    describe = "\\d+ (public|app|lib).*\n\\do+\n\\dO+\n\\dD+\n\\dT+\n\\dX\n\\df\n"
+    describe = "\\d+ (public|app|lib).*\n\\do+\n\\dO+\n\\dD+\n\\dT+\n\\dX\n\\dF+\n\\dFd+\n\\dy+\n\\df\n"
     if name == "publications":  # psql fails if there is none.
         describe += "\\dRp+\n"
     run("psql", "-v", "ON_ERROR_STOP=1", source, stdin=describe)

@@ -24,6 +24,8 @@ LEVEL_5 = [
     "CREATE VIEW jobs AS TABLE exdb_jobs",
     "CREATE FUNCTION stop() RETURNS boolean LANGUAGE plpgsql AS 'BEGIN RETURN exdb_cancel_job(0); END'",
     "CREATE EVENT TRIGGER watching ON sql_drop EXECUTE FUNCTION watch()",
+    "CREATE TEXT SEARCH CONFIGURATION own (COPY = english)",
+    "CREATE TEXT SEARCH DICTIONARY own (TEMPLATE = simple)",
 ]
 
 

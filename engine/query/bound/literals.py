@@ -25,6 +25,7 @@ from exdbsql.schema.model.entries.stored_texts import StoredText
 from exdbsql.schema.model.names.search_path import STORED_PATH, Names
 from exdbsql.schema.model.objects.routines import Routine
 from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.objects.text_search import SEARCH_PARTS, SEARCH_TYPES, from_folder
 from exdbsql.schema.model.objects.triggers import Trigger
 from exdbsql.schema.model.text.references import Edits
 from exdbsql.schema.syntax import nodes as syntax
@@ -51,7 +52,10 @@ def name_edits(bound: BoundDefinition, author: Names) -> Edits:
     return {
         (start, end): resolved_expression(f"{bound.text[start:end]}::{kind.name} ", author)
         for node, kind, (start, end) in _typed_strings(bound)
-        if (kind.element or kind).is_oid_alias and start not in marked and _names_object(node.value, author)
+        if ((kind.element or kind).is_oid_alias or kind.name in SEARCH_TYPES)
+        and start not in marked
+        and _names_object(node.value, author)
+        if kind.name not in SEARCH_TYPES or from_folder("user_name")(SEARCH_TYPES[kind.name], node.value)
     }
 
 
@@ -146,6 +150,12 @@ def _names_object(value: str, names: Names) -> bool:
     parts = Context().run(split_identifiers, value)  # The truncation of an arbitrary string deserves no notice.
     try:
         if names.is_relation(names.relation(parts)) or names.type(parts) in names.dictionary.types:
+            return True
+        if any(
+            own and names.entry(part, parts) in own
+            for part in SEARCH_PARTS.values()
+            for own in [getattr(names.dictionary, part)]
+        ):
             return True
         return bool(names.routines(parts)) or names.has_schema(".".join(parts))
     except Error:

@@ -23,7 +23,12 @@ from exdbsql.schema.model.entries.refs import Ref
 from exdbsql.schema.model.objects.publications import PublicationMember
 
 _NARROWED: Final = ("tables", "views", "sequences", "indexes", "types", "routines", "triggers", "policies")
-_CATALOGS: Final = {"statistics": "pg_statistic_ext", "event trigger": "pg_event_trigger"}
+_CATALOGS: Final = {
+    "statistics": "pg_statistic_ext",
+    "event trigger": "pg_event_trigger",
+    "text search configuration": "pg_ts_config",
+    "text search dictionary": "pg_ts_dict",
+}
 Address = tuple[int, int, int]
 _Edges = Iterator[tuple[Address, Address, str]]
 """The dependent object, the referenced object, and the ``deptype`` (PostgreSQL's manual, section 53.18)."""

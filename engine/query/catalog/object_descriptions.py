@@ -5,7 +5,6 @@ from functools import partial
 from typing import Any, Final
 
 from exdbsql.engine.query.catalog import index_methods, oids
-from exdbsql.engine.query.catalog.extensions import search_dictionaries
 from exdbsql.engine.query.catalog.policies import policies_in
 from exdbsql.engine.query.catalog.publications import members_in
 from exdbsql.engine.query.catalog.row_functions import named_rows
@@ -33,6 +32,8 @@ _NAMED: Final = {
     "pg_statistic_ext": ("statistics object", "stx"),
     "pg_tablespace": ("tablespace", "spc"),
     "pg_ts_config": ("text search configuration", "cfg"),
+    "pg_ts_dict": ("text search dictionary", "dict"),
+    "pg_ts_template": ("text search template", "tmpl"),
     "pg_ts_parser": ("text search parser", "prs"),
 }
 """The kind of a catalog's objects, and the prefix of its columns."""
@@ -118,8 +119,4 @@ def descriptions_in(source: CatalogSource, catalog: str, name_of: NameOf) -> Map
         case "pg_am":
             methods = {*oids.METHODS, *(one.method for one in index_methods.listed_classes(source))}
             return {oids.method_oid(name): f"access method {name}" for name in methods}
-        case "pg_ts_dict" | "pg_ts_template":
-            kind = "dictionary" if catalog == "pg_ts_dict" else "template"
-            found = search_dictionaries(source)
-            return {oid: f"text search {kind} {qualified(source.folders[of], name)}" for oid, name, of in found}
     raise NotSupportedError(f"pg_describe_object is not supported for the objects of {catalog}")

@@ -26,7 +26,7 @@ from exdbsql.engine.query.definitions.index_functions import (
     index_function,
     part_types,
 )
-from exdbsql.engine.query.definitions.index_routines import check_routines_kept
+from exdbsql.engine.query.definitions.index_routines import check_routines_kept, check_search_casts
 from exdbsql.engine.query.functions.preset_settings import SETTINGS
 from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Expr
 from exdbsql.engine.query.ir.plan import walk
@@ -62,6 +62,7 @@ def check_definitions(before: Dictionary, made: Dictionary) -> None:
     """
     check_routines_kept(before, made)
     _check_new_expressions(before, made)
+    check_search_casts(before, made)
     for name in before.types.changed_keys(made.types):
         if isinstance(domain := made.types.get(name), Domain) and before.types.get(name) != domain:
             _check_table(as_table(domain), None, made)

@@ -13,20 +13,22 @@ from itertools import chain
 from typing import Final
 
 from exdbsql.engine.query.binder.definitions import stored_expression
-from exdbsql.engine.query.ir.expressions import Expr
+from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.engine.query.ir.plan import walk
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.lexer.stored_names import bare_name, schema_of, split_name, stored_schema
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.names.named_routines import named_objects, routine_texts
+from exdbsql.schema.model.names.named_routines import REACHED_PARTS, mentions, named_objects, routine_texts
 from exdbsql.schema.model.objects.extensions import mentioned_extensions
 from exdbsql.schema.model.objects.routines import Routine
 from exdbsql.schema.model.objects.table import IndexDef, Table
+from exdbsql.schema.model.objects.text_search import SEARCH_PARTS, SEARCH_TYPES
 from exdbsql.schema.model.partitioning.partition_changes import PARTITIONED
 from exdbsql.schema.model.partitioning.partition_tree import key_as_index
 from exdbsql.schema.model.table_rules import index_expressions
 from exdbsql.schema.structures.persistent_map import persistent
 
+_REACHED_PARTS: Final = tuple(part for part in REACHED_PARTS if part != "extensions")
 _MAY_BE_TEMPORAL: Final = re.compile(r"time|date|tz|range|execute|path|@[?@]|u&", re.IGNORECASE)
 """Any text that can make a date or a time from other values has one of these parts."""
 
@@ -45,16 +47,30 @@ def may_read_zones(table: Table, index: IndexDef, dictionary: Dictionary) -> boo
 
 
 def reachable(dictionary: Dictionary, roots: Iterable[Routine]) -> Dictionary:
-    """A dictionary with only the routines and types that the texts of some routines may name, at any depth."""
-    named, types = named_objects(dictionary, roots)
+    """A dictionary with only the objects that the texts of some routines may name, at any depth."""
+    named, types = named_objects(dictionary, roots := list(roots))
+    reached = [*roots, *chain(*named.values())]
+    configurations = {
+        name: one._replace(comment=None)
+        for name, one in dictionary.search_configurations.items()
+        if mentions(reached, name)
+    }
+    mapped = {mapping.dictionary for one in configurations.values() for mapping in one.mappings}
+    dictionaries = {
+        name: one._replace(comment=None)
+        for name, one in dictionary.search_dictionaries.items()
+        if name in mapped or mentions(reached, name)
+    }
     routines = {name: tuple(map(_behaviour, overloads)) for name, overloads in named.items()}
-    schemas = frozenset(map(schema_of, (*routines, *types)))
+    schemas = frozenset(map(schema_of, (*routines, *types, *configurations, *dictionaries)))
     return dictionary.new(
         routines=persistent(routines),
         types=persistent(types),
         schemas=schemas,
         extensions=dictionary.extensions,
         collations=dictionary.collations,
+        search_configurations=persistent(configurations),
+        search_dictionaries=persistent(dictionaries),
     )
 
 
@@ -66,7 +82,7 @@ def _behaviour(routine: Routine) -> Routine:
 def check_routines_kept(before: Dictionary, made: Dictionary) -> None:
     """Raise 0A000 if an index that both dictionaries have could compute other keys under the second."""
     dropped = {name for name in before.extensions.changed_keys(made.extensions) if name not in made.extensions}
-    is_same = before.routines is made.routines and before.types is made.types and not dropped
+    is_same = not dropped and all(getattr(before, one) is getattr(made, one) for one in _REACHED_PARTS)
     if not (before.routines or made.routines) or is_same:
         return
     _check_partition_keys(before, made, dropped)
@@ -84,6 +100,23 @@ def check_routines_kept(before: Dictionary, made: Dictionary) -> None:
                 detail="Every node computes the keys of the index with the function.",
                 hint="Drop the index first, and create it again afterwards.",
             )
+
+
+def check_search_casts(before: Dictionary, made: Dictionary) -> None:
+    """Raise 0A000 if a key could depend on the names of a database's text search objects, which only a session has."""
+    databases = {split_name(name)[0] for part in SEARCH_PARTS.values() for name in getattr(made, part)}
+    has_more = any(len(getattr(made, part)) > len(getattr(before, part)) for part in SEARCH_PARTS.values())
+    names = made.indexes if has_more else before.indexes.changed_keys(made.indexes) if databases else ()
+    for index in (made.indexes[name] for name in names if name in made.indexes and split_name(name)[0] in databases):
+        for text, _ in index_expressions(index):
+            value = stored_expression(text, made, made.tables[index.table], 1, "an index")[2]
+            for cast in (one for one in walk(value) if isinstance(one, Call) and len(one.args) == 1):
+                kinds = [kind for one in (cast, *cast.args) if one.type for kind in one.type.scalar_types]
+                if any(kind.is_text for kind in kinds) and any(kind.name in SEARCH_TYPES for kind in kinds):
+                    raise NotSupportedError(
+                        f'index "{bare_name(index.name)}" casts between text and a text search object, '
+                        "which is not supported beside user-defined ones"
+                    )
 
 
 def _check_partition_keys(before: Dictionary, made: Dictionary, extensions: set[str]) -> None:
@@ -106,4 +139,4 @@ def _state(dictionary: Dictionary, index: IndexDef, extensions: set[str]) -> tup
     mentioned = (name for text in (texts if extensions else ()) for name in mentioned_extensions(text))
     used = {stored_schema(split_name(index.name)[0], name) for name in mentioned}
     installed = {name for name in used & extensions if name in dictionary.extensions}
-    return list(map(_behaviour, roots)), dict(found.routines), dict(found.types), installed
+    return list(map(_behaviour, roots)), [dict(getattr(found, part)) for part in _REACHED_PARTS], installed

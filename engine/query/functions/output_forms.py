@@ -16,11 +16,13 @@ from exdbsql.engine.query.functions.conversions import NAME_CONVERSION
 from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.engine.query.library.array_values import map_array
 from exdbsql.engine.query.runtime.spilling.row_file import RowFile
+from exdbsql.schema.model.objects.text_search import SEARCH_TYPES
 from exdbsql.schema.types.sql_types import REAL, RECORD, SqlType
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.float_digits import real_digits
-from exdbsql.schema.values.object_names import named_oid, read_oid
+from exdbsql.schema.values.object_names import NamedOid, named_oid, read_oid
 from exdbsql.schema.values.record import Record
+from exdbsql.schema.values.typed_value import TypedValue
 from exdbsql.schema.versioning.overrides import overridable
 
 _QUOTED: Final = ("oid", "xid", "xid8", "tid")
@@ -37,6 +39,10 @@ def _output_form(t: SqlType, quotes_oids: bool, value: Any) -> Any:
             if quotes_oids and t.name in _QUOTED
             else value
         )
+    if t.name in SEARCH_TYPES and isinstance(value, TypedValue):  # Only the session knows its name.
+        named = NamedOid(value)
+        named.oid = vars(value)["oid"]
+        return named
     if isinstance(value, Record):
         fields = zip(value.shape.types, value.values, strict=True)
         return Record(tuple(_output_form(kind, quotes_oids, v) if kind else v for kind, v in fields), value.shape)
@@ -53,7 +59,10 @@ def _shortest(value: float) -> float:
 def has_output_form(t: SqlType | None, quotes_oids: bool = False) -> bool:
     """Whether the output form of a type's values may differ from the stored one."""
     scalars = () if t is None else t.scalar_types
-    return any(one in (REAL, RECORD) or one.is_oid_alias or (quotes_oids and one.name in _QUOTED) for one in scalars)
+    return any(
+        one in (REAL, RECORD) or one.is_oid_alias or one.name in (_QUOTED if quotes_oids else SEARCH_TYPES)
+        for one in scalars
+    )
 
 
 @overridable

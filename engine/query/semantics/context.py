@@ -31,6 +31,7 @@ from exdbsql.schema.model.objects.access import ObjectKey, Requirement
 from exdbsql.schema.model.objects.routines import Routine
 from exdbsql.schema.model.objects.row_types import relation_of
 from exdbsql.schema.model.objects.table import Table, View
+from exdbsql.schema.model.objects.text_search import SEARCH_TYPES, from_folder
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import ParsedStatement, Placeholders
@@ -177,6 +178,11 @@ class StatementContext:
         """Whether it is an expression of a table or an index. Its results must stay those of the releases."""
         return bool(self.owner) or self.is_isolated
 
+    @property
+    def has_search_objects(self) -> bool:
+        """Whether a value of regconfig or regdictionary may name a user-defined object."""
+        return bool(self.dictionary.search_configurations or self.dictionary.search_dictionaries)
+
     def is_indexed(self, routine: Routine) -> bool:
         """Whether an index calls a routine of this name. A query's call must then be bound as that of the index is."""
         return any(self.dictionary.references.keys(("routine", routine.name), "indexes"))
@@ -309,6 +315,10 @@ class StatementContext:
         """Give an expression of unknown type the type `target`."""
         if self.name_log is not None:
             self.name_log.note_type(expr, target)
+        if target.name in SEARCH_TYPES and self.has_search_objects and (text := self.constant_text(expr)) is not None:
+            return Const(target, False, from_folder("named")(target.name, text, self.call_names))
+        if target.element and target.element.name in SEARCH_TYPES and self.names.path.is_stored:
+            return object_names.with_names(None, self._resolve, expr, target, mode)  # Nothing would follow these names.
         if target.names_objects:
             return self._resolve_names(expr, target, mode)
         return self._resolve(expr, target, mode)

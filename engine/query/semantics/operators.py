@@ -29,8 +29,10 @@ from exdbsql.engine.query.semantics.context import ASSIGN, COMPARE, OPERAND, STR
 from exdbsql.engine.query.semantics.labels import is_label
 from exdbsql.engine.query.semantics.padding_keys import REPLACE_ELEMENTS
 from exdbsql.engine.query.semantics.partition_rows import as_common_rows, as_parent_row
+from exdbsql.engine.query.semantics.search_objects import with_definition
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DatabaseError
+from exdbsql.schema.model.objects.text_search import SEARCH_TYPES
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.tree import leftmost
 from exdbsql.schema.threads import decimal_context
@@ -157,6 +159,13 @@ def call_of(context: StatementContext, node: syntax.Node, found: Resolved, args:
             arg = vectors.as_argument(function.name, arg)
         if target is not None and not keeps_spaces:
             arg = coerced(context, node, arg, target)
+        if (
+            target is not None
+            and target.name in SEARCH_TYPES
+            and target in function.args
+            and context.has_search_objects
+        ):
+            arg = with_definition(context, arg, target)
         if target is not None and is_padded(target) and function.name in _COMPARE_ELEMENTS:
             arg = without_padding(arg)
         if function.name == "format" and arg.type == BYTEA:

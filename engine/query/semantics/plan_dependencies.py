@@ -200,6 +200,8 @@ def _visible(names: Names) -> tuple[object, ...]:
         bool(names.dictionary.publications),
         names.has_operators,
         names.dictionary.collations,
+        names.dictionary.search_configurations,
+        names.dictionary.search_dictionaries,
         names.extensions,
     )
 

@@ -27,8 +27,8 @@ def is_too_long(token: str) -> bool:
 
 def _parsed(configuration: Configuration, text: str) -> Iterator[str]:
     for kind, token in yielding(tokens(text)):
-        if (dictionary := configuration.dictionaries.get(kind)) and not is_too_long(token):
-            lexeme = dictionary.lexize(token) or ""
+        dictionary = None if is_too_long(token) else configuration.dictionaries.get(kind)
+        if dictionary and (lexeme := dictionary.lexize(token)) is not None:  # An unknown word takes no position.
             yield "" if is_too_long(lexeme) else lexeme
 
 
@@ -38,18 +38,20 @@ class _Vocabulary(dict[str, tuple[str, ...]], Evictable):
     def __init__(self, configuration: Configuration) -> None:
         Evictable.__init__(self)
         self._configuration = configuration
-        self._lexize = configuration.dictionaries[Token.ASCIIWORD].lexize
+        words, numbers = map(configuration.dictionaries.get, (Token.ASCIIWORD, Token.UINT))
+        self._lexize = words.lexize if words else lambda word: None
+        self._keeps_numbers = numbers is not None and numbers.name == "simple"
         _vocabularies.append(self)
 
     def __missing__(self, piece: str) -> tuple[str, ...]:
         if len(piece) > _MAX_PIECE:
             return tuple(_parsed(self._configuration, f" {piece}"))
-        if piece.isascii() and piece.isdigit():
+        if self._keeps_numbers and piece.isascii() and piece.isdigit():
             return (piece,)
         if sum(map(len, _vocabularies)) >= _MAX_CACHED:
             max(_vocabularies, key=len).clear()
         if piece.isascii() and piece.isalpha():
-            found: tuple[str, ...] = (self._lexize(piece) or "",)
+            found: tuple[str, ...] = () if (lexeme := self._lexize(piece)) is None else (lexeme,)
         elif piece[-1] in ",;!?)" or piece[0] == "(":
             word = piece.lstrip("(").rstrip(",;!?)")
             found = self[word] if word.isalnum() else tuple(_parsed(self._configuration, f" {piece}"))

@@ -20,6 +20,7 @@ from exdbsql.extensions.text_search.matching import matches
 from exdbsql.extensions.text_search.rewriting import rewrite
 from exdbsql.extensions.text_search.tsquery import AND, OR, TsQuery, followed_by
 from exdbsql.extensions.text_search.tsvector import TsVector
+from exdbsql.extensions.text_search.user_objects import defined
 from exdbsql.schema.types.sql_types import (
     BIGINT,
     BOOLEAN,
@@ -51,7 +52,7 @@ def _configured(
     """The overloads with a configuration as the first argument, and with the session's configuration."""
 
     def with_default(*values: Any) -> Any:
-        return function(CONFIGURATION.parse(values[-1]), *values[:-1])
+        return function(defined(CONFIGURATION.parse(values[-1])), *values[:-1])
 
     yield Function.by(name, (CONFIGURATION, *args), result, function, **more)
     yield Function.by(name, args, result, with_default, DEFAULT_CONFIGURATION, **more)
@@ -64,7 +65,7 @@ def _ranks(name: str, rank: Callable[..., float]) -> Iterator[Function]:
 
 
 def _text_matches(text: str, query: TsQuery | str, setting: str) -> bool:
-    configuration = CONFIGURATION.parse(setting)
+    configuration = defined(CONFIGURATION.parse(setting))
     parsed = documents.plainto_tsquery(configuration, query) if isinstance(query, str) else query
     return matches(documents.to_tsvector(configuration, text), parsed)
 

@@ -103,7 +103,7 @@ class _Document:
         for token in yielding(tokens(text)):
             if is_too_long(token[1]):
                 continue
-            if dictionary := configuration.dictionaries.get(token[0]):
+            if (dictionary := configuration.dictionaries.get(token[0])) and dictionary.lexize(token[1]) is not None:
                 position = min(position + 1, MAX_POSITION)
                 if token not in matching:
                     words = f"\0{dictionary.lexize(token[1])}\0"

@@ -42,6 +42,8 @@ def debug(configuration: Configuration, text: str) -> list[tuple[Any, ...]]:
     rows = []
     for kind, token in yielding(tokens(text)):
         used = configuration.dictionaries.get(kind)
-        outcome = (Array([used]), used, lexize(used, token)) if used else (Array(), None, None)
-        rows.append((kind.name.lower(), kind.description, token, *outcome))
+        chain = (used.chain or (used,)) if used else ()
+        results = ((one.stored(one.oid), lexemes) for one in chain if (lexemes := lexize(one, token)) is not None)
+        listed = Array([one.stored(one.oid) for one in chain])
+        rows.append((kind.name.lower(), kind.description, token, listed, *next(results, (None, None))))
     return rows

@@ -8,6 +8,7 @@ from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.txn.routine_host import TriggerCall, TriggerFunction
 from exdbsql.extensions.text_search.configurations import Configuration
 from exdbsql.extensions.text_search.documents import texts_to_tsvector
+from exdbsql.extensions.text_search.user_objects import defined
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, OperationalError, ProgrammingError, invalid_argument
 from exdbsql.schema.types.sql_types import NAME
@@ -24,12 +25,6 @@ def _position(call: TriggerCall, name: str, type_name: str) -> int:
     raise ProgrammingError(f'{type_name} column "{name}" does not exist', sqlstate=sqlstate.UNDEFINED_COLUMN)
 
 
-def _named_configuration(name: str) -> Configuration:
-    if "." not in name:
-        raise invalid_argument(f'text search configuration name "{name}" must be schema-qualified')
-    return Configuration.find(name)
-
-
 def _update_vector(call: TriggerCall, *, by_column: bool) -> TriggerFunction:
     trigger = call.trigger
     if not trigger.for_each_row or trigger.timing != "BEFORE" or call.event == "DELETE" or len(trigger.arguments) < 3:
@@ -40,18 +35,20 @@ def _update_vector(call: TriggerCall, *, by_column: bool) -> TriggerFunction:
         )
     target, source, *columns = trigger.arguments
     at = _position(call, target, "tsvector")
-    chosen = _position(call, source, "regconfig") if by_column else _named_configuration(source)
+    chosen = _position(call, source, "regconfig") if by_column else None
+    if not (by_column or "." in source):
+        raise invalid_argument(f'text search configuration name "{source}" must be schema-qualified')
     texts = [_position(call, column, "text") for column in columns]
     is_needed = call.event == "INSERT" or not call.updated.isdisjoint(columns)
 
     def update(txn: Any, old: Row | None, new: Row | None) -> Row | None:
         assert new is not None
-        if (configuration := new[chosen] if isinstance(chosen, int) else chosen) is None:
+        if (configuration := Configuration.find(source) if chosen is None else new[chosen]) is None:
             message = f'configuration column "{source}" must not be null'
             raise DataError(message, sqlstate=sqlstate.NULL_VALUE_NOT_ALLOWED)
         if not is_needed:
             return new
-        vector = texts_to_tsvector(configuration, (new[i] or "" for i in texts), separate=False)
+        vector = texts_to_tsvector(defined(configuration), (new[i] or "" for i in texts), separate=False)
         return (*new[:at], vector, *new[at + 1 :])
 
     return update

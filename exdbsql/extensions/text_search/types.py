@@ -8,7 +8,6 @@ from exdbsql.extensions.text_search.configurations import Configuration, Diction
 from exdbsql.extensions.text_search.query_syntax import parse_query
 from exdbsql.extensions.text_search.tsquery import TsQuery
 from exdbsql.extensions.text_search.tsvector import TsVector
-from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.types.registry import BinaryForm, Size, TypeDefinition
 from exdbsql.schema.types.value_size import slots_size
 from exdbsql.schema.values.conversion import Conversions, mismatch
@@ -40,9 +39,8 @@ def _definition(
 
 
 def _reference(name: str, oids: tuple[int, int], value_class: type[SearchObject]) -> TypeDefinition:
-    find = text_cache(64)(value_class.find)
-    binary = BinaryForm(lambda value: _OID.pack(value.oid), lambda data: find(_OID.unpack(data)[0]))
-    return _definition(name, oids, "Nip", 0, value_class, find, binary)
+    binary = BinaryForm(lambda value: _OID.pack(value.oid), lambda data: value_class.stored(_OID.unpack(data)[0]))
+    return _definition(name, oids, "Nip", 0, value_class, value_class.find, binary)
 
 
 def _document(name: str, oids: tuple[int, int], layout: str, size: Size, kind: Any, parse: Any) -> TypeDefinition:

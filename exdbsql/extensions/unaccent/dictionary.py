@@ -11,4 +11,4 @@ def _lexize(word: str) -> str | None:
     return None if changed == word else changed
 
 
-DICTIONARY: Final = Dictionary(15030, "unaccent", _lexize)
+DICTIONARY: Final = Dictionary(15030, "unaccent", _lexize, is_filter=True)

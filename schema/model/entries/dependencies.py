@@ -43,6 +43,7 @@ from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.model.entries.lookups import Term
 from exdbsql.schema.model.entries.oids import derived_oid, relations_of
 from exdbsql.schema.model.entries.optional_parts import OPTIONAL_PARTS
+from exdbsql.schema.model.entries.search_constants import search_constants
 from exdbsql.schema.model.entries.stored_texts import CODE_PARTS, texts_of
 from exdbsql.schema.model.objects.access import PUBLIC, ROUTINE_KINDS, SUPERUSER, Grant
 from exdbsql.schema.model.objects.extensions import mentioned_extensions, providers
@@ -50,6 +51,7 @@ from exdbsql.schema.model.objects.routines import Routine, user_type_name
 from exdbsql.schema.model.objects.row_types import relation_of
 from exdbsql.schema.model.objects.schema_objects import PARTS
 from exdbsql.schema.model.objects.table import Column, CommentKey, Table
+from exdbsql.schema.model.objects.text_search import SEARCH_PARTS
 from exdbsql.schema.model.text.collate_clauses import collate_clauses, declared_collations
 from exdbsql.schema.model.text.queries import read_relations
 from exdbsql.schema.model.text.references import (
@@ -241,6 +243,7 @@ def textual_terms(part: str, key: Any, value: Any) -> Iterator[Term]:
         database = split_name(key)[0]
         yield from (("routine", call.stored(database)) for call in calls_in(stored.text))
         yield from (("collations", parts[-1]) for parts, _, _ in collate_clauses(stored.text))
+        yield from ((SEARCH_PARTS[one.kind], one.parts[-1]) for one in search_constants(stored.text))
         yield from (_extension_term(key, name) for name in mentioned_extensions(stored.text))
         constants = references_in(stored.text) if "regproc" in stored.text.lower() else ()
         yield from (routine_constant_term(one.parts[-1]) for one in constants if one.kind == "routine")

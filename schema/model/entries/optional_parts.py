@@ -15,6 +15,14 @@ from exdbsql.schema.model.objects.access import ObjectKey, database_key, schema_
 from exdbsql.schema.model.objects.event_triggers import EventTrigger, event_trigger_terms
 from exdbsql.schema.model.objects.policies import RowSecurity, row_security_terms
 from exdbsql.schema.model.objects.schema_objects import Collation, ExtendedStatistics, object_terms
+from exdbsql.schema.model.objects.text_search import (
+    CONFIGURATION,
+    DICTIONARY,
+    SEARCH_PARTS,
+    SearchConfiguration,
+    SearchDictionary,
+    search_terms,
+)
 
 NewName = Callable[[str, str], str]
 """Maps a stored name and its kind (relation, type, schema or database) to the name after a move."""
@@ -46,8 +54,11 @@ class OptionalPart(NamedTuple):
     is_borrowed: bool = False
 
 
-def _table_guards(table: str) -> Iterable[ObjectKey]:
-    return schema_key(table), ObjectKey("table", table)
+def _member_guards(kind: str, name: str) -> Iterable[ObjectKey]:
+    return schema_key(name), ObjectKey(kind, name)
+
+
+_table_guards: Final = partial(_member_guards, "table")
 
 
 OPTIONAL_PARTS: Final[dict[str, OptionalPart]] = {
@@ -102,6 +113,12 @@ OPTIONAL_PARTS: Final[dict[str, OptionalPart]] = {
         event_trigger_terms,
         guards=lambda name: (database_key(name), ObjectKey("event trigger", name)),
     ),
+    **{
+        SEARCH_PARTS[kind]: OptionalPart(
+            kind, value, search_terms, guards=partial(_member_guards, kind), is_borrowed=True
+        )
+        for kind, value in ((CONFIGURATION, SearchConfiguration), (DICTIONARY, SearchDictionary))
+    },
 }
 
 BORROWED_PARTS: Final = tuple(name for name, part in OPTIONAL_PARTS.items() if part.is_borrowed)

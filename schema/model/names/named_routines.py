@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from typing import Final
 
 from exdbsql.schema.lexer.identifiers import quote_name, split_identifiers
 from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, bare_name, split_name, stored_name
@@ -12,6 +13,9 @@ from exdbsql.schema.model.names.search_path import SearchPath
 from exdbsql.schema.model.objects.routines import Routine
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.sql_types import SqlType
+
+REACHED_PARTS: Final = ("routines", "types", "extensions", "search_configurations", "search_dictionaries")
+"""The parts of the dictionary that such a routine can reach."""
 
 
 def own_path(routine: Routine) -> SearchPath:
@@ -46,6 +50,14 @@ def reached_by_definitions(dictionary: Dictionary) -> tuple[set[str], set[str]]:
     called = [name for name in dictionary.routines if any(users(("routine", name), part) for part in parts)]
     routines, types = named_objects(dictionary, (one for name in called for one in dictionary.routines[name]))
     return {*called, *routines}, set(types)
+
+
+def mentions(routines: Iterable[Routine], name: str) -> bool:
+    """Whether a string in one of some routines may name the object with a stored name."""
+    own = (one for one in routines if split_name(one.name)[0] == split_name(name)[0] or one.is_temporary)
+    texts = (text for one in own for text in routine_texts(one))
+    strings = (token.value.lower() for text in texts for token in scan(text) if token.kind is TokenKind.STRING)
+    return any(bare_name(name).lower().replace('"', "") in one.replace('"', "") for one in strings)
 
 
 def routine_texts(routine: Routine) -> Iterator[str]:

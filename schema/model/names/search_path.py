@@ -355,10 +355,11 @@ class Names:
         known = self.dictionary
 
         def show(found: re.Match[str]) -> str:
+            stored = (found[2] or found[1].replace("''", "'")).replace('""', '"')
+            is_searching = stored in known.search_configurations or stored in known.search_dictionaries
             if found[1] is not None:
-                return quote_text(self.shown(found[1].replace("''", "'").replace('""', '"')))
-            stored = found[2].replace('""', '"')
-            if text.endswith(("COLLATE ", "COLLATION ", "STATISTICS "), 0, found.start()):
+                return quote_text(self.qualified(stored) if is_searching else self.shown(stored))
+            if is_searching or text.endswith(("COLLATE ", "COLLATION ", "STATISTICS "), 0, found.start()):
                 return self.qualified(stored)
             is_routine = text.startswith("(", found.end()) and not self.is_relation(stored)
             if stored in known.routines and (

@@ -50,6 +50,7 @@ PRIVILEGES: Final[Mapping[str, tuple[str, ...]]] = {
     "language": ("USAGE",),
     LARGE_OBJECT: ("SELECT", "UPDATE"),
     **dict.fromkeys(("extension", "collation", "statistics", "publication", "event trigger"), ()),
+    **dict.fromkeys(("text search configuration", "text search dictionary"), ()),
     "schema": ("USAGE", "CREATE"),
     "database": ("CREATE", "TEMPORARY", "CONNECT"),
     **dict.fromkeys(ROUTINE_KINDS, ("EXECUTE",)),

@@ -5,6 +5,7 @@ from typing import Final, NamedTuple, TypeAlias
 
 from exdbsql.schema.lexer.identifiers import quote_name, quote_text
 from exdbsql.schema.lexer.stored_names import schema_of
+from exdbsql.schema.model.objects.text_search import SEARCH_PARTS
 from exdbsql.schema.types.collations import icu_rule
 
 PARTS: Final = {
@@ -12,6 +13,7 @@ PARTS: Final = {
     "statistics": "statistics",
     "publication": "publications",
     "event trigger": "event_triggers",
+    **SEARCH_PARTS,
 }
 """The part of the dictionary for the word by which DDL names each kind."""
 OF_DATABASE: Final = ("publication", "event trigger")

@@ -18,6 +18,7 @@ from exdbsql.schema.model.objects.routines import Routine, RoutineName
 from exdbsql.schema.model.objects.schema_objects import SchemaObject
 from exdbsql.schema.model.objects.sequences import SequenceOptions
 from exdbsql.schema.model.objects.table import CommentKey, ForeignKey, IndexDef, Table, View
+from exdbsql.schema.model.objects.text_search import SearchConfiguration, SearchDictionary
 from exdbsql.schema.model.objects.triggers import Trigger
 from exdbsql.schema.model.statements.access_actions import AccessAction
 from exdbsql.schema.model.statements.ddl_actions import AddColumn, AddConstraint, AlterAction
@@ -530,11 +531,15 @@ class CommentOnPolicy(DdlStatement):
 
 @lazy_dataclass(frozen=True)
 class CreateObject(DdlStatement):
-    """CREATE for an object without members. `kind` is a key of `schema_objects.PARTS`."""
+    """CREATE for an object without members. `kind` is a key of `schema_objects.PARTS`.
+
+    `source` is the name after the COPY of a text search configuration, and whether that is built in.
+    """
 
     kind: str
-    definition: SchemaObject | Publication | EventTrigger
+    definition: SchemaObject | Publication | EventTrigger | SearchConfiguration | SearchDictionary
     if_not_exists: bool = False
+    source: tuple[str, bool] | None = None
 
 
 @lazy_dataclass(frozen=True)
@@ -545,6 +550,17 @@ class AlterObject(DdlStatement):
     name: str
     fields: Mapping[str, Any]
     if_exists: bool = False
+
+
+@lazy_dataclass(frozen=True)
+class AlterMapping(AlterObject):
+    """ADD, ALTER or DROP MAPPING. A dictionary is given by its name, and whether it is built in."""
+
+    verb: str = "add"
+    tokens: tuple[str, ...] = ()
+    dictionaries: tuple[tuple[str, bool], ...] = ()
+    replaced: tuple[str, bool] | None = None
+    skips_missing: bool = False
 
 
 @lazy_dataclass(frozen=True)
@@ -643,7 +659,7 @@ def command_tag(stmt: DdlStatement) -> str:
     words = " ".join(re.findall("[A-Z][a-z]+", type(stmt).__name__)).upper()
     if isinstance(stmt, ObjectStatement):
         is_comment = isinstance(stmt, AlterObject) and "comment" in stmt.fields
-        return "COMMENT" if is_comment else words.replace("OBJECT", stmt.kind.upper())
+        return "COMMENT" if is_comment else f"{words.split()[0]} {stmt.kind.upper()}"
     return "COMMENT" if words.startswith("COMMENT") else words
 
 

@@ -13,7 +13,9 @@ from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.model.entries.search_constants import search_constants
 from exdbsql.schema.model.names.search_path import STORED_PATH, Names, shown_operator, with_shown_members
+from exdbsql.schema.model.objects.text_search import SEARCH_PARTS, from_folder
 from exdbsql.schema.model.text.collate_clauses import collate_clauses
 from exdbsql.schema.model.text.references import Reference, references_in, replaced
 from exdbsql.schema.model.text.stored_calls import calls_in, trees
@@ -71,6 +73,13 @@ def with_shown_objects(text: str, names: Names, *, is_ddl: bool = False) -> str:
     if is_ddl:
         return replaced(text, edits)
     edits |= {(start, end): names.shown_collation(parts[-1]) for parts, start, end in collate_clauses(text)}
+    for one in search_constants(text):
+        stored, own = one.parts[-1], quote_name(bare_name(one.parts[-1]))
+        is_visible = (
+            from_folder("user_name")(one.kind, own)
+            and names.entry(SEARCH_PARTS[one.kind], (bare_name(stored),)) == stored
+        )
+        edits[one.start, one.end] = one.spelled(own if is_visible else names.qualified(stored))
     operators = (one for one in (calls_in(text) if names.has_operators else ()) if one.is_operator)
     edits |= {(one.start, one.end): f"OPERATOR({shown_operator(one.parts[0])})" for one in operators}
     return with_shown_members(replaced(text, edits), names)
