@@ -59,9 +59,10 @@ def subjects_of(statement: ddl.DdlStatement, before: Dictionary, after: Dictiona
             return _routines(before, *targets)
         case ddl.CreateTrigger(trigger):
             return [Ref("trigger", trigger.relation, trigger.name)]
-        case _ if isinstance(statement, ddl.TriggerStatement | ddl.PolicyStatement):
-            word = "trigger" if isinstance(statement, ddl.TriggerStatement) else "policy"
-            return [Ref(word, statement.relation, statement.name)]
+        case ddl.AlterTrigger(name, table) | ddl.DropTrigger(name, table) | ddl.CommentOnTrigger(name, table):
+            return [Ref("trigger", table, name)]
+        case ddl.CreatePolicy() | ddl.AlterPolicy() | ddl.DropPolicy() | ddl.CommentOnPolicy():
+            return [Ref("policy", statement.relation, statement.name)]
         case ddl.AlterTable(name, (RenameColumn(column),)) | ddl.AlterView(name, column=(str(column), _)):
             return [Ref("column", name, column)]
         case ddl.AlterTable(name, (RenameConstraint(constraint),)):

@@ -179,10 +179,8 @@ def dictionary_sql(
         else:
             items.append(Item(f"{create_view_sql(view)};", "views", view.name))
     script = _namespaces_sql(dictionary) + list(map(object_sql, sorted(dictionary.collations.values())))
-    script += map(
-        search_sql,
-        [*sorted(dictionary.search_dictionaries.values()), *sorted(dictionary.search_configurations.values())],
-    )
+    script += map(search_sql, sorted(dictionary.search_dictionaries.values()))
+    script += map(search_sql, sorted(dictionary.search_configurations.values()))
     script += [item.sql for item in reordered(_with_routines_sql(dictionary, items))]
     script += list(map(object_sql, sorted(dictionary.statistics.values())))
     script += [sql for table in deepest_first(dictionary, ordered) for sql in attachment_sql(table)]

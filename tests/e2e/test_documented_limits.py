@@ -55,7 +55,7 @@ REFUSED = {
     ],
     "functions": [("42601", "SELECT COLLATION FOR (a) FROM t"), ("22008", "SELECT to_date('03', 'MM')")],
     "search#full-text-search": [
-        ("0A000", "CREATE TEXT SEARCH CONFIGURATION c (COPY = english)"),
+        ("0A000", "CREATE TEXT SEARCH DICTIONARY d (TEMPLATE = ispell)"),
         ("42P17", "CREATE INDEX ON t USING gin (to_tsvector(a))"),
     ],
     "extensions": [

@@ -15,6 +15,7 @@ from exdbsql.engine.query.catalog.ddl_events import DdlCommand
 from exdbsql.engine.txn.routine_host import DdlEvent, RoutineCall, RoutineHost
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.ddl.event_triggers import FIRING_TAGS
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.names.routine_lookup import find_routine
 from exdbsql.schema.model.names.search_path import Names
 from exdbsql.schema.model.objects.event_triggers import EVENTS, EventTrigger
@@ -59,7 +60,7 @@ def _attempt(session: CommandSession, tag: str, statement: ddl.DdlStatement, wor
         mark = block.savepoint(session.enter_statement(replicated=True))
         _fire(session, tag, "ddl_command_start", None)
     try:
-        given.ddl_results = results = []
+        given.ddl_results = results = list[Dictionary]()
         answer = work()
     except DefinitionsChanged:  # The command starts over, and so do its triggers.
         if mark is not None:

@@ -25,7 +25,6 @@ from exdbsql.schema.model.entries.oids import FIRST_USER_OID
 from exdbsql.schema.model.names.search_path import Names
 from exdbsql.schema.model.objects.text_search import (
     SEARCH_PARTS,
-    SEARCH_TYPES,
     UNACCENT,
     SearchConfiguration,
     SearchDictionary,
@@ -96,8 +95,9 @@ class SearchObject(TypedValue):
         A user-defined one is looked up in `names`, or else in those of the running session.
         """
         parts = name_parts(str(reference))
-        if (found := cls._built_in(parts or int(reference))) is None and (names := names or _session_names()):
-            kind, known = SEARCH_TYPES[cls.type_name], names.dictionary
+        found: Self | None = cls._built_in(parts or int(reference))
+        if found is None and (names := names or _session_names()):
+            kind, known = f"text search {cls.KIND}", names.dictionary
             stored = names.entry(SEARCH_PARTS[kind], parts) if parts else ""
             if not (parts or names.path.is_stored) and (one := user_objects(known).get(int(reference))):
                 stored = one.name
@@ -132,7 +132,7 @@ class SearchObject(TypedValue):
             return self.name
         if not ((names := _session_names()) and (one := user_objects(names.dictionary).get(self.oid))):
             return str(self.oid)
-        own, part = bare_name(one.name), SEARCH_PARTS[SEARCH_TYPES[self.type_name]]
+        own, part = bare_name(one.name), SEARCH_PARTS[f"text search {self.KIND}"]
         is_visible = names.entry(part, (own,)) == one.name and self._built_in((own,)) is None
         return quote_name(own) if is_visible else names.qualified(one.name)
 

@@ -156,9 +156,9 @@ def test_a_lexeme_is_valid_text(con, kind, text):
         con.execute(f"SELECT CAST(? AS {kind})", (text,))
 
 
-def test_own_configurations_are_refused_by_name(con):
+def test_parsers_are_refused_by_name(con):
     with pytest.raises(exdbsql.NotSupportedError, match="(?i)text search"):
-        con.execute("CREATE TEXT SEARCH CONFIGURATION own (COPY = english)")
+        con.execute("CREATE TEXT SEARCH PARSER own (START = a)")
 
 
 @pytest.mark.parametrize("method", ["gin", "gist"])
