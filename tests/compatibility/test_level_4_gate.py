@@ -14,7 +14,6 @@ LEVEL_4 = [
     "CREATE VIEW typed_array AS SELECT j ? ANY (ARRAY['a']) a, j @> ANY ('{1}') b FROM t",
     "CREATE VIEW ruled AS SELECT pg_relation_is_publishable('t'), hours('1:00', '2:00') @> time '1:30' a",
     "CREATE VIEW untyped AS SELECT 'a'::unknown = 'a' a",
-    "CREATE FUNCTION watch() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN END'",
 ]
 LEVEL_5 = [
     "ALTER TABLE t ADD CHECK (j ? ANY ('{a}') OR true)",
@@ -23,6 +22,7 @@ LEVEL_5 = [
     "ALTER ROLE exdb IN DATABASE other SET work_mem = '8MB'",
     "CREATE VIEW jobs AS TABLE exdb_jobs",
     "CREATE FUNCTION stop() RETURNS boolean LANGUAGE plpgsql AS 'BEGIN RETURN exdb_cancel_job(0); END'",
+    "CREATE FUNCTION watch() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN END'",
     "CREATE EVENT TRIGGER watching ON sql_drop EXECUTE FUNCTION watch()",
     "CREATE TEXT SEARCH CONFIGURATION own (COPY = english)",
     "CREATE TEXT SEARCH DICTIONARY own (TEMPLATE = simple)",
@@ -46,7 +46,7 @@ def test_beside_the_release(tmp_path):
     with released.running(tmp_path, "", upgraded={0}) as cluster:
         with cluster.connect_consistent(0) as con:
             create(con, *SCHEMA, *KNOWN, *NEWER, *LEVEL_4)
-            for text in LEVEL_5:
+            for text in (one for one in LEVEL_5 if "EVENT TRIGGER" not in one):  # Its function cannot exist.
                 with pytest.raises(exdbsql.NotSupportedError, match="requires feature level 5"):
                     con.execute(text)
         with cluster.connect_consistent(1) as con:

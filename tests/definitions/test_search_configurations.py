@@ -6,6 +6,7 @@ import pytest
 
 import exdbsql
 from exdbsql.database.database import Database
+from exdbsql.database.startup_schema import load_startup_schema
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.ddl.files import canonical
@@ -131,3 +132,12 @@ def test_a_new_index_has_the_new_mappings(con, language):
     )
     run(con, f"{create}; DROP INDEX i; ALTER TABLE t DROP g; {ALTER}; {create}")
     assert run(con, "SELECT g FROM t WHERE f(body) @@ 'cats'") == [("'cats':1",)]
+
+
+def test_a_start_up_schema_has_them():
+    watch = "CREATE FUNCTION w() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN END'"
+    known = load_startup_schema(
+        f"{watch}; CREATE EVENT TRIGGER e ON ddl_command_end EXECUTE FUNCTION w(); {SETUP}; {ALTER}; {INDEX}"
+    )
+    assert (len(known.event_triggers), list(known.search_configurations)) == (1, ["own"])
+    assert canonical(known).difference(known) == []
