@@ -75,7 +75,7 @@ def database_of(text: StoredText) -> str:
 
 
 def spelled_objects(text: StoredText, dictionary: Dictionary) -> dict[Reference, Ref]:
-    """The relations, types, collations and text search objects that a text has by their stored names. They need no binding."""
+    """The objects other than routines that a text has by their stored names. They need no binding."""
     names, found = Names(dictionary, STORED_PATH._replace(database=database_of(text))), {}
     # As in releases, nextval('s'::text) is a dependency unless a temporary table names a permanent sequence.
     late = set(cast_strings(text.text)) if isinstance(text.owner, Table) and text.owner.is_temporary else ()

@@ -1,4 +1,4 @@
-"""Parses CREATE and ALTER MAPPING for text search. :mod:`exdbsql.schema.ddl.schema_objects` reads the other statements."""
+"""Parses CREATE and ALTER MAPPING for text search. :mod:`.schema_objects` reads the other statements."""
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.ddl.names import read_if_exists

@@ -24,7 +24,7 @@ _STANDARD_TYPES: Final = ("bit", "interval", "numeric")
 
 
 class _Identity(NamedTuple):
-    """The results of ``pg_identify_object`` and ``pg_identify_object_as_address``, which cannot see a dropped object."""
+    """The results of ``pg_identify_object`` and its relative, which cannot see a dropped object."""
 
     kind: str
     schema: str | None
