@@ -18,12 +18,14 @@ from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, bare_name, sibling_
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entries.dependencies import routine_constant_term, structural_terms, textual_terms
 from exdbsql.schema.model.entries.lookups import Term
+from exdbsql.schema.model.objects.event_triggers import event_trigger_sql
 from exdbsql.schema.model.objects.extensions import create_extension_sql
 from exdbsql.schema.model.objects.publications import IDENTITY_KINDS
 from exdbsql.schema.model.objects.routines import Routine
 from exdbsql.schema.model.objects.row_types import relation_of
 from exdbsql.schema.model.objects.schema_objects import object_sql
 from exdbsql.schema.model.objects.table import ForeignKey, Table, View
+from exdbsql.schema.model.objects.text_search import search_sql
 from exdbsql.schema.model.partitioning.partition_members import row_triggers
 from exdbsql.schema.model.partitioning.partition_tree import ancestors_of
 from exdbsql.schema.model.printing.printer import (
@@ -177,13 +179,18 @@ def dictionary_sql(
         else:
             items.append(Item(f"{create_view_sql(view)};", "views", view.name))
     script = _namespaces_sql(dictionary) + list(map(object_sql, sorted(dictionary.collations.values())))
+    script += map(search_sql, sorted(dictionary.search_dictionaries.values()))
+    script += map(search_sql, sorted(dictionary.search_configurations.values()))
     script += [item.sql for item in reordered(_with_routines_sql(dictionary, items))]
     script += list(map(object_sql, sorted(dictionary.statistics.values())))
     script += [sql for table in deepest_first(dictionary, ordered) for sql in attachment_sql(table)]
     script += triggers_sql(dictionary) if with_triggers else ()
     script += publications_sql(dictionary) if with_triggers and dictionary.publications else ()
     comments = sorted(dictionary.comments.items(), key=lambda item: (item[0].kind, item[0].name, item[0].part))
-    return script + [f"{comment_sql(key, text)};" for key, text in comments]
+    script += [f"{comment_sql(key, text)};" for key, text in comments]
+    return script + [
+        sql for one in sorted(dictionary.event_triggers.values()) if with_triggers for sql in event_trigger_sql(one)
+    ]
 
 
 def _types_sql(waiting: dict[str, SqlType], absent: set[str]) -> list[Item]:

@@ -28,6 +28,10 @@ LEVEL_5 = [
     "CREATE EXTENSION fuzzystrmatch",
     "CREATE VIEW jobs AS TABLE exdb_jobs",
     "CREATE FUNCTION stop() RETURNS boolean LANGUAGE plpgsql AS 'BEGIN RETURN exdb_cancel_job(0); END'",
+    "CREATE FUNCTION watch() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN END'",
+    "CREATE EVENT TRIGGER watching ON sql_drop EXECUTE FUNCTION watch()",
+    "CREATE TEXT SEARCH CONFIGURATION own (COPY = english)",
+    "CREATE TEXT SEARCH DICTIONARY own (TEMPLATE = simple)",
 ]
 
 
@@ -48,7 +52,7 @@ def test_beside_the_release(tmp_path):
     with released.running(tmp_path, "", upgraded={0}) as cluster:
         with cluster.connect_consistent(0) as con:
             create(con, *SCHEMA, *KNOWN, *NEWER, *LEVEL_4)
-            for text in LEVEL_5:
+            for text in (one for one in LEVEL_5 if "EVENT TRIGGER" not in one):  # Its function cannot exist.
                 with pytest.raises(exdbsql.NotSupportedError, match="requires feature level 5"):
                     con.execute(text)
         with cluster.connect_consistent(1) as con:

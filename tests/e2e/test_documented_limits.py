@@ -55,7 +55,7 @@ REFUSED = {
     ],
     "functions": [("42601", "SELECT COLLATION FOR (a) FROM t"), ("22008", "SELECT to_date('03', 'MM')")],
     "search#full-text-search": [
-        ("0A000", "CREATE TEXT SEARCH CONFIGURATION c (COPY = english)"),
+        ("0A000", "CREATE TEXT SEARCH DICTIONARY d (TEMPLATE = ispell)"),
         ("42P17", "CREATE INDEX ON t USING gin (to_tsvector(a))"),
     ],
     "extensions": [
@@ -91,9 +91,11 @@ REFUSED = {
     "routines#plpgsql": [
         ("0A000", "SET plpgsql.extra_errors = 'all'"),
     ],
+    "routines#event-triggers": [
+        ("0A000", "CREATE EVENT TRIGGER e ON table_rewrite EXECUTE FUNCTION f()"),
+    ],
     "routines#triggers": [
         ("55006", f"CREATE FUNCTION f() {TRIGGER} {DEFERRED} BEGIN; DELETE FROM t; ALTER TABLE t RENAME TO u"),
-        ("0A000", "CREATE EVENT TRIGGER e ON ddl_command_end EXECUTE FUNCTION f()"),
         (
             "42883",
             f"CREATE FUNCTION pg_temp.f() {TRIGGER} CREATE TRIGGER g AFTER INSERT ON t EXECUTE FUNCTION pg_temp.f()",

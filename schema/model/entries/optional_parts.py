@@ -12,8 +12,17 @@ from typing import Any, Final, NamedTuple
 from exdbsql.schema.model.entries.oids import SeedKey, seed_term
 from exdbsql.schema.model.objects import publications
 from exdbsql.schema.model.objects.access import ObjectKey, database_key, schema_key
+from exdbsql.schema.model.objects.event_triggers import EventTrigger, event_trigger_terms
 from exdbsql.schema.model.objects.policies import RowSecurity, row_security_terms
 from exdbsql.schema.model.objects.schema_objects import Collation, ExtendedStatistics, object_terms
+from exdbsql.schema.model.objects.text_search import (
+    CONFIGURATION,
+    DICTIONARY,
+    SEARCH_PARTS,
+    SearchConfiguration,
+    SearchDictionary,
+    search_terms,
+)
 
 NewName = Callable[[str, str], str]
 """Maps a stored name and its kind (relation, type, schema or database) to the name after a move."""
@@ -45,8 +54,11 @@ class OptionalPart(NamedTuple):
     is_borrowed: bool = False
 
 
-def _table_guards(table: str) -> Iterable[ObjectKey]:
-    return schema_key(table), ObjectKey("table", table)
+def _member_guards(kind: str, name: str) -> Iterable[ObjectKey]:
+    return schema_key(name), ObjectKey(kind, name)
+
+
+_table_guards: Final = partial(_member_guards, "table")
 
 
 OPTIONAL_PARTS: Final[dict[str, OptionalPart]] = {
@@ -95,6 +107,18 @@ OPTIONAL_PARTS: Final[dict[str, OptionalPart]] = {
         lambda table, one: [("columns", table), ("name", one.index_name or table)],
         guards=_table_guards,
     ),
+    "event_triggers": OptionalPart(
+        "event trigger",
+        EventTrigger,
+        event_trigger_terms,
+        guards=lambda name: (database_key(name), ObjectKey("event trigger", name)),
+    ),
+    **{
+        SEARCH_PARTS[kind]: OptionalPart(
+            kind, value, search_terms, guards=partial(_member_guards, kind), is_borrowed=True
+        )
+        for kind, value in ((CONFIGURATION, SearchConfiguration), (DICTIONARY, SearchDictionary))
+    },
 }
 
 BORROWED_PARTS: Final = tuple(name for name, part in OPTIONAL_PARTS.items() if part.is_borrowed)
