@@ -122,7 +122,9 @@ def is_newer_relation(known: Inventory, name: str) -> bool:
 def _syntax(known: Inventory, text: str) -> Iterator[str]:
     for node in (node for _, tree in trees(text) for node in walk(tree)):
         yield from known.unknown_fields(node)
-        match node if known is OF_LEVEL_2 else None:  # Level 2 parses these, and then refuses them.
+        if known is not OF_LEVEL_2:
+            continue
+        match node:  # Level 2 parses these, and then refuses them.
             case nodes.MergeWhen(match="not matched by source"):
                 yield "WHEN NOT MATCHED BY SOURCE"
             case nodes.Merge() if node.returning:

@@ -19,6 +19,7 @@ from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.lexer.stored_names import bare_name, split_name, stored_name
 from exdbsql.schema.model.changed_objects import changed_sequences, changed_tables
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.types.sql_types import SqlType
 
 
 def copy_contents(txn: Transaction, before: Dictionary, template: str, name: str) -> None:
@@ -46,6 +47,13 @@ def _batches(txn: Transaction, store: StoredTable) -> Iterator[tuple[list[Row], 
     return sized_batches(txn.scan_in_batches(store), rows_size_function(store.definition))
 
 
+def _may_name_copies(dictionary: Dictionary, table: str, kind: SqlType) -> bool:
+    """Whether a type has the OIDs of objects that a user can make. Built-in search objects keep theirs."""
+    parts = {"regconfig": dictionary.search_configurations, "regdictionary": dictionary.search_dictionaries}
+    names = (name for one in kind.scalar_types for name in parts.get(one.name, ()))
+    return kind.names_objects or any(split_name(name)[0] == split_name(table)[0] for name in names)
+
+
 def _copy_rows(txn: Transaction, source: StoredTable, target: StoredTable) -> None:
     if not txn.can_read(source):
         raise constraints.altered_table_conflict(source.name)
@@ -54,7 +62,7 @@ def _copy_rows(txn: Transaction, source: StoredTable, target: StoredTable) -> No
     for batch, size in _batches(txn, source):
         pending.add(batch, size)
     for column in table.columns if pending else ():
-        if column.type.names_objects:  # The objects of the copy have other OIDs.
+        if _may_name_copies(txn.below, table.name, column.type):  # The objects of the copy have other OIDs.
             raise NotSupportedError(
                 f'cannot copy column "{column.name}" of table "{bare_name(table.name)}", which has type {column.type}',
                 hint="Copy the database with a dump.",
