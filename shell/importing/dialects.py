@@ -17,7 +17,7 @@ _HEADERS: Final = {
 }
 # Comments, strings and rows can contain any sign. A quoted name leaves its first character.
 _DATA: Final = re.compile(
-    r"""(?is)--[^\n]*|^\#[^\n]*|/\*.*?(?:\*/|\Z)|(')(?:[^'\\]|\\[^']|\\'(?!\s*[,);]))*+\\?(?:'|\Z)|(")[^"]*+"|(`)[^`]*+`"""
+    r"""(?is)--[^\n]*|^\#[^\n]*|/\*.*?(?:\*/|\Z)|(')(?>[^'\\]|\\[^']|\\'(?!\s*[,);]))*+\\?(?:'|\Z)|(")[^"]*+"|(`)[^`]*+`"""
     r"|(\bstdin\b)[^\n]*\n.*?(?:^\\\.|\Z)",
     re.MULTILINE,
 )

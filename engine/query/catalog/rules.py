@@ -2,6 +2,7 @@
 
 import re
 from typing import Final
+from zlib import crc32
 
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows
 
@@ -16,7 +17,8 @@ def _action(source: CatalogSource, view: str) -> str:
         fields = f":resno {number} :resname {token} :resorigtbl {table} :resorigcol {column} :resjunk false"
         entries.append(f"{{TARGETENTRY {fields}}}")
     targets = f"({' '.join(entries)})" if entries else "<>"
-    return f"({{QUERY :commandType 1 :targetList {targets} :onConflict <>}})"
+    digest = crc32(source.queries[view].encode())  # The row's xmin must change with the query.
+    return f"({{QUERY :commandType 1 :queryId {digest} :targetList {targets} :onConflict <>}})"
 
 
 def pg_rewrite(source: CatalogSource) -> Rows:

@@ -8,7 +8,7 @@ from contextlib import closing, contextmanager
 from tempfile import TemporaryFile
 
 import pytest
-from typed_samples import SAMPLES
+from typed_samples import SAMPLES, create_extensions
 
 import exdbsql
 from exdbsql.database.database import Database
@@ -176,8 +176,7 @@ def test_values_of_all_types_survive_a_file(files):
     values += ["""'{"a": [1.0, null]}'::jsonb""", "'{ }'::json", "ROW(a, s)", "t", "ARRAY[[f]]", "'1 mon'::interval"]
     values += ["'10.0.0.1/8'::inet", "md5(s)::uuid", "s::bytea", "'12:00'::time", "'t'::regclass"]
     with tables(20) as (con, move, _):
-        for name in ("citext", "hstore", "ltree", "vector", "unaccent"):
-            con.execute(f"CREATE EXTENSION {name}")
+        create_extensions(con)
         con.commit()
         sql = f"SELECT {', '.join(values)} FROM t ORDER BY s"
         expected = result(con, sql)
