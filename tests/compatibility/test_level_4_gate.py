@@ -13,6 +13,8 @@ LEVEL_4 = [
     "CREATE TABLE shapes (id int PRIMARY KEY, b box, p point, data bytea)",
     "CREATE VIEW typed_array AS SELECT j ? ANY (ARRAY['a']) a, j @> ANY ('{1}') b FROM t",
     "CREATE VIEW ruled AS SELECT pg_relation_is_publishable('t'), hours('1:00', '2:00') @> time '1:30' a",
+    *("CREATE TABLE route (path text)", "CREATE VIEW paths AS SELECT path(r) FROM route r"),
+    "CREATE FUNCTION quiet() RETURNS int SET log_statement = none RETURN 1",
     "CREATE VIEW untyped AS SELECT 'a'::unknown = 'a' a",
 ]
 LEVEL_5 = [
@@ -26,6 +28,10 @@ LEVEL_5 = [
     "CREATE VIEW encircled AS SELECT circle(b) IS NULL a FROM shapes",
     "CREATE VIEW crossing AS SELECT b ?# b a FROM shapes WHERE lseg(b) ?# b",
     "CREATE EXTENSION fuzzystrmatch",
+    "CREATE FUNCTION has(j jsonb) RETURNS boolean LANGUAGE sql AS $$SELECT j ? ANY ('{a}')$$",
+    "CREATE FUNCTION price(n int) RETURNS text LANGUAGE sql AS 'SELECT money(n)::text'",
+    "CREATE TABLE kinds (a regtype CHECK (a <> 'money'::regtype))",
+    "CREATE VIEW defined AS SELECT x::text FROM json_to_record('{}') r (x money)",
     "CREATE VIEW jobs AS TABLE exdb_jobs",
     "CREATE FUNCTION stop() RETURNS boolean LANGUAGE plpgsql AS 'BEGIN RETURN exdb_cancel_job(0); END'",
     "CREATE FUNCTION watch() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN END'",
@@ -55,6 +61,8 @@ def test_beside_the_release(tmp_path):
             for text in (one for one in LEVEL_5 if "EVENT TRIGGER" not in one):  # Its function cannot exist.
                 with pytest.raises(exdbsql.NotSupportedError, match="requires feature level 5"):
                     con.execute(text)
+            with pytest.raises(exdbsql.NotSupportedError, match="requires feature level 5"):
+                con.execute("ALTER FUNCTION quiet SET log_statement = 'all'")
         with cluster.connect_consistent(1) as con:
             assert con.execute("SELECT * FROM ruled, untyped").fetchall() == [(True, True, True)]
             assert con.execute("TABLE typed_array").fetchall() == []

@@ -141,3 +141,12 @@ def test_a_start_up_schema_has_them():
     )
     assert (len(known.event_triggers), list(known.search_configurations)) == (1, ["own"])
     assert canonical(known).difference(known) == []
+
+
+def test_a_part_of_a_word_does_not_name_a_configuration():
+    with exdbsql.connect() as con:
+        con.execute("CREATE FUNCTION tagged(text) RETURNS text IMMUTABLE LANGUAGE sql AS $$SELECT 'accent' || $1$$")
+        con.execute("CREATE TABLE word (a text)")
+        con.execute("CREATE INDEX ON word (tagged(a))")
+        con.execute("CREATE TEXT SEARCH CONFIGURATION en (COPY = english)")
+        assert con.execute("SELECT to_tsvector('en', 'pears')::text").fetchone() == ("'pear':1",)

@@ -127,7 +127,7 @@ def test_only_the_owner_copies_a_database_and_privileges_stay():
 
 def test_rows_with_the_oids_of_copied_objects_are_refused():
     with Database("main", Engine(exdbsql.Dictionary())) as database, connect(database, None) as admin:
-        admin.execute("CREATE TABLE page AS SELECT 'french'::regconfig AS language")
+        admin.execute("CREATE TABLE page AS SELECT 'french'::regconfig AS language, 'exdb'::regrole AS author")
         admin.execute("CREATE DATABASE built_in TEMPLATE main")
         admin.execute("CREATE TEXT SEARCH CONFIGURATION own (COPY = french)")
         assert state_of(admin, "CREATE DATABASE copy TEMPLATE main") == "0A000"

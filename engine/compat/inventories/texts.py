@@ -1,7 +1,7 @@
 """Finds the syntax, functions, types and catalogs in a stored text that a level lacks."""
 
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from contextvars import ContextVar
 from functools import cache, partial
@@ -37,6 +37,7 @@ from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.tree import find_all, walk
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import BYTEA, JSONB, SqlType, array_of
+from exdbsql.schema.types.type_names import LATEST_TYPE_NAMES
 from exdbsql.schema.versioning.overrides import overriding
 
 _NEWER_METHOD: Final = re.compile(
@@ -67,7 +68,12 @@ def forms_in_text(known: Inventory, stored: StoredText, dictionary: Dictionary) 
                 routines = checked_definition(stored, dictionary).routines
             for offset, tree in trees(stored.text):
                 calls = (call for call in find_all(tree, nodes.Call) if offset + call.start not in routines)
-                found += [f"function {call.name}" for call in calls if is_newer_function(known, call.name)]
+                found += [
+                    f"function {call.name}"
+                    for call in calls
+                    if is_newer_function(known, call.name) and call.name not in LATEST_TYPE_NAMES
+                ]
+            found += _unless_own(dictionary, stored.text, _mentioned_type)
     finally:
         _search.reset(token)
     return found
@@ -80,28 +86,46 @@ def forms_in_body(known: Inventory, routine: Routine, dictionary: Dictionary) ->
         with suppress(Error):
             program = parse_routine(routine, Names(dictionary, own_path(routine)), statements.append)
             yield from (form for one in program.used for form in known.unknown_types(one.type, "cast types"))
-    parts = dictionary.routines, dictionary.tables, dictionary.views, dictionary.types
     for text in statements:
         with suppress(Error):  # Utility statements have no tree.
             yield from _syntax(known, text)
-            for noun, name in filter(
-                None, (_newer_name(known, node) for _, tree in trees(text) for node in walk(tree))
-            ):
-                if not any(name == bare_name(key) for part in parts for key in part):
-                    yield f"{noun} {name}"
+            yield from _unless_own(dictionary, text, partial(_newer_name, known))
+
+
+def _unless_own(
+    dictionary: Dictionary, text: str, find: Callable[[nodes.Node], tuple[str, str] | None]
+) -> Iterator[str]:
+    """Describe what `find` gives for the nodes of a text, unless an object of the user has that name."""
+    parts = dictionary.routines, dictionary.tables, dictionary.views, dictionary.types
+    for noun, name in filter(None, (find(node) for _, tree in trees(text) for node in walk(tree))):
+        if not any(name == bare_name(key) for part in parts for key in part):
+            yield f"{noun} {name}"
+
+
+def _mentioned_type(node: nodes.Node) -> tuple[str, str] | None:
+    """A type of level 5 that is named without being the result of an expression."""
+    words: Sequence[str] = ()
+    match node:
+        case nodes.TypeName(parts=parts):
+            words = parts[-1:]
+        case nodes.Cast(operand=nodes.String(value=value), type=nodes.TypeName(parts=(*_, "regtype" | "regprocedure"))):
+            words = re.findall(r"\w+", value.lower())
+    return next((("type", one) for one in words if one in LATEST_TYPE_NAMES), None)
 
 
 def _newer_name(known: Inventory, node: nodes.Node) -> tuple[str, str] | None:
     match node:
-        case nodes.Call(name=name) if is_newer_function(known, name):
+        case nodes.Call(name=name) if is_newer_function(known, name) or name in LATEST_TYPE_NAMES:
             return "function", name
+        case nodes.Quantified(op="?" | "@?" as op, right=nodes.String()):
+            return "ANY or ALL of an untyped array with", op
         case nodes.TableRef(parts=parts):
             *_, schema, name = "pg_catalog", *parts
             if find_system_relation(schema, name) and not known.listed(f"relation {schema}.{name}"):
                 return "relation", name
         case nodes.TypeName(parts=(*_, name)) if name in TYPES.by_name:
             return ("type", name) if name not in known.listed("cast types") else None
-    return None
+    return _mentioned_type(node)
 
 
 def is_newer_function(known: Inventory, name: str) -> bool:
@@ -146,6 +170,8 @@ def _observed(bind: Callable[..., Expr], binder: ExpressionBinder, node: nodes.E
         case nodes.Cast(type=nodes.TypeName(parts=parts)), _ if kind is not None:
             if (parts[:-1] == ("information_schema",) and known is OF_LEVEL_2) or is_newer_relation(known, kind.name):
                 found.append(f"type {parts[-1]}")
+            found += known.unknown_types(kind, "cast types")
+        case nodes.Call(name=name), _ if name in LATEST_TYPE_NAMES and kind is not None:  # It may also be a field.
             found += known.unknown_types(kind, "cast types")
         case nodes.ColumnRef(), Column(rel=rel, index=index):
             found += filter(None, [binder.context.made.get(f"newer column {rel} {index}")])

@@ -53,7 +53,7 @@ if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.rows import RowsCompiler
 
 _MOST_SKIPPED: Final = 16
-"""The most relations of a join that skips its left side. Each such join nests the source of its first loop deeper."""
+"""The most relations of a join that skips its left side. Each one nests parentheses, which Python's parser limits."""
 
 
 class StreamCompiler:

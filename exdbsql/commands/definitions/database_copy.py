@@ -48,10 +48,11 @@ def _batches(txn: Transaction, store: StoredTable) -> Iterator[tuple[list[Row], 
 
 
 def _may_name_copies(dictionary: Dictionary, table: str, kind: SqlType) -> bool:
-    """Whether a type has the OIDs of objects that a user can make. Built-in search objects keep theirs."""
+    """Whether a type has the OIDs of objects that a user can make. Roles and built-in search objects keep theirs."""
     parts = {"regconfig": dictionary.search_configurations, "regdictionary": dictionary.search_dictionaries}
     names = (name for one in kind.scalar_types for name in parts.get(one.name, ()))
-    return kind.names_objects or any(split_name(name)[0] == split_name(table)[0] for name in names)
+    has_oids = any(one.is_oid_alias and one.name != "regrole" for one in kind.scalar_types)
+    return has_oids or any(split_name(name)[0] == split_name(table)[0] for name in names)
 
 
 def _copy_rows(txn: Transaction, source: StoredTable, target: StoredTable) -> None:

@@ -7,6 +7,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 
+from exdbsql.cluster.features import LEVEL_5_FORMS
+from exdbsql.commands.configuration.server_settings import server_settings
 from exdbsql.commands.configuration.setting_definitions import find_setting
 from exdbsql.commands.configuration.settings import IDENTITY
 from exdbsql.commands.context import CommandSession
@@ -64,10 +66,12 @@ def _checked(session: CommandSession, change: SettingChange) -> SettingChange:
         return change
     if name not in IDENTITY and find_setting(name).is_privileged:
         session.require_superuser(f"set {name}")
-    if from_current:
-        return SettingChange(name, session.settings.get(name))
-    session.settings.copy().set(name, value)
-    return change
+    settings = session.settings.copy()
+    if not from_current:
+        settings.set(name, value)
+    if (name in server_settings() or name == "lc_messages") and settings.get(name) != find_setting(name).default:
+        session.database.require_level(LEVEL_5_FORMS, f"this value of {name} in a routine")  # Older nodes refuse it.
+    return SettingChange(name, settings.get(name)) if from_current else change
 
 
 def check_code(session: CommandSession, statement: DdlStatement, text: str) -> None:

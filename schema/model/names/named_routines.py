@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator
 from typing import Final
 
@@ -57,7 +58,8 @@ def mentions(routines: Iterable[Routine], name: str) -> bool:
     own = (one for one in routines if split_name(one.name)[0] == split_name(name)[0] or one.is_temporary)
     texts = (text for one in own for text in routine_texts(one))
     strings = (token.value.lower() for text in texts for token in scan(text) if token.kind is TokenKind.STRING)
-    return any(bare_name(name).lower().replace('"', "") in one.replace('"', "") for one in strings)
+    word = re.compile(r"(?<![\w$]){}(?![\w$])".format(re.escape(bare_name(name).lower().replace('"', ""))))
+    return any(word.search(one.replace('"', "")) for one in strings)
 
 
 def routine_texts(routine: Routine) -> Iterator[str]:

@@ -153,7 +153,7 @@ class Role:
         valid_until: the expiry of the password.
         member_of: the roles granted to this one, each with its admin option.
         settings: the values that a session starts with.
-        database_settings: those that take precedence in one database, by its name. None of them is empty.
+        database_settings: those that take precedence in one database, by its name. A database without any has no entry.
     """
 
     name: str
