@@ -3,7 +3,7 @@
 The rows come from one snapshot, so other sessions can go on using the template. No trigger fires, and no policy applies.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from exdbsql.engine.mvcc.base.row_sizes import rows_size_function
 from exdbsql.engine.mvcc.base.versions import Row
@@ -49,7 +49,10 @@ def _batches(txn: Transaction, store: StoredTable) -> Iterator[tuple[list[Row], 
 
 def _may_name_copies(dictionary: Dictionary, table: str, kind: SqlType) -> bool:
     """Whether a type has the OIDs of objects that a user can make. Roles and built-in search objects keep theirs."""
-    parts = {"regconfig": dictionary.search_configurations, "regdictionary": dictionary.search_dictionaries}
+    parts: dict[str, Iterable[str]] = {
+        "regconfig": dictionary.search_configurations,
+        "regdictionary": dictionary.search_dictionaries,
+    }
     names = (name for one in kind.scalar_types for name in parts.get(one.name, ()))
     has_oids = any(one.is_oid_alias and one.name != "regrole" for one in kind.scalar_types)
     return has_oids or any(split_name(name)[0] == split_name(table)[0] for name in names)
