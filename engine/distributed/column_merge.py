@@ -6,8 +6,8 @@ These rules replace rules 2 to 4 of row_merge.py. They compare stamps, so they a
 2. Otherwise a delete competes with the newest stamp of the other version.
 3. Two rows give each column the value with the later stamp. Generated columns are computed again.
 4. A value is *overruled* if the winner's node has not received its change. ON CONFLICT KEEP chooses among such values.
-   The kept one gets a stamp just after that of its rival, so it beats no later change. If a quarantine leaves it open
-   whether the node has received the change, the value is listed as a loser, but ON CONFLICT KEEP does not choose it.
+   The kept one gets a stamp just after that of its rival, so it beats no later change. If a quarantine, a filter or an
+   eviction leaves that open, the value is listed as a loser, but ON CONFLICT KEEP does not choose it.
 5. The result keeps a version's dot only if it equals that version, and that version supersedes or equals the other.
    Otherwise a node that has evicted the winner would keep the loser.
 6. Only a confined site's own stamps count on the hub. Its other columns lose, or count as the oldest where the hub lacks
@@ -28,7 +28,7 @@ from exdbsql.engine.distributed.resolution import Version
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.dots.column_times import KEPT, ColumnTimes, Stamp
 from exdbsql.engine.mvcc.dots.row_states import RowStates, differ
-from exdbsql.engine.mvcc.dots.version_vectors import node_of, resolution_origin
+from exdbsql.engine.mvcc.dots.version_vectors import covers, node_of, resolution_origin
 from exdbsql.engine.mvcc.tables.catalog import definitions_in_force
 from exdbsql.engine.mvcc.tables.definition_compiler import compiler
 from exdbsql.schema.distribution.dot_set import Dot, DotSet
@@ -83,6 +83,12 @@ class _Side:
     def is_heard_by(self, other: "_Side", stamp: Stamp) -> bool:
         """Whether the knowledge of the other node includes one of the changes of this version."""
         return self.is_known_to(other, stamp) or other.holder.has_seen((stamp[1], stamp[0]), self.row)
+
+    def has_changes_beyond(self, other: "_Side") -> bool:
+        """Whether this version has a change that the other row lacks. It may have brought the row into a filter."""
+        base, _, changed = other.times
+        has_later = any(stamp > changed.get(one, base) for one, stamp in self.times.changed.items())
+        return bool(other.row) and (has_later or self.times.base != base)
 
     def by(self, stamp: Stamp) -> Version:
         return Version(self.row, (stamp[1], stamp[0]))
@@ -143,7 +149,7 @@ class ColumnMerge:
         if is_conflict and self._keep == keeps_loser:
             winner, loser, is_blind = loser, winner, False
             times = self._beating(winner.row, winner.times, loser.row, loser.times)
-        is_doubtful = any(self._may_be_quarantined(loser, one, winner, winner.times.base) for one in loser.times.stamps)
+        is_doubtful = any(self._may_be_overruled(loser, one, winner, winner.times.base) for one in loser.times.stamps)
         if not (is_conflict or (is_doubtful and (winner.row or loser.row))):
             return Joined(winner.row, times)
         loss = Loss(loser.by(loser.times.newest), winner.by(winner.times.newest), (), is_blind)
@@ -170,7 +176,7 @@ class ColumnMerge:
                 winner, won, loser, lost_at = theirs, sent_stamp, ours, own_stamp
             if (is_strict or differ(mine[at], new[at])) and (
                 (is_certain := self._is_overruled(loser, lost_at, winner, won))
-                or self._may_be_quarantined(loser, lost_at, winner, won)
+                or self._may_be_overruled(loser, lost_at, winner, won)
             ):
                 if is_certain and self._keep == (KEEP_SOURCE if loser is theirs else KEEP_TARGET):
                     changed[column_id] = self._after(won)
@@ -199,18 +205,26 @@ class ColumnMerge:
         is_relayed = author in self._sites and author != rival and is_hearsay
         return is_other_row or is_relayed or not loser.is_heard_by(winner, lost_at)
 
-    def _may_be_quarantined(self, loser: _Side, lost_at: Stamp, winner: _Side, won: Stamp) -> bool:
-        """Whether the source has won, and may have a change only in its quarantine.
+    def _may_be_overruled(self, loser: _Side, lost_at: Stamp, winner: _Side, won: Stamp) -> bool:
+        """Whether the winner may never have met a change that the knowledge of its node includes.
 
-        Only the last change of a quarantined version is a gap in its knowledge. The earlier ones count as received.
-        This node knows those of its own entries (`Withholding.merged_of`).
+        The node may have evicted the change before the winner arrived. A filter may have excluded the row at the time of
+        the change. Or the change may precede a quarantined one, which alone is a gap. This node knows the changes of its
+        own entries (`Withholding.merged_of`), so the last case concerns only the source.
         """
-        known, author = winner.holder.knowledge, node_of(lost_at[1])
-        if not known.gaps or winner.holder.node_id == node_of(self._origin) or author == node_of(won[1]):
+        holder, known, (time, origin) = winner.holder.node_id, winner.holder.knowledge, lost_at
+        if not known.is_partial or node_of(origin) == node_of(won[1]) or time <= loser.times.reinserted:
             return False
-        gaps = known.unoffered.edges.items()
-        is_before_gap = any(node_of(origin) == author and edges[-1] > lost_at[0] for origin, edges in gaps)
-        return is_before_gap and not loser.is_known_to(winner, lost_at)
+        if any(by == origin and at >= time for at, by in winner.times.stamps):
+            return False
+        if holder != node_of(won[1]) and any(covers(known.evicted, dot) for dot in (loser.dot, (origin, time))):
+            return True
+        if loser.is_known_to(winner, lost_at):
+            return False
+        if (origin, time) not in known.received and loser.has_changes_beyond(winner):
+            return True
+        gaps = () if holder == node_of(self._origin) else known.unoffered.edges.items()
+        return any(node_of(one) == node_of(origin) and edges[-1] > time for one, edges in gaps)
 
     def _completed(self, row: Row, *sides: Row) -> tuple[Row, Error | None]:
         """Compute the generated columns of a row that mixes two others."""
