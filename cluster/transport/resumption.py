@@ -136,6 +136,7 @@ class History(_Stream):
         if was_open and self.size + len(data) <= HISTORY_BYTES:
             with suppress(OSError):
                 if self._file is None:
+                    # No `with`: the file stays open as long as the history.
                     self._file = tempfile.TemporaryFile(buffering=0, dir=self._folder)  # noqa: SIM115
                     weakref.finalize(self, self._file.close)
                 self.is_open = write_at(self._file.fileno(), data, self.size) == len(data)

@@ -292,6 +292,7 @@ class _Bucket(ObjectStore):
         try:
             client.put(name, data, mode="create" if has_condition else "overwrite", use_multipart=False)
         except (self._library.exceptions.BaseError, OSError, NotImplementedError) as problem:
+            # The library raises NotImplementedError for a mode that the store lacks.
             if has_condition and _LACKS_CONDITIONS.search(str(problem)):
                 self._is_conditional = False
             elif not self._adds_checksums(client, problem):

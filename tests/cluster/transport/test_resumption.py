@@ -156,7 +156,7 @@ def test_a_large_frame_crosses_a_flapping_link_between_ordinary_nodes():
                 await until(lambda: a.transport.is_up(1))
                 resets = link.resets
                 a.transport.send(1, [PING_FRAME, DATA], lane=0)
-                await until(lambda: b.frames or (link.resets > resets and b.told[-1] == ("up", 0)))  # noqa: B023
+                await until(lambda before=resets: b.frames or (link.resets > before and b.told[-1] == ("up", 0)))
             link.reset()
         assert b.frames == [(0, DATA)] and link.resets > 3
 
