@@ -223,7 +223,8 @@ def lags_behind_eviction(table: str, source: int) -> ConflictError:
     """The error for a reload that could bring back versions which this node has replaced."""
     return ConflictError(
         f"node {source} lacks changes of table {table} that this node has evicted",
-        hint="Reload from a node that has them, or run it again when they have reached that node.",
+        hint="Reload from a node that has them, or run it again when they have reached that node. "
+        "If they are in its quarantine, resolve them there first.",
         table=table,
         winner=source,
     )
