@@ -18,12 +18,12 @@ def seeds_of(*regressions):
     return [[5], pytest.param([*range(10), *regressions], marks=pytest.mark.slow), *soak]
 
 
-@pytest.mark.parametrize("seeds", seeds_of(13, 19, 31, 52, 221, 273))
+@pytest.mark.parametrize("seeds", seeds_of(13, 19, 31, 52, 131, 221, 273))
 def test_columns_merge_on_partial_replicas(seeds):
     assert counts_of("column-merges", seeds).keys() >= {"evicted", "restores", "overruled"}
 
 
-@pytest.mark.parametrize("seeds", seeds_of(17, 27, 37, 82))
+@pytest.mark.parametrize("seeds", seeds_of(17, 27, 37, 82, 304))
 def test_columns_merge_on_confined_sites(seeds):
     assert counts_of("column-chain", seeds).keys() >= {"discarded"}
 
