@@ -15,7 +15,7 @@ class EventTrigger(NamedTuple):
 
     Attributes:
         function: the stored name of its function.
-        tags: the command tags of its WHEN, in upper case. None of them means all.
+        tags: the command tags of its WHEN, in upper case. Without tags, it fires for all commands.
     """
 
     name: str
