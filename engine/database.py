@@ -17,7 +17,7 @@ from exdbsql.engine.ddl.node_local_rows import node_local_writes
 from exdbsql.engine.ddl.remote_ddl import follow_remote_ddl, must_follow
 from exdbsql.engine.ddl.transactional import drop_temporary, execute_in_transaction
 from exdbsql.engine.distributed.exchange import Exchange
-from exdbsql.engine.mvcc.dots.version_vectors import origin_of
+from exdbsql.engine.mvcc.dots.origins import origin_of
 from exdbsql.engine.mvcc.tables.overlay import Overlay
 from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.placement.settings import StorageSettings

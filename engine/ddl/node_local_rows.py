@@ -25,7 +25,7 @@ from exdbsql.engine.ddl.dropped_rows import dropped_rows
 from exdbsql.engine.ddl.layouts import layout_after, mapping_between
 from exdbsql.engine.ddl.violations import row_check
 from exdbsql.engine.disk.errors import DiskError
-from exdbsql.engine.mvcc.dots.version_vectors import node_of, origin_of, resolution_origin
+from exdbsql.engine.mvcc.dots.origins import node_of, origin_of, resolution_origin
 from exdbsql.engine.mvcc.places import reset_dots
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.altering.doubtful_rows import DoubtfulRows, Fate

@@ -4,7 +4,8 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from exdbsql.engine.mvcc.base.versions import Row
-from exdbsql.engine.mvcc.dots.version_vectors import covers, is_other_provenance, is_resolution, node_of
+from exdbsql.engine.mvcc.dots.origins import is_resolution, node_of
+from exdbsql.engine.mvcc.dots.version_vectors import covers, is_other_provenance
 from exdbsql.schema.distribution.dot_set import NO_DOTS, Dot
 from exdbsql.schema.distribution.knowledge import Knowledge, is_site_filter
 from exdbsql.schema.distribution.shipment import RowFilter

@@ -27,8 +27,9 @@ from exdbsql.engine.distributed.prepared_exchange import SETTLED_HERE
 from exdbsql.engine.distributed.resolution import Version
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.dots.column_times import KEPT, ColumnTimes, Stamp
+from exdbsql.engine.mvcc.dots.origins import node_of, resolution_origin
 from exdbsql.engine.mvcc.dots.row_states import RowStates, differ
-from exdbsql.engine.mvcc.dots.version_vectors import covers, node_of, resolution_origin
+from exdbsql.engine.mvcc.dots.version_vectors import covers
 from exdbsql.engine.mvcc.tables.catalog import definitions_in_force
 from exdbsql.engine.mvcc.tables.definition_compiler import compiler
 from exdbsql.schema.distribution.dot_set import Dot, DotSet

@@ -24,8 +24,8 @@ from exdbsql.engine.distributed.resolution import Resolver, Version
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.dots.column_times import ColumnTimes
 from exdbsql.engine.mvcc.dots.conflict_log import DELETE
+from exdbsql.engine.mvcc.dots.origins import node_of
 from exdbsql.engine.mvcc.dots.pn_counters import NO_RUN, Counters, PnCounter, Run, Total
-from exdbsql.engine.mvcc.dots.version_vectors import node_of
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.distribution.shipment import Change

@@ -9,8 +9,8 @@ from exdbsql.engine.distributed.prepared_exchange import SETTLED_HERE, PreparedE
 from exdbsql.engine.distributed.rejections import Cause, Reason
 from exdbsql.engine.distributed.rows_in_use import KeyLists
 from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.dots.origins import node_of
 from exdbsql.engine.mvcc.dots.quarantine_blocks import Group, QuarantinedChange
-from exdbsql.engine.mvcc.dots.version_vectors import node_of
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.integrity.constraints import key_text
 from exdbsql.engine.txn.integrity.foreign_keys import ForeignKeyGraph, Reference

@@ -33,7 +33,8 @@ from exdbsql.engine.distributed.shipments import altered_table, form_of
 from exdbsql.engine.log.redo import take_in
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
-from exdbsql.engine.mvcc.dots.version_vectors import Dots, node_of
+from exdbsql.engine.mvcc.dots.origins import node_of
+from exdbsql.engine.mvcc.dots.version_vectors import Dots
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.commits import Changes
 from exdbsql.engine.txn.lock_needs import rows_of

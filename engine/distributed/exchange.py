@@ -45,7 +45,8 @@ from exdbsql.engine.distributed.tombstones import Clearances
 from exdbsql.engine.log.redo import take_in
 from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.dots.conflict_log import ResolvedConflict
-from exdbsql.engine.mvcc.dots.version_vectors import Dots, node_of, resolution_origin
+from exdbsql.engine.mvcc.dots.origins import node_of, resolution_origin
+from exdbsql.engine.mvcc.dots.version_vectors import Dots
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.commits import release
 from exdbsql.engine.txn.row_locker import Space

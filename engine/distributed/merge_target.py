@@ -16,7 +16,8 @@ from exdbsql.engine.distributed.prepared_exchange import SETTLED_HERE, Incoming,
 from exdbsql.engine.distributed.resolution import Version
 from exdbsql.engine.distributed.spilled_changes import Piece
 from exdbsql.engine.mvcc.base.versions import Key, Row
-from exdbsql.engine.mvcc.dots.version_vectors import Dots, node_of
+from exdbsql.engine.mvcc.dots.origins import node_of
+from exdbsql.engine.mvcc.dots.version_vectors import Dots
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.integrity import constraints
 from exdbsql.engine.txn.integrity.constraints import key_text

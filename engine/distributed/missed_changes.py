@@ -8,7 +8,8 @@ The commit of the shipment leaves them as gaps in the receiver's knowledge, so e
 import logging
 
 from exdbsql.engine.mvcc.dots.conflict_log import MAX_ENTRIES
-from exdbsql.engine.mvcc.dots.version_vectors import covers_all, node_of
+from exdbsql.engine.mvcc.dots.origins import node_of
+from exdbsql.engine.mvcc.dots.version_vectors import covers_all
 from exdbsql.schema.distribution.dot_set import NO_DOTS, DotSet
 from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.lexer.stored_names import without_prefixes

@@ -17,7 +17,8 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from exdbsql.engine.distributed.prepared_exchange import Incoming, PreparedExchange
-from exdbsql.engine.mvcc.dots.version_vectors import Dots, node_of
+from exdbsql.engine.mvcc.dots.origins import node_of
+from exdbsql.engine.mvcc.dots.version_vectors import Dots
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.distribution.dot_set import NO_DOTS, DotSet
 from exdbsql.schema.distribution.knowledge import MAX_RANGES, Knowledge

@@ -21,7 +21,8 @@ from exdbsql.engine.mvcc.base.reservations import Reservations
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
 from exdbsql.engine.mvcc.dots.dot_aliases import DotAliases
-from exdbsql.engine.mvcc.dots.version_vectors import KeyDots, node_of
+from exdbsql.engine.mvcc.dots.origins import node_of
+from exdbsql.engine.mvcc.dots.version_vectors import KeyDots
 from exdbsql.engine.mvcc.staged_batch import Target, is_ingested, stage
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.altering.rebuilds import RowChange, key_change, loses_key, moved_writes

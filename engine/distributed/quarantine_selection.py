@@ -17,8 +17,9 @@ from exdbsql.engine.distributed.resolution import column_names
 from exdbsql.engine.distributed.shipments import form_of
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.dots.conflict_log import ResolvedConflict
+from exdbsql.engine.mvcc.dots.origins import node_of
 from exdbsql.engine.mvcc.dots.quarantine_blocks import BLOCK_BYTES, EntryBlock, QuarantinedChange, key_checksum
-from exdbsql.engine.mvcc.dots.version_vectors import Dots, node_of
+from exdbsql.engine.mvcc.dots.version_vectors import Dots
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.distribution.dot_set import DotSet
 from exdbsql.schema.distribution.hybrid_clock import latest_plausible

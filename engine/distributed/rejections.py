@@ -10,9 +10,9 @@ from typing import Final, NamedTuple
 from exdbsql.engine.distributed.quotas import Quotas
 from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.dots.column_times import ColumnTimes
+from exdbsql.engine.mvcc.dots.origins import node_of
 from exdbsql.engine.mvcc.dots.pn_counters import PnCounter
 from exdbsql.engine.mvcc.dots.quarantine import SMALL_ROWS
-from exdbsql.engine.mvcc.dots.version_vectors import node_of
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.integrity.constraints import key_text
 from exdbsql.schema.distribution.dot_set import Dot

@@ -20,7 +20,7 @@ from typing import Any, NamedTuple
 
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots.conflict_log import ResolvedConflict
-from exdbsql.engine.mvcc.dots.version_vectors import is_resolution, node_of
+from exdbsql.engine.mvcc.dots.origins import is_resolution, node_of
 from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.distribution.hybrid_clock import is_timestamp
 from exdbsql.schema.distribution.shipment import KEEP_SOURCE

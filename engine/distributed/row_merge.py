@@ -50,6 +50,7 @@ from exdbsql.engine.distributed.spilled_changes import Piece
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots.column_times import ColumnTimes, check_times
 from exdbsql.engine.mvcc.dots.conflict_log import AMOUNT, EVICTED, MERGE, POLICY, REINSERT
+from exdbsql.engine.mvcc.dots.origins import is_written_on, node_of
 from exdbsql.engine.mvcc.dots.pn_counters import PnCounter
 from exdbsql.engine.mvcc.dots.version_vectors import (
     Dots,
@@ -58,8 +59,6 @@ from exdbsql.engine.mvcc.dots.version_vectors import (
     covers_all,
     is_branch,
     is_other_provenance,
-    is_written_on,
-    node_of,
 )
 from exdbsql.engine.mvcc.tables.commit_dots import row_states_of
 from exdbsql.engine.mvcc.tables.table import StoredTable

@@ -15,7 +15,8 @@ from exdbsql.engine.distributed.causality import without_displaced
 from exdbsql.engine.distributed.pieces import piece_rows, read_slices
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots.dot_blocks import Block, part_of, provenances_in
-from exdbsql.engine.mvcc.dots.version_vectors import Dots, covers_all, node_of
+from exdbsql.engine.mvcc.dots.origins import node_of
+from exdbsql.engine.mvcc.dots.version_vectors import Dots, covers_all
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.reading.reads import Reads
 from exdbsql.schema.distribution.dot_set import DotSet, Provenance

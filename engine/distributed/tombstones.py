@@ -33,7 +33,8 @@ from typing import TYPE_CHECKING, Final
 from exdbsql.engine.distributed.eviction import altered_during, evict_keys
 from exdbsql.engine.distributed.pieces import pieces
 from exdbsql.engine.distributed.shipments import form_of
-from exdbsql.engine.mvcc.dots.version_vectors import Dots, covers, covers_all, node_of
+from exdbsql.engine.mvcc.dots.origins import node_of
+from exdbsql.engine.mvcc.dots.version_vectors import Dots, covers, covers_all
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.distribution.dot_set import DotSet
 from exdbsql.schema.distribution.knowledge import Knowledge, merged

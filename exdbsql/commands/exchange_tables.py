@@ -7,7 +7,7 @@ from typing import Any
 from exdbsql.commands.context import CommandSession
 from exdbsql.common.interface import Where
 from exdbsql.engine.mvcc.base.versions import Row
-from exdbsql.engine.mvcc.dots.version_vectors import node_of
+from exdbsql.engine.mvcc.dots.origins import node_of
 from exdbsql.engine.query.filters.constants import folded
 from exdbsql.engine.query.filters.predicates import local_predicate, row_filter
 from exdbsql.engine.query.filters.stored_text import to_stored

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from exdbsql.cluster.host.site_reports import SiteReport
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.mvcc.dots.version_vectors import node_of
+from exdbsql.engine.mvcc.dots.origins import node_of
 from exdbsql.monitoring.status_types import CertificateStatus, ClusterStatus, ExchangeStatus, SiteStatus
 from exdbsql.schema.distribution.knowledge import Knowledge
 

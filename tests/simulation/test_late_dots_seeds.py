@@ -14,6 +14,7 @@ from crash_images import copy_at_one_moment
 from exdbsql.engine.distributed.exchange import Exchange
 from exdbsql.engine.mvcc.dots import version_vectors
 from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
+from exdbsql.engine.mvcc.dots.origins import origin_of
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.placement import settings
 from exdbsql.engine.txn.large import late_dots
@@ -103,7 +104,7 @@ def test_commits_during_a_sweep_get_the_same_dots_in_a_replay(tmp_path, monkeypa
 
 
 def test_a_tombstone_that_fills_a_gap_during_a_sweep_survives_the_replay(tmp_path):
-    other = version_vectors.origin_of(7, 1)
+    other = origin_of(7, 1)
     known = replace(Knowledge({other: 1000}), gaps=DotSet({other: (4, 5)}))
     with closing(exdbsql.connect(tmp_path / "live")) as con:
         con.autocommit, engine = True, con.session.engine

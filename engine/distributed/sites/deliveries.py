@@ -28,7 +28,8 @@ from exdbsql.engine.distributed.sites import shown_keys
 from exdbsql.engine.distributed.sites.rights import Right
 from exdbsql.engine.distributed.sites.shown_keys import KeySet, Shown, ShownKeys, keyed_hash
 from exdbsql.engine.mvcc.base.versions import Key, Row
-from exdbsql.engine.mvcc.dots.version_vectors import Dots, covers, covers_all, node_of
+from exdbsql.engine.mvcc.dots.origins import node_of
+from exdbsql.engine.mvcc.dots.version_vectors import Dots, covers, covers_all
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.distribution.dot_set import NO_DOTS, Dot, DotSet

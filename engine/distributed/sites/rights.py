@@ -11,7 +11,7 @@ from exdbsql.engine.distributed.resolution import Version
 from exdbsql.engine.distributed.sites.wrong_clock import RefusedTimes
 from exdbsql.engine.mvcc.base.expression_errors import with_known_errors
 from exdbsql.engine.mvcc.base.versions import Row
-from exdbsql.engine.mvcc.dots.version_vectors import is_resolution, node_of
+from exdbsql.engine.mvcc.dots.origins import is_resolution, node_of
 from exdbsql.engine.mvcc.tables.catalog import definitions_in_force
 from exdbsql.engine.mvcc.tables.definition_compiler import RoleFilter, compiler
 from exdbsql.engine.mvcc.tables.table import StoredTable

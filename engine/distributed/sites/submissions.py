@@ -31,9 +31,10 @@ from exdbsql.engine.distributed.resolution import Version, row_of_key
 from exdbsql.engine.distributed.sites.rights import Right, SiteRights, is_row_error
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots.column_times import ColumnTimes, check_times
+from exdbsql.engine.mvcc.dots.origins import node_of
 from exdbsql.engine.mvcc.dots.pn_counters import PnCounter
 from exdbsql.engine.mvcc.dots.row_states import differ
-from exdbsql.engine.mvcc.dots.version_vectors import Dots, covers_all, node_of
+from exdbsql.engine.mvcc.dots.version_vectors import Dots, covers_all
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.partitions.bounds import admits
 from exdbsql.engine.txn.integrity.constraints import key_text, partition_violation, pending_conflict

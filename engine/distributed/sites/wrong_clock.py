@@ -23,8 +23,9 @@ from exdbsql.engine.distributed.pieces import piece_rows
 from exdbsql.engine.log.redo import take_in
 from exdbsql.engine.mvcc.dots.column_times import ColumnTimes
 from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
+from exdbsql.engine.mvcc.dots.origins import node_of, origin_of
 from exdbsql.engine.mvcc.dots.pn_counters import PnCounter
-from exdbsql.engine.mvcc.dots.version_vectors import Dots, node_of, origin_of
+from exdbsql.engine.mvcc.dots.version_vectors import Dots
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.distribution.dot_set import Dot, DotSet
 from exdbsql.schema.distribution.hybrid_clock import FIRST_TIMESTAMP, latest_plausible

@@ -35,6 +35,7 @@ from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
 from exdbsql.engine.mvcc.dots.dot_blocks import Block, dots_in
 from exdbsql.engine.mvcc.dots.dot_storage import DotStorage
 from exdbsql.engine.mvcc.dots.memory_dots import MemoryDots
+from exdbsql.engine.mvcc.dots.origins import is_written_on, node_of
 from exdbsql.engine.mvcc.dots.row_states import RowStates, mask_bytes
 from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.distribution.knowledge import Knowledge, merged
@@ -48,31 +49,10 @@ _STEP_KEYS: Final = 128
 """So many keys are looked up in one step, under the commit lock."""
 
 _counter: Final = itemgetter(1)
-NODE_BITS: Final = 16
-_RESOLUTION_MARK: Final = 0x7F << 56
-"""The sign bit stays clear, because Dask clients read origins as int64.
-
-A stored origin of users' changes may have these bits by chance. That can only cause a needless conflict.
-"""
 _ONLY_BRANCHES: Final = 2
 """The provenance of a commit whose inserts need none, because hidden row IDs never repeat."""
 _BRANCH_REACH: Final = 1 << 25
 """A branch recognises the 2 ** 24 counters up to its base. An unrelated dot passes with a probability of 2 ** -37."""
-
-
-def origin_of(node_id: int, incarnation: int) -> int:
-    """The origin of users' changes. It lacks the highest bit of the mark."""
-    return (incarnation << NODE_BITS | node_id) % (1 << 62)
-
-
-def resolution_origin(origin: int) -> int:
-    """The origin under which the same incarnation numbers the winners of conflicts."""
-    return origin | _RESOLUTION_MARK
-
-
-def is_resolution(dot: Dot) -> bool:
-    """Whether an exchange has made this dot, and not a user's change."""
-    return dot[0] & _RESOLUTION_MARK == _RESOLUTION_MARK
 
 
 def is_other_provenance(dot: Dot, earlier: Dot) -> bool:
@@ -101,11 +81,6 @@ def _hash(origin: int, number: int) -> int:
     return int.from_bytes(blake2b(b"%d %d" % (origin, number), digest_size=8).digest()) >> 1
 
 
-def is_written_on(node_id: int, dot: Dot) -> bool:
-    """Whether a user of this node has made the change."""
-    return node_of(dot[0]) == node_id and not is_resolution(dot)
-
-
 def commit_provenance(origin: int, counter: int, has_key: bool) -> int:
     """Return the `DotRun.provenance` of a commit whose dots follow `counter`, in a table that has evicted rows."""
     return _hash(origin, counter) | 1 if has_key else _ONLY_BRANCHES
@@ -118,11 +93,6 @@ def next_dot(origin: int, counter: int, former: Dot | None, new_provenance: int)
     if new_provenance and not is_written_on(node_of(origin), former):
         return origin, counter, branch_from(former)
     return (origin, counter, inherited) if (inherited := _provenance(former)) else (origin, counter)
-
-
-def node_of(origin: int) -> int:
-    """The node id of an origin."""
-    return origin & ((1 << NODE_BITS) - 1)
 
 
 def covers(vector: Mapping[int, int], dot: Dot) -> bool:

@@ -6,8 +6,9 @@ from typing import TypeAlias
 
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots import version_vectors
+from exdbsql.engine.mvcc.dots.origins import node_of
 from exdbsql.engine.mvcc.dots.row_states import RowStates, edit_masks, mask_bytes
-from exdbsql.engine.mvcc.dots.version_vectors import DotRun, KeyDots, commit_provenance, node_of
+from exdbsql.engine.mvcc.dots.version_vectors import DotRun, KeyDots, commit_provenance
 from exdbsql.engine.mvcc.tables.column_groups import column_groups
 from exdbsql.engine.mvcc.tables.overlay import LargeWrites
 from exdbsql.engine.mvcc.tables.table import StoredTable

@@ -24,7 +24,8 @@ import numpy as np
 
 from exdbsql.common.pages import unpack_columns, unpack_page
 from exdbsql.dbapi.connection import Connection
-from exdbsql.engine.mvcc.dots.version_vectors import covers, is_resolution, node_of
+from exdbsql.engine.mvcc.dots.origins import is_resolution, node_of
+from exdbsql.engine.mvcc.dots.version_vectors import covers
 from exdbsql.integrations.dask.segments import Segments
 from exdbsql.schema.distribution.dot_set import Dot, DotSet
 from exdbsql.schema.distribution.knowledge import Knowledge

@@ -18,7 +18,7 @@ from typing import Final, NamedTuple, TypeVar
 from exdbsql.engine.builds.builder import BULK_CHANGE
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.mvcc.base.versions import Key, Row
-from exdbsql.engine.mvcc.dots.version_vectors import node_of
+from exdbsql.engine.mvcc.dots.origins import node_of
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable

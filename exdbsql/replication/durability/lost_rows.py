@@ -9,7 +9,7 @@ import secrets
 
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.mvcc.damaged_stores import ReadableCopy, uses_damaged_file
-from exdbsql.engine.mvcc.dots.version_vectors import origin_of
+from exdbsql.engine.mvcc.dots.origins import origin_of
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.replication.received_tables import replace_rows
 from exdbsql.schema.distribution.dot_set import DotSet

@@ -11,7 +11,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from exdbsql.engine.database import Database
-from exdbsql.engine.mvcc.dots.version_vectors import Dots, node_of
+from exdbsql.engine.mvcc.dots.origins import node_of
+from exdbsql.engine.mvcc.dots.version_vectors import Dots
 from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ConflictError, IntegrityError, ProgrammingError

@@ -22,7 +22,8 @@ from exdbsim.checks import Violation
 from exdbsql.engine.database import Database
 from exdbsql.engine.distributed.prepared_exchange import SETTLED_HERE
 from exdbsql.engine.mvcc.base.versions import Key, Row
-from exdbsql.engine.mvcc.dots.version_vectors import Dot, covers, node_of, resolution_origin
+from exdbsql.engine.mvcc.dots.origins import node_of, resolution_origin
+from exdbsql.engine.mvcc.dots.version_vectors import Dot, covers
 from exdbsql.engine.mvcc.tables.commit_dots import TableDots
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.commits import Changes

@@ -26,7 +26,8 @@ from exdbsql.cluster.exchange import tasks
 from exdbsql.commands.exchange_tables import ExchangeTables
 from exdbsql.engine.distributed import eviction, pieces, tombstones
 from exdbsql.engine.distributed.resolution import Resolver
-from exdbsql.engine.mvcc.dots.version_vectors import covers, node_of
+from exdbsql.engine.mvcc.dots.origins import node_of
+from exdbsql.engine.mvcc.dots.version_vectors import covers
 from exdbsql.schema.errors import ConflictError
 
 KEYS = 6

@@ -14,7 +14,7 @@ from unittest.mock import patch
 
 from exdbsim.chain import HONEST, VOTERS, Chain, ChainNetwork
 from exdbsql.engine.distributed import eviction
-from exdbsql.engine.mvcc.dots.version_vectors import node_of
+from exdbsql.engine.mvcc.dots.origins import node_of
 from exdbsql.schema.errors import ConflictError, IntegrityError
 
 SECRET = 777_777
