@@ -6,8 +6,9 @@ These rules replace rules 2 to 4 of row_merge.py. They compare stamps, so they a
 2. Otherwise a delete competes with the newest stamp of the other version.
 3. Two rows give each column the value with the later stamp. Generated columns are computed again.
 4. A value is *overruled* if the winner's node has not received its change. ON CONFLICT KEEP chooses among such values.
-   The kept one gets a stamp just after that of its rival, so it beats no later change. If a quarantine, a filter or an
-   eviction leaves that open, the value is listed as a loser, but ON CONFLICT KEEP does not choose it.
+   The kept one gets a stamp just after that of its rival, so it beats no later change. The knowledge of a partial
+   replica can include changes that it has never stored. Its value supersedes another only if its row has had that one.
+   Otherwise the other is listed as a loser, but ON CONFLICT KEEP does not choose it.
 5. The result keeps a version's dot only if it equals that version, and that version supersedes or equals the other.
    Otherwise a node that has evicted the winner would keep the loser.
 6. Only a confined site's own stamps count on the hub. Its other columns lose, or count as the oldest where the hub lacks
@@ -29,7 +30,6 @@ from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.dots.column_times import KEPT, ColumnTimes, Stamp
 from exdbsql.engine.mvcc.dots.origins import node_of, resolution_origin
 from exdbsql.engine.mvcc.dots.row_states import RowStates, differ
-from exdbsql.engine.mvcc.dots.version_vectors import covers
 from exdbsql.engine.mvcc.tables.catalog import definitions_in_force
 from exdbsql.engine.mvcc.tables.definition_compiler import compiler
 from exdbsql.schema.distribution.dot_set import Dot, DotSet
@@ -71,11 +71,12 @@ class Joined(NamedTuple):
 class _Side:
     """A version, with the knowledge of the node that holds it."""
 
-    __slots__ = ("dot", "holder", "row", "times")
+    __slots__ = ("claimed", "dot", "holder", "row", "times")
 
-    def __init__(self, version: Version, times: ColumnTimes, holder: Causality) -> None:
+    def __init__(self, version: Version, holder: Causality) -> None:
         self.row, self.dot = version
-        self.times, self.holder = times, holder
+        self.holder = holder
+        self.times = self.claimed = ColumnTimes.of(self.dot)  # Rules 6 and 7 demote the stamps of `times`.
 
     def is_known_to(self, other: "_Side", stamp: Stamp) -> bool:
         """Whether the other node has received this whole version, or the stamp is unverified and so no change."""
@@ -84,12 +85,6 @@ class _Side:
     def is_heard_by(self, other: "_Side", stamp: Stamp) -> bool:
         """Whether the knowledge of the other node includes one of the changes of this version."""
         return self.is_known_to(other, stamp) or other.holder.has_seen((stamp[1], stamp[0]), self.row)
-
-    def has_changes_beyond(self, other: "_Side") -> bool:
-        """Whether this version has a change that the other row lacks. It may have brought the row into a filter."""
-        base, _, changed = other.times
-        has_later = any(stamp > changed.get(one, base) for one, stamp in self.times.changed.items())
-        return bool(other.row) and (has_later or self.times.base != base)
 
     def by(self, stamp: Stamp) -> Version:
         return Version(self.row, (stamp[1], stamp[0]))
@@ -108,13 +103,23 @@ class ColumnMerge:
 
     def joined(self, target: Version | None, source: Version, here: Causality, there: Causality) -> Joined:
         """Apply rules 1 to 4, and the stamps' parts of rules 6 and 7."""
+        theirs = _Side(source, there)
         if target is None:
-            return Joined(source.row, _normal(*self._verified(ColumnTimes.of(source.dot), None)))
-        ours = _Side(target, ColumnTimes.of(target.dot), here)
-        sent = self._verified(ColumnTimes.of(source.dot), ours.times if ours.row else None)
-        theirs = _Side(source, sent, there)
+            times = _normal(*self._verified(theirs.times, None)[:3])
+            return Joined(source.row, times.remembering(self._history(theirs.claimed)))
+        ours = _Side(target, here)
+        theirs.times = self._verified(theirs.times, ours.times if ours.row else None)
         if here.node_id in self._sites and not here.has_seen(source.dot, source.row):
-            ours.times = _without_dropped(ours.times, sent, here.node_id, there.knowledge.received)
+            ours.times = _without_dropped(ours.times, theirs.times, here.node_id, there.knowledge.received)
+        row, times, losses, error = self._combined(ours, theirs)
+        return Joined(row, times.remembering(ours.claimed.history + self._history(theirs.claimed)), losses, error)
+
+    def _history(self, sent: ColumnTimes) -> list[Stamp]:
+        """A voter takes from a confined site only its own changes, so only those count as had."""
+        return sent.history if self._site is None else [one for one in sent.history if node_of(one[1]) == self._site]
+
+    def _combined(self, ours: _Side, theirs: _Side) -> Joined:
+        sent = theirs.times
         if ours.times.base[0] < sent.reinserted:
             return self._whole(theirs, ours, KEEP_TARGET)
         if sent.base[0] < ours.times.reinserted:
@@ -150,7 +155,7 @@ class ColumnMerge:
         if is_conflict and self._keep == keeps_loser:
             winner, loser, is_blind = loser, winner, False
             times = self._beating(winner.row, winner.times, loser.row, loser.times)
-        is_doubtful = any(self._may_be_overruled(loser, one, winner, winner.times.base) for one in loser.times.stamps)
+        is_doubtful = any(_may_be_overruled(loser, one, winner) for one in loser.times.stamps)
         if not (is_conflict or (is_doubtful and (winner.row or loser.row))):
             return Joined(winner.row, times)
         loss = Loss(loser.by(loser.times.newest), winner.by(winner.times.newest), (), is_blind)
@@ -158,7 +163,7 @@ class ColumnMerge:
 
     def _by_column(self, ours: _Side, theirs: _Side) -> Joined:
         """Apply rules 3 and 4."""
-        (own_base, own_reinserted, own), (sent_base, sent_reinserted, sent) = ours.times, theirs.times
+        (own_base, own_reinserted, own, _), (sent_base, sent_reinserted, sent, _) = ours.times, theirs.times
         assert ours.row and theirs.row
         mine, new = ours.row if self._counters is None else self._counters.like(ours.row, theirs.row), theirs.row
         changed, values, is_strict = dict(own), list(mine), self._table.strict_conflicts
@@ -177,7 +182,7 @@ class ColumnMerge:
                 winner, won, loser, lost_at = theirs, sent_stamp, ours, own_stamp
             if (is_strict or differ(mine[at], new[at])) and (
                 (is_certain := self._is_overruled(loser, lost_at, winner, won))
-                or self._may_be_overruled(loser, lost_at, winner, won)
+                or _may_be_overruled(loser, lost_at, winner)
             ):
                 if is_certain and self._keep == (KEEP_SOURCE if loser is theirs else KEEP_TARGET):
                     changed[column_id] = self._after(won)
@@ -205,27 +210,6 @@ class ColumnMerge:
         is_hearsay = holder == rival if holder in self._sites else loser.holder.node_id not in self._sites
         is_relayed = author in self._sites and author != rival and is_hearsay
         return is_other_row or is_relayed or not loser.is_heard_by(winner, lost_at)
-
-    def _may_be_overruled(self, loser: _Side, lost_at: Stamp, winner: _Side, won: Stamp) -> bool:
-        """Whether the winner may never have met a change that the knowledge of its node includes.
-
-        The node may have evicted the change before the winner arrived. A filter may have excluded the row at the time of
-        the change. Or the change may precede a quarantined one, which alone is a gap. This node knows the changes of its
-        own entries (`Withholding.merged_of`), so the last case concerns only the source.
-        """
-        holder, known, (time, origin) = winner.holder.node_id, winner.holder.knowledge, lost_at
-        if not known.is_partial or node_of(origin) == node_of(won[1]) or time <= loser.times.reinserted:
-            return False
-        if any(by == origin and at >= time for at, by in winner.times.stamps):
-            return False
-        if holder != node_of(won[1]) and any(covers(known.evicted, dot) for dot in (loser.dot, (origin, time))):
-            return True
-        if loser.is_known_to(winner, lost_at):
-            return False
-        if (origin, time) not in known.received and loser.has_changes_beyond(winner):
-            return True
-        gaps = () if holder == node_of(self._origin) else known.unoffered.edges.items()
-        return any(node_of(one) == node_of(origin) and edges[-1] > time for one, edges in gaps)
 
     def _completed(self, row: Row, *sides: Row) -> tuple[Row, Error | None]:
         """Compute the generated columns of a row that mixes two others."""
@@ -265,7 +249,9 @@ class ColumnMerge:
         """Return the times with which a version, or the absence of a row, beats another version."""
         times = ColumnTimes.of(kept.dot) if kept else ColumnTimes(_UNVERIFIED)
         row = kept.row if kept else None
-        return self._beating(row, times, other.row, self._verified(ColumnTimes.of(other.dot), times if row else None))
+        rival = ColumnTimes.of(other.dot)
+        made = self._beating(row, times, other.row, self._verified(rival, times if row else None))
+        return made.remembering(times.history + self._history(rival))
 
     def _beating(self, row: Row | None, times: ColumnTimes, rival_row: Row | None, rival: ColumnTimes) -> ColumnTimes:
         """Raise only the stamps that would lose, so that changes of third nodes still merge."""
@@ -283,13 +269,26 @@ class ColumnMerge:
         return max(stamp[0] + 1, FIRST_TIMESTAMP), self._origin
 
 
+def _may_be_overruled(loser: _Side, lost_at: Stamp, winner: _Side) -> bool:
+    """Whether the winner may never have met a change, although the knowledge of its node includes it.
+
+    The node may have evicted the change. A filter or a policy may have hidden the row at the time. Or the change may
+    precede a quarantined one, which alone is a gap. A version from before the policy has no history, so knowledge decides.
+    """
+    known, won = winner.holder.knowledge, winner.claimed
+    if not known.is_partial or lost_at[0] <= loser.times.reinserted or won.has_had(lost_at):
+        return False
+    may_be_older = won.base != loser.times.base and not (won.reinserted or won.replaced)
+    return not (may_be_older and winner.holder.holds(loser.dot, loser.row))
+
+
 def _without_dropped(times: ColumnTimes, delivered: ColumnTimes, site: int, received: DotSet) -> ColumnTimes:
     """Demote the stamps of a confined site's row that rule 7 gives up."""
 
     def is_dropped(stamp: Stamp, sent: Stamp) -> bool:
         return stamp > sent and node_of(stamp[1]) != site and (stamp[1], stamp[0]) in received
 
-    base, reinserted, changed = times
+    base, reinserted, changed, _ = times
     for one, stamp in times.changed.items():
         if is_dropped(stamp, delivered.changed.get(one, delivered.base)):
             changed = {**changed, one: _UNVERIFIED}
@@ -304,7 +303,7 @@ def _is_by(site: int, times: ColumnTimes) -> bool:
 
 def has_news(times: ColumnTimes, delivered: Dot, site: int) -> bool:
     """Whether a confined site's result has a change of its own that the voter's version lacks (rule 7)."""
-    base, _, sent = ColumnTimes.of(delivered)
+    base, _, sent, _ = ColumnTimes.of(delivered)
     for one, stamp in times.changed.items():
         if stamp != sent.get(one) and node_of(stamp[1]) == site:
             return True

@@ -104,6 +104,7 @@ def _renumbered(dot: Dot, origin: int, counter: int, latest: int, *, has_counter
     if times.base[0] > latest:
         times = ColumnTimes(stamp, counter - 1 if times.reinserted > latest else times.reinserted)
     times = times._replace(changed={one: stamp if at[0] > latest else at for one, at in times.changed.items()})
+    times = times.remembering(one for one in ColumnTimes.of(dot).replaced if one[0] <= latest)
     if not has_counters:
         return times.in_dot((origin, counter))
     former = PnCounter.of(dot)

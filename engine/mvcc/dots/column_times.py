@@ -10,6 +10,7 @@ from functools import lru_cache, partial
 from struct import Struct
 from typing import Final, NamedTuple, TypeAlias
 
+from exdbsql.engine.mvcc.dots.origins import writer_of
 from exdbsql.engine.mvcc.dots.pn_counters import Counters, PnCounter
 from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.errors import ProtocolError
@@ -20,6 +21,11 @@ Stamp: TypeAlias = tuple[int, int]
 KEPT: Final = (1 << 32) - 1
 """Takes the place of a column ID for the stamp with which a row has overruled a delete."""
 
+MAX_REPLACED: Final = 4
+"""A row remembers the replaced changes of so many writers."""
+
+_REPLACED: Final = KEPT - 1
+"""Takes the place of a column ID in the encoding of `ColumnTimes.replaced`."""
 _TAG: Final = 1
 """The first byte. That of a packed PN-counter is above 127."""
 _HEAD: Final = Struct(">BQQQ")
@@ -35,17 +41,20 @@ class ColumnTimes(NamedTuple):
         reinserted: the time just before the last insert that has followed a delete or an eviction, or 0. A version
             with an earlier base is dead. A base of this very time is unverified (distributed/column_merge.py).
         changed: by column ID, the stamps that are later than `base`.
+        replaced: the last change that the row has had of a writer (`writer_of`), unless a present stamp tells it.
+            These decide no winner. They prove that an older value was superseded, and so is no loser.
     """
 
     base: Stamp
     reinserted: int = 0
     changed: Mapping[int, Stamp] = _UNCHANGED
+    replaced: tuple[Stamp, ...] = ()
 
     @staticmethod
     def of(dot: Dot) -> "ColumnTimes":
         """Return the times of a stored dot, or of a received one that has been checked."""
         if len(dot) == 2 or type(packed := dot[2]) is not bytes:
-            return _times(((dot[1], dot[0]), 0, _UNCHANGED))
+            return _times(((dot[1], dot[0]), 0, _UNCHANGED, ()))
         if packed[0] != _TAG:
             pn_counter = PnCounter.of(dot)
             if not (packed := pn_counter.times):
@@ -54,21 +63,23 @@ class ColumnTimes(NamedTuple):
 
     def to_bytes(self) -> bytes:
         """Encode the times. The result is longer than a provenance."""
-        (time, origin), reinserted, changed = self
+        (time, origin), reinserted, changed, replaced = self
         packed = _HEAD.pack(_TAG, time, origin, reinserted)
         for one in sorted(changed):
             time, origin = changed[one]
             packed += _COLUMN.pack(one, time, origin)
+        for time, writer in replaced:
+            packed += _COLUMN.pack(_REPLACED, time, writer)
         return packed
 
     def in_dot(self, dot: Dot) -> Dot:
         """Return a dot of a table without counters with these times."""
-        is_implied = not (self.changed or self.reinserted) and self.base == (dot[1], dot[0])
+        is_implied = not (self.changed or self.reinserted or self.replaced) and self.base == (dot[1], dot[0])
         return dot[:2] if is_implied else (dot[0], dot[1], self.to_bytes())
 
     def includes(self, other: "ColumnTimes") -> bool:
         """Whether these are the times of the same insert, and no column is older than in the others."""
-        base, reinserted, changed = self
+        base, reinserted, changed, _ = self
         if base != other.base or reinserted < other.reinserted:
             return False
         for one, stamp in other.changed.items():  # noqa: SIM110  A generator would double the time.
@@ -86,6 +97,25 @@ class ColumnTimes(NamedTuple):
         """All stamps."""
         return [self.base, *self.changed.values()]
 
+    @property
+    def history(self) -> list[Stamp]:
+        """The verified stamps and the replaced ones. The row has had these changes, and their writers' earlier ones."""
+        return [stamp for stamp in self.stamps if stamp[0] > self.reinserted] + list(self.replaced)
+
+    def has_had(self, stamp: Stamp) -> bool:
+        """Whether the row has certainly had a change."""
+        writer = writer_of(stamp[1])
+        return any(time >= stamp[0] and writer_of(origin) == writer for time, origin in self.history)
+
+    def remembering(self, history: Iterable[Stamp]) -> "ColumnTimes":
+        """Return the times whose `replaced` has what `history` adds to the present stamps."""
+        times = _times((*self[:3], ()))
+        if not (absent := set(history).difference(self.stamps)):
+            return times
+        latest = {writer_of(origin): time for time, origin in sorted(absent)}
+        replaced = [stamp for writer, time in latest.items() if not times.has_had(stamp := (time, writer))]
+        return _times((*self[:3], tuple(sorted(replaced)[-MAX_REPLACED:])))
+
 
 _times: Final = partial(tuple.__new__, ColumnTimes)
 """Takes half the time of the constructor."""
@@ -95,10 +125,13 @@ _times: Final = partial(tuple.__new__, ColumnTimes)
 def _unpacked(packed: bytes) -> ColumnTimes:
     """A merge reads the times of the two versions of a row several times. A larger cache makes each miss slower."""
     _, time, origin, reinserted = _HEAD.unpack_from(packed)
-    changed = {}
+    changed, replaced = {}, []
     for one, at, by in _COLUMN.iter_unpack(packed[_HEAD.size :]):
-        changed[one] = at, by
-    return _times(((time, origin), reinserted, changed))
+        if one == _REPLACED:
+            replaced.append((at, by))
+        else:
+            changed[one] = at, by
+    return _times(((time, origin), reinserted, changed, tuple(replaced)))
 
 
 def check_times(table: Table, third_fields: Iterable[object]) -> None:

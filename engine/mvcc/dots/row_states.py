@@ -86,13 +86,18 @@ class RowStates:
         if former is None:
             times = ColumnTimes(stamp, counter - 1 if provenance % 2 else 0)
         elif mask & _WHOLE_ROW:
-            times = ColumnTimes(stamp, ColumnTimes.of(former).reinserted if row is None else counter - 1)
+            earlier = ColumnTimes.of(former)
+            times = ColumnTimes(stamp, earlier.reinserted if row is None else counter - 1).remembering(earlier.history)
         else:
-            base, reinserted, changed = ColumnTimes.of(former)
+            base, reinserted, changed, replaced = ColumnTimes.of(former)
             changed = dict(changed)
             for column_id in self._stamped_by(mask):
+                if (old := changed.get(column_id)) and old[1] != origin:
+                    replaced += (old,)
                 changed[column_id] = stamp
             times = ColumnTimes(base, reinserted, changed)
+            if replaced:
+                times = times.remembering(replaced)
         if self.counters is None:
             return times.in_dot((origin, counter))
         made = PnCounter.of(self.counters.next_dot(origin, counter, former, row, times.newest == stamp))
