@@ -36,7 +36,8 @@ def request_newer(
     forgotten += [item for other in others for item in other.gained.filtered.items()]
     for text, dots in forgotten:
         if due := dots - own.held - seen - DotSet.up_to(dict.fromkeys(dots.edges, oldest - 1)):
-            incoming.gained |= Knowledge(due={text: due})
+            # Without `evicted`, the union would drop the dots that an earlier source of this exchange holds.
+            incoming.gained |= Knowledge(evicted=own.evicted, due={text: due})
             for other in others:
                 other.repeated.pop(text, None)
 

@@ -58,6 +58,19 @@ def test_a_site_removes_an_older_row_that_a_lagging_voter_has_brought(world, cha
     assert (world.rows(site), dots_of(site).knowledge.due) == ({}, {})
 
 
+def test_an_evicted_version_returns_if_one_gather_has_its_holder_and_an_older_version(world):
+    hub, site, _, lagging = world.nodes
+    world.upsert(lagging, key=1, site=1, version=1)
+    world.upsert(site, key=1, site=1, version=2)
+    world.pull(hub, site)
+    site.coordinator.evict({"t": None}, [hub.id], lambda result: None)
+    world.network.settle()
+    world.begin(site, "gather", [hub.id, lagging.id], None, None)
+    world.network.settle()
+    world.pull(site, hub)
+    assert world.rows(site) == {1: 2}
+
+
 def test_a_site_replaces_an_older_version_of_a_row_that_it_has_evicted(world):
     hub, site, _, lagging = world.nodes
     world.upsert(lagging, key=1, site=1, version=1)

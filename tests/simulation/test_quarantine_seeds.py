@@ -14,7 +14,7 @@ from exdbsql.schema.distribution.knowledge import Knowledge
     "seeds",
     [
         range(3),
-        pytest.param(range(3, 20), marks=pytest.mark.slow),
+        pytest.param([*range(3, 20), 141, 229], marks=pytest.mark.slow),
         *(pytest.param(range(first, first + 100), marks=pytest.mark.soak) for first in range(20, 420, 100)),
     ],
 )
