@@ -273,13 +273,10 @@ def _may_be_overruled(loser: _Side, lost_at: Stamp, winner: _Side) -> bool:
     """Whether the winner may never have met a change, although the knowledge of its node includes it.
 
     The node may have evicted the change. A filter or a policy may have hidden the row at the time. Or the change may
-    precede a quarantined one, which alone is a gap. A version from before the policy has no history, so knowledge decides.
+    precede a quarantined one, which alone is a gap.
     """
-    known, won = winner.holder.knowledge, winner.claimed
-    if not known.is_partial or lost_at[0] <= loser.times.reinserted or won.has_had(lost_at):
-        return False
-    may_be_older = won.base != loser.times.base and not (won.reinserted or won.replaced)
-    return not (may_be_older and winner.holder.holds(loser.dot, loser.row))
+    is_verified = lost_at[0] > loser.times.reinserted
+    return is_verified and winner.holder.knowledge.is_partial and not winner.claimed.has_had(lost_at)
 
 
 def _without_dropped(times: ColumnTimes, delivered: ColumnTimes, site: int, received: DotSet) -> ColumnTimes:

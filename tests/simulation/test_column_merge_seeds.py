@@ -9,6 +9,7 @@ from exdbsim.runs import counts_of
 from exdbsql.engine.distributed import column_merge
 from exdbsql.engine.distributed.column_merge import ColumnMerge
 from exdbsql.engine.distributed.sites.submissions import Submission
+from exdbsql.engine.mvcc.dots.column_times import ColumnTimes
 from exdbsql.engine.mvcc.tables import commit_dots
 from exdbsql.session.locking.lock_manager import LocalLocks
 
@@ -23,7 +24,7 @@ def test_columns_merge_on_partial_replicas(seeds):
     assert counts_of("column-merges", seeds).keys() >= {"evicted", "restores", "overruled"}
 
 
-@pytest.mark.parametrize("seeds", seeds_of(17, 27, 37, 82, 304))
+@pytest.mark.parametrize("seeds", seeds_of(17, 27, 37, 82, 204, 304))
 def test_columns_merge_on_confined_sites(seeds):
     assert counts_of("column-chain", seeds).keys() >= {"discarded"}
 
@@ -51,10 +52,11 @@ def has_no_groups(table, dictionary, node):
         (ColumnMerging, (commit_dots, "column_groups", has_no_groups), "broken|differ|travel|are lost"),
         (ColumnMerging, (column_merge._Side, "is_known_to", lambda *_, **__: True), "are lost"),
         (ColumnMerging, (column_merge, "_is_later", lambda *_: True), "winner|differ|travel|are lost"),
+        (ColumnChain, (ColumnTimes, "has_had", lambda *_: True), "are lost"),
         (ColumnChain, (Submission, "_ungranted", lambda *_: None), "without the privilege"),
     ],
 )
 def test_a_bug_is_found(monkeypatch, world, bug, says):
     monkeypatch.setattr(*bug)
     with pytest.raises(Violation, match=says):
-        [world(seed).run() for seed in range(20)]
+        [world(seed).run() for seed in (204, *range(20))]

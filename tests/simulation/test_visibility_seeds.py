@@ -34,7 +34,7 @@ def lists_nothing_twice(database, table, skipped, keys_of=shipments.keys_of):
         ((Delivery, "_may_differ", lambda *_: False), "keeps|lacks"),
         ((shipments, "keys_of", lists_nothing_twice), "keeps"),
         ((ReturnedParents, "added_to", lambda parents, shipment: shipment), "lacks"),
-        pytest.param((eviction, "_spared", lambda *_: []), "lacks", marks=pytest.mark.soak),
+        ((eviction, "_spared", lambda *_: []), "lacks"),
         pytest.param((due_changes, "note_unlisted", lambda *_: None), "keeps", marks=pytest.mark.soak),
     ],
 )

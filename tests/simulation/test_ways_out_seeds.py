@@ -33,8 +33,8 @@ def test_every_entry_has_a_way_out(kind, seeds):
         (Parking, "parked", lambda self, store, dots: NO_DOTS),
         (exchange, "make_own", lambda incoming: ()),
         (exchange, "retract_some", lambda *arguments: False),
-        (wrong_clock, "_renumbered", lambda dot, origin, counter, latest: (origin, counter, *dot[2:])),
-        (wrong_clock, "_renumbered", lambda dot, origin, counter, latest: (origin, latest // 2)),
+        (wrong_clock, "_renumbered", lambda dot, origin, counter, latest, **_: (origin, counter, *dot[2:])),
+        (wrong_clock, "_renumbered", lambda dot, origin, counter, latest, **_: (origin, latest // 2)),
     ],
 )
 def test_a_broken_way_out_is_found(monkeypatch, bug):

@@ -236,6 +236,48 @@ def test_a_value_that_the_winning_site_has_only_heard_of_is_listed(start, finds_
     ]
 
 
+@pytest.mark.parametrize("finds_out", ["scatter", "gather"])
+@pytest.mark.parametrize("change", ["UPDATE t SET a = 2", "DELETE FROM t"])
+def test_a_value_that_a_site_has_seen_and_replaced_is_not_listed(start, change, finds_out):
+    net = start()
+    net.run(0, "UPDATE t SET a = 1")
+    net.gather(1, 0)
+    net.run(0, "UPDATE t SET b = 1")
+    net.run(1, change)
+    getattr(net, finds_out)(1, 0)
+    assert agreed(net) == ([(1, 2, 1, 0)] if "UPDATE" in change else [])
+    assert sum(len(losers(net, node)) for node in net.hosts) == ("DELETE" in change)
+
+
+@pytest.mark.parametrize("finds_out", ["scatter", "gather"])
+@pytest.mark.parametrize(
+    ("key", "hidden", "later"),
+    [
+        (1, "UPDATE t SET a = 1", "UPDATE t SET a = 2"),
+        (1, "UPDATE t SET a = 1", "DELETE FROM t"),
+        (2, "INSERT INTO t VALUES (2, 1, 0, 0)", "INSERT INTO t VALUES (2, 2, 0, 0)"),
+    ],
+)
+def test_a_value_that_was_written_while_its_row_was_hidden_is_listed(start, key, hidden, later, finds_out):
+    net = start("ALTER TABLE t ENABLE ROW LEVEL SECURITY", "CREATE POLICY p ON t USING (true)")
+    net.everywhere("ALTER POLICY p ON t USING (false)")
+    net.run(0, hidden)
+    net.run(1, later)
+    net.gather(1, 0)
+    net.everywhere("ALTER POLICY p ON t USING (true)")
+    getattr(net, finds_out)(1, 0)
+    assert (key, 1, 0, 0) not in agreed(net)
+    assert ("1",) in [
+        one for node in net.hosts for one in net.run(node, "SELECT losing_row ->> 'a' FROM exdb_conflicts")
+    ]
+
+
+def test_a_row_remembers_a_bounded_number_of_writers():
+    times = ColumnTimes((1, 0), 0, {1: (100, 9)}).remembering((10 + node, node) for node in range(1, 10))
+    assert times == ColumnTimes.of(times.in_dot((9, 100)))
+    assert [times.has_had((10 + node, node)) for node in range(1, 10)] == [False] * 4 + [True] * 5
+
+
 def test_a_privilege_on_a_column_is_not_enough_under_another_policy(start):
     net = start(rule="newest", grant="SELECT, UPDATE (c)")
     net.run(1, "UPDATE t SET c = 2")

@@ -126,6 +126,19 @@ class Visibility(Chain):
         heard = [frame[5] for site in HONEST for frame in net.heard[site] if type((*frame, *[0] * 5)[5]) is bytes]
         self.require(not any(SECRET.to_bytes(4) in rows for rows in heard), "a site has heard of a hidden key")
         self.check_evicted_rows_stay_away(voter)
+        self.check_hidden_rows_arrive_after_an_eviction(voter)
+
+    def check_hidden_rows_arrive_after_an_eviction(self, voter):
+        """Random steps rarely show an old row to a site that has evicted a later one, just after a voter's restart."""
+        net, site, (old, new) = self.net, HONEST[0], (next(self.versions), next(self.versions))
+        net.run(voter, f"INSERT INTO t VALUES ({old}, 'nobody', 0), ({new}, 'site{site}', 0)")
+        net.gather(site, voter)
+        net.evict(site, voter)
+        net.crash(voter)
+        net.end_faults()
+        net.run(voter, f"INSERT INTO shared VALUES ({old})")
+        net.gather(site, voter)
+        self.require(net.run(site, f"SELECT 1 FROM t WHERE id = {old}"), f"site {site} lacks a row that was hidden")
 
     def check_evicted_rows_stay_away(self, voter):
         net, site = self.net, self.rng.choice(HONEST)

@@ -17,6 +17,7 @@ from exdbsim.chain import HONEST, VOTERS, Chain, ChainNetwork
 from exdbsql.engine.distributed import parking, quarantine
 from exdbsql.engine.mvcc.dots import quarantine as stored_quarantine
 from exdbsql.engine.mvcc.dots import quarantine_blocks
+from exdbsql.engine.mvcc.dots.origins import node_of
 from exdbsql.schema.distribution import knowledge
 from exdbsql.schema.distribution.hybrid_clock import TOLERANCE_US
 from exdbsql.schema.errors import ConflictError, IntegrityError
@@ -141,6 +142,8 @@ class WaysOut(Chain):
                 dots, store = self.dots(node, table), host.engine.tables[table]
                 self.require(node in HONEST or dots.highest < self.time + TOLERANCE_US // 2, f"{node} follows a clock")
                 for key, dot in dots.items():
+                    if store.definition.merges_columns and node in HONEST and node_of(dot[0]) != node:
+                        continue  # A site combines the rows of two voters without a new dot.
                     change = key, table == "t" and store.newest(key)
                     self.require(self.named.setdefault((table, dot[:2]), change) == change, f"{dot} names two changes")
             self.require(not self.resolved & self.entries(node), f"{self.resolved & self.entries(node)} have returned")
