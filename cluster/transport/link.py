@@ -22,8 +22,8 @@ from typing import Any, Final, Protocol, cast
 from exdbsql.cluster.core.budget import Budget
 from exdbsql.cluster.threads.event_loop import READ_BYTES, EventLoop, Selector
 from exdbsql.cluster.threads.strand import Strand
-from exdbsql.cluster.transport.frames import PING, PONG
-from exdbsql.cluster.transport.resumption import Index
+from exdbsql.cluster.transport.frames import PART, PING, PONG
+from exdbsql.cluster.transport.resumption import Index, PartedFrame
 from exdbsql.cluster.transport.secret import Proof
 from exdbsql.cluster.transport.wire import Frame, FrameReader, SiteReader, encode_frame
 from exdbsql.schema.errors import ProtocolError
@@ -41,6 +41,9 @@ FRAME_COST: Final = 16 * 1024
 
 QUEUED_LIMIT: Final = 4 * 1024 * 1024
 """A link stops reading when so many of its bytes have had to wait for the strand, until the strand has taken them."""
+
+HISTORY_TIMEOUT_S: Final = 10.0
+"""If the kept parts of a frame take longer to read, the link closes, and the next one sends everything again."""
 
 LINGER_S: Final = 0.3
 """For how long a polled connection that is closed waits for the other end to close too, in s: TCP repeats what was lost after 0.2."""
@@ -158,6 +161,8 @@ class Link(asyncio.Protocol):
         self.refusal: Frame = []
         self._slices: deque[bytes] = deque()
         self.index: Index | None = None
+        self._postponed: deque[Frame] = deque()  # The first waits for the disk.
+        self._postponed_bytes = 0
         self.was_admitted = False
         self.node_id = -1
         self.incarnation = 0
@@ -308,16 +313,19 @@ class Link(asyncio.Protocol):
         self._resume_reading()
 
     def _resume_reading(self) -> None:
-        if not self.transport.is_closing():
+        if not self.transport.is_closing() and self._postponed_bytes <= QUEUED_LIMIT:
             self.transport.resume_reading()
 
-    def _take(self, data: bytes) -> int:
-        """Handle and count the frames. If the strand was busy, the other end may have closed the connection since."""
+    def _take(self, data: bytes, is_kept: bool = False) -> int:
+        """Handle and count the frames. If the strand was busy, the other end may have closed the connection since.
+
+        With `is_kept`, the data is the body of the first postponed frame.
+        """
         frames: list[Frame] = []
         try:
-            for frame in (frames := self.reader.feed(data)):
+            for frame in (frames := self._release(data) if is_kept else self.reader.feed(data)):
                 kind: int = frame[0]
-                if self._is_deaf:
+                if self._is_deaf or ((self._postponed or kind == PART) and not is_kept and self._postpone(frame)):
                     continue
                 if kind == PING and self.was_admitted:
                     self.last_pinged = self.last_heard
@@ -335,7 +343,60 @@ class Link(asyncio.Protocol):
         except Exception:
             log.exception("internal error while reading from %s", self.peer_name)
             self.abort()
+        if self._postponed and not is_kept:
+            self._postponed_bytes += len(data)
+            if self._postponed_bytes > QUEUED_LIMIT and not self.transport.is_closing():
+                with suppress(NotImplementedError):
+                    self.transport.pause_reading()
         return len(frames)
+
+    def _postpone(self, frame: Frame) -> bool:
+        """Queue a frame if it or an earlier one needs the disk (rule 6 of resumption.py)."""
+        if not (self._postponed or isinstance(frame[-1], PartedFrame)):
+            return False
+        self._postponed.append(frame)
+        if len(self._postponed) == 1:
+            self._read_kept(frame[-1])
+        return True
+
+    def _read_kept(self, parted: PartedFrame) -> None:
+        loop = self.closed.get_loop()
+
+        def take(body: bytes) -> None:
+            timer.cancel()
+            if self.closed.done() or self._is_deaf:
+                self._postponed.clear()
+            elif self._postponed and self._postponed[0][-1] is parted:
+                self._take(body, is_kept=True)
+
+        def read() -> None:
+            body = parted.read()
+            with suppress(RuntimeError):  # The loop has ended.
+                loop.call_soon_threadsafe(self._strand.run, take, body)
+
+        def give_up() -> None:
+            parted.history.clear()
+            take(b"")
+
+        timer = self._strand.call_later(HISTORY_TIMEOUT_S, give_up)
+        parted.history.disk.submit(read)
+
+    def _release(self, body: bytes) -> list[Frame]:
+        """Return the first postponed frame, and those that have waited only for it."""
+        postponed = self._postponed
+        frames = [self.reader.decode(postponed.popleft()[-1].checked(body))]
+        if self.budget is not None and isinstance(self.reader, SiteReader):
+            self.budget.left -= self.reader.cost
+        while postponed and not isinstance(postponed[0][-1], PartedFrame):
+            frames.append(postponed.popleft())
+        if postponed:
+            self._read_kept(postponed[0][-1])
+        else:
+            was_paused, self._postponed_bytes = self._postponed_bytes > QUEUED_LIMIT, 0
+            if was_paused:
+                with suppress(NotImplementedError):
+                    self._resume_reading()
+        return frames
 
     def _take_pong(self, number: int) -> None:
         self.last_pong = number

@@ -13,17 +13,20 @@ The receiver gets exactly the frames that the sender has made now, so no other l
 4. Either side may drop its state at any time. A range that the history lacks, or a wrong checksum, closes the
    connection and drops the history.
 5. The limits below bound both sides. They hold for a confined site too, which can append any bytes.
+6. One thread makes all calls on the files, in order. A frame with kept ranges waits for that thread, and so do the later
+   frames of its connection. A slow disk therefore delays nothing else.
 """
 
 import secrets
 import shutil
 import tempfile
 import weakref
-from collections.abc import Hashable, Iterator
+from collections import deque
+from collections.abc import Callable, Hashable, Iterator
 from contextlib import suppress
 from hashlib import blake2b
 from pathlib import Path
-from typing import IO, Final
+from typing import IO, Final, NamedTuple
 from zlib import crc32
 
 from exdbsql.cluster.transport.chunks import MAX_BYTES, MIN_BYTES, chunks
@@ -31,6 +34,7 @@ from exdbsql.cluster.transport.frames import PART
 from exdbsql.cluster.transport.wire import Frame, body_of, encode_frame
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.files.file_offsets import read_at, write_at
+from exdbsql.schema.threads.workers import Work
 
 HISTORY_BYTES: Final = 256 << 20
 """A history ends at this size. The next connection begins another."""
@@ -38,6 +42,9 @@ HISTORY_BYTES: Final = 256 << 20
 TOTAL_BYTES: Final = 1 << 30
 DISK_SHARE: Final = 8
 """All histories of a node have at most that size, and this fraction of its free disk space. The oldest ones go first."""
+
+UNWRITTEN_BYTES: Final = 16 << 20
+"""If the disk lags by more, the histories that wait for it end."""
 
 TOTAL_CHUNKS: Final = 1_000_000
 """The limit for the chunks in all indexes of a node. Each takes about 130 bytes of memory."""
@@ -116,66 +123,127 @@ class Index(_Stream):
         yield [PART, crc32(body)]
 
 
-class History(_Stream):
-    """The receiver's side. `writer` is the assembler of the latest connection."""
+class _Disk:
+    """The folder of the histories. `submit` hands work to the thread, which also measures the `free` bytes."""
 
-    def __init__(self, folder: Path | None, now: float) -> None:
+    def __init__(self, folder: Path | None, submit: Callable[[Work], object]) -> None:
+        self.folder, self.submit = folder, submit
+        self.free: int | None = None
+
+
+class History(_Stream):
+    """The receiver's side. `writer` is the assembler of the latest connection, and the file has `written` bytes."""
+
+    def __init__(self, disk: _Disk, now: float) -> None:
         super().__init__(secrets.randbits(62), now)
         self.writer: object = None
-        self._folder = folder
+        self.disk, self.written = disk, 0
+        self._unwritten: deque[bytes] = deque()
         self._file: IO[bytes] | None = None
 
     def clear(self) -> None:
+        if self.size:
+            self._unwritten.clear()
+            self.disk.submit(self._close)
         super().clear()
-        if self._file is not None:
-            self._file.close()
 
     def append(self, data: bytes) -> None:
         """Add bytes, or end the history if they do not fit."""
-        was_open, self.is_open = self.is_open, False
-        if was_open and self.size + len(data) <= HISTORY_BYTES:
-            with suppress(OSError):
-                if self._file is None:
-                    # No `with`: the file stays open as long as the history.
-                    self._file = tempfile.TemporaryFile(buffering=0, dir=self._folder)  # noqa: SIM115
-                    weakref.finalize(self, self._file.close)
-                self.is_open = write_at(self._file.fileno(), data, self.size) == len(data)
-        self.size += len(data) if self.is_open else 0
+        if self.size + len(data) > HISTORY_BYTES:
+            self.is_open = False
+        if self.is_open:
+            self.size += len(data)
+            self._unwritten.append(data)
+            if len(self._unwritten) == 1:
+                self.disk.submit(self._write)
 
-    def read(self, offset: int, length: int) -> bytes | None:
-        """Return a range, or None if it is missing."""
-        if self._file is not None and 0 <= offset < offset + length <= self.size:
+    def _write(self) -> None:
+        parts = []
+        with suppress(IndexError):
+            while True:
+                parts.append(self._unwritten.popleft())
+        try:
+            if self._file is None:
+                # No `with`: the file stays open as long as the history.
+                self._file = tempfile.TemporaryFile(buffering=0, dir=self.disk.folder)  # noqa: SIM115
+                weakref.finalize(self, self._file.close)
+            count = write_at(self._file.fileno(), data := b"".join(parts), self.written)
+            self.written += count
+            if count < len(data):
+                self.is_open = False
+            self.disk.free = shutil.disk_usage(self.disk.folder or tempfile.gettempdir()).free
+        except OSError:
+            self.is_open = False
+
+    def _close(self) -> None:
+        file, self._file = self._file, None
+        if file is not None:
+            file.close()
+
+    def read(self, kept: range) -> bytes:
+        """In the disk's thread, return as much of a range as the file has."""
+        if self._file is not None:
             with suppress(OSError):
-                return read_at(self._file.fileno(), length, offset)
-        return None
+                return read_at(self._file.fileno(), len(kept), kept.start)
+        return b""
+
+
+class PartedFrame(NamedTuple):
+    """The parts of a whole frame. A range stands for bytes of the history."""
+
+    history: History
+    parts: list[bytes | range]
+    checksum: int
+
+    def read(self) -> bytes:
+        """Join the parts. If there are ranges, call this in the disk's thread."""
+        return b"".join(one if isinstance(one, bytes) else self.history.read(one) for one in self.parts)
+
+    def checked(self, body: bytes) -> bytes:
+        """Return the result of `read`, or drop the history and raise ProtocolError."""
+        if not body or crc32(body) != self.checksum:
+            raise _mismatch(self.history)
+        return body
+
+
+def _mismatch(history: History) -> ProtocolError:
+    history.clear()
+    return ProtocolError(
+        "a part of a frame does not match the data of the interrupted transfers, or they are unreadable"
+    )
 
 
 class Assembler:
-    """Joins the parts that arrive on one connection."""
+    """Collects the parts that arrive on one connection."""
 
     def __init__(self, history: History, resumption: "Resumption") -> None:
         history.writer = self
         self.offer: Offer = history.id, history.size
         self._history, self._resumption = history, resumption
-        self._body = bytearray()
+        self._parts: list[bytes | range] = []
+        self._size = 0
 
-    def add(self, part: Frame, limit: int) -> bytes | None:
-        """Return the body that a part completes. Raises ProtocolError, also if the body exceeds `limit` bytes."""
+    def add(self, part: Frame, limit: int) -> bytes | Frame | None:
+        """Return the body that a part completes, or ``[PART, PartedFrame]`` if that needs the disk.
+
+        Raises ProtocolError, also if the body exceeds `limit` bytes.
+        """
+        history = self._history
         match part[1:]:
             case [bytes(new)] if 0 < len(new) <= MAX_BYTES:
-                self._body += new
-                if self._history.writer is self and self._history.is_open:
+                self._parts.append(new)
+                if history.writer is self and history.is_open:
                     self._resumption.make_room(len(new))
-                    self._history.append(new)
-            case [int(offset), int(length)] if length <= MAX_BYTES and (kept := self._history.read(offset, length)):
-                self._body += kept
-            case [int(checksum)] if checksum == crc32(self._body):
-                body, self._body = bytes(self._body), bytearray()
-                return body
+                    history.append(new)
+            case [int(offset), int(length)] if 0 < length <= MAX_BYTES and 0 <= offset <= history.size - length:
+                self._parts.append(range(offset, offset + length))
+            case [int(checksum)]:
+                whole, self._parts, self._size = PartedFrame(history, self._parts, checksum), [], 0
+                return [PART, whole] if range in map(type, whole.parts) else whole.checked(whole.read())
             case _:
-                self._history.clear()
-                raise ProtocolError("a part of a frame does not match the data of the interrupted transfers")
-        if len(self._body) > limit:
+                raise _mismatch(history)
+        self._size += len(self._parts[-1])
+        if self._size > limit or len(self._parts) > limit // MIN_BYTES + 2:
             raise ProtocolError(f"a frame in parts is larger than the limit of {limit} bytes")
         return None
 
@@ -185,10 +253,11 @@ class Resumption:
 
     Args:
         folder: the place of the histories, or None for the system's temporary folder.
+        submit: has the thread of rule 6 do some work. By default, the caller does it.
     """
 
-    def __init__(self, folder: Path | None = None) -> None:
-        self._folder = folder
+    def __init__(self, folder: Path | None = None, submit: Callable[[Work], object] = lambda work: work()) -> None:
+        self._disk = _Disk(folder, submit)
         self._histories: dict[Hashable, History] = {}  # the oldest first
         self._indexes: dict[Hashable, Index] = {}
         self._incarnations: dict[Hashable, int] = {}
@@ -199,7 +268,7 @@ class Resumption:
         history = self._histories.get(channel)
         if history is None or not (history.is_open and history.size):
             _drop(self._histories, channel)
-            history = self._histories[channel] = History(self._folder, now)
+            history = self._histories[channel] = History(self._disk, now)
         return Assembler(history, self)
 
     def index(self, channel: Hashable, incarnation: int, offer: Offer | None, now: float) -> Index | None:
@@ -217,10 +286,14 @@ class Resumption:
     def make_room(self, size: int) -> None:
         """Keep the histories within their limits when `size` bytes are appended."""
         if self._room < size:
-            kept, free = sum(one.size for one in self._histories.values()), 0
-            with suppress(OSError):
-                free = shutil.disk_usage(self._folder or tempfile.gettempdir()).free
-            limit = min(TOTAL_BYTES, (kept + free) // DISK_SHARE)
+            histories, free = self._histories.values(), self._disk.free
+            lagging = [one for one in histories if one.size > one.written]
+            if sum(one.size - one.written for one in lagging) > UNWRITTEN_BYTES:
+                for one in lagging:
+                    one.is_open = False
+            if free is None:  # The first write measures it.
+                return
+            limit = min(TOTAL_BYTES, (sum(one.written for one in histories) + free) // DISK_SHARE)
             self._room = min(limit - _shrink(self._histories, limit - size), 64 * MAX_BYTES)
         self._room -= size
 
@@ -236,7 +309,7 @@ class Resumption:
 
     def close(self) -> None:
         """Free the files."""
-        _shrink(self._histories, 0)
+        _shrink(self._histories, -1)
 
 
 def _drop(streams: dict[Hashable, History] | dict[Hashable, Index], channel: Hashable) -> None:

@@ -66,6 +66,7 @@ from exdbsql.cluster.transport.wire import (
 )
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ClusterError, ProtocolError
+from exdbsql.schema.threads.workers import Workers
 
 log = logging.getLogger("exdbsql.cluster")
 
@@ -190,7 +191,8 @@ class TcpTransport:
         self._secret = secret
         self._hub_only, self._confined = hub_only, confined
         self._detector = FailureDetector(parameters)
-        self._resumption = Resumption(folder)
+        self._history_thread = Workers(1, "interrupted transfers")
+        self._resumption = Resumption(folder, self._history_thread.submit)
         self._requires_secret = secret is not None and secret_required
         self._offers = [*(() if self._requires_secret else [None]), *filter(None, (secret, fallback_secret))]
         self.parameters = parameters
@@ -247,6 +249,7 @@ class TcpTransport:
             link.abort()
         await asyncio.gather(*self._tasks, return_exceptions=True)
         self._resumption.close()
+        self._history_thread.end(wait=True, timeout_s=0)
         await self._network.finish()
 
     # ---- peers ----

@@ -85,7 +85,7 @@ class FrameReader:
 
     def __init__(self, limit: int = HANDSHAKE_LIMIT) -> None:
         self.limit = limit
-        self.assemble: Callable[[Frame, int], bytes | None] | None = None
+        self.assemble: Callable[[Frame, int], bytes | Frame | None] | None = None
         self._buffer = bytearray()
         self._needed = 4  # bytes in the buffer before it is worth looking at again
 
@@ -120,18 +120,22 @@ class FrameReader:
             if frame[0] != PART or self.assemble is None:
                 frames.append(frame)
             elif (body := self._take_part(frame)) is not None:
-                frames.append(self._decode(body, False))
+                frames.append(self._decode(body, False) if isinstance(body, bytes) else body)
             start = stop
         if start < end:
             self._buffer += data[start:]
         return frames
+
+    def decode(self, body: bytes) -> Frame:
+        """Return the frame of a body that was read from a history (resumption.py)."""
+        return self._decode(body, False)
 
     @property
     def pending(self) -> int:
         """Bytes of a frame that has begun and not ended."""
         return len(self._buffer)
 
-    def _take_part(self, part: Frame) -> bytes | None:
+    def _take_part(self, part: Frame) -> bytes | Frame | None:
         assert self.assemble is not None
         return self.assemble(part, self.limit)
 
@@ -163,7 +167,11 @@ class SiteReader(FrameReader):
         self.cost = self._values = 0
         return super().feed(data)
 
-    def _take_part(self, part: Frame) -> bytes | None:
+    def decode(self, body: bytes) -> Frame:
+        self.cost = self._values = 0
+        return super().decode(body)
+
+    def _take_part(self, part: Frame) -> bytes | Frame | None:
         self.cost += PART_COST
         if self.cost > SITE_DECODED_BYTES:
             raise ProtocolError(f"a confined site has sent more than {SITE_DECODED_BYTES >> 20} MB at once")

@@ -3,12 +3,15 @@
 import asyncio
 import os
 import shutil
+import threading
 from random import Random
 from types import SimpleNamespace
 
 import pytest
 from flapping_link import Relay
+from kept_parts import with_kept_parts
 
+from exdbsql.cluster.transport import link as links
 from exdbsql.cluster.transport import resumption
 from exdbsql.cluster.transport.chunks import MAX_BYTES, chunks
 from exdbsql.cluster.transport.frames import PART
@@ -40,7 +43,7 @@ class Channel:
     def send(self, data, level=0):
         """Return the bytes that have crossed the link."""
         sent = self.index.split(encode_frame([PING_FRAME, data], level), level)
-        assert self.reader.feed(sent) == [[PING_FRAME, data]]
+        assert with_kept_parts(self.reader, sent) == [[PING_FRAME, data]]
         return len(sent)
 
 
@@ -161,3 +164,55 @@ def test_a_large_frame_crosses_a_flapping_link_between_ordinary_nodes():
         assert b.frames == [(0, DATA)] and link.resets > 3
 
     play(scenario)
+
+
+def test_histories_end_when_the_disk_lags(tmp_path, monkeypatch):
+    monkeypatch.setattr(resumption, "UNWRITTEN_BYTES", 300_000)
+    waiting = []
+    channel = Channel(Resumption(tmp_path, waiting.append))
+    for _ in range(5):
+        channel.send(os.urandom(200_000))
+    assert sum(one.size for one in channel.receiver._histories.values()) < 300_000 + 2 * MAX_BYTES
+    assert len(waiting) == 1 and channel.connect().kept == 0
+
+
+@pytest.mark.parametrize("recovers", [True, False])
+def test_a_hung_disk_delays_only_the_frames_behind_a_kept_one(monkeypatch, recovers):
+    reading, released, read_at = threading.Event(), threading.Event(), resumption.read_at
+    monkeypatch.setattr(resumption, "read_at", lambda *at: (reading.set(), released.wait(60), read_at(*at))[2])
+    monkeypatch.setattr(links, "HISTORY_TIMEOUT_S", 60 if recovers else 1)
+
+    async def scenario(start, ports):
+        a, b = await start(0), await start(1)
+        a.transport.connect_to(1, b.addr)
+
+        async def reconnected(downs):
+            await until(lambda: a.told.count(("down", 1)) == downs and a.transport.is_up(1) and b.told[-1] == ("up", 0))
+
+        for downs in range(2):
+            await reconnected(downs)
+            a.transport.send(1, [PING_FRAME, DATA], lane=0)
+            await until(lambda count=downs + 1: len(b.frames) == count)
+            for link in a.transport._peer(1).links():
+                link.abort()
+        await reconnected(2)
+        b.frames.clear()
+        for value in (DATA, "later"):
+            a.transport.send(1, [PING_FRAME, value], lane=0)
+        await until(reading.is_set)
+        used = [link for link in a.transport._peer(1).links() if link.channel != "control"]
+        a.transport.send(1, [PING_FRAME, "control"])
+        await until(lambda: b.frames)
+        if recovers:
+            released.set()
+        else:
+            await until(lambda: not set(used) <= set(a.transport._peer(1).links()))
+            for value in (DATA, "later"):
+                a.transport.send(1, [PING_FRAME, value], lane=0)
+        await until(lambda: len(b.frames) == 3)
+        assert b.frames == [(0, "control"), (0, DATA), (0, "later")]
+
+    try:
+        play(scenario)
+    finally:
+        released.set()

@@ -15,6 +15,7 @@ from types import SimpleNamespace
 from unittest.mock import patch
 
 from confined_network import ConfinedNetwork
+from kept_parts import with_kept_parts
 
 from exdbsim.scenario import Scenario
 from exdbsql.cluster.transport import resumption
@@ -73,7 +74,7 @@ class FlappingNetwork(ConfinedNetwork):
         data = data if index is None else index.split(data, self.level)
         left, self.left[site] = self.left[site], self.left[site] - len(data)
         try:
-            arrived = reader.feed(data[:left])
+            arrived = with_kept_parts(reader, data[:left])
         except ProtocolError as error:
             self.scenario.require(self.is_harmed, f"node {receiver} refuses a sound connection: {error}")
             arrived = []
