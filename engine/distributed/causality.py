@@ -7,7 +7,7 @@ from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.dots.origins import is_resolution, node_of
 from exdbsql.engine.mvcc.dots.version_vectors import covers, is_other_provenance
 from exdbsql.schema.distribution.dot_set import NO_DOTS, Dot
-from exdbsql.schema.distribution.knowledge import Knowledge, is_site_filter
+from exdbsql.schema.distribution.knowledge import UNSEEN, Knowledge, is_site_filter
 from exdbsql.schema.distribution.shipment import RowFilter
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.objects.conflict_policy import NEWEST_WINS
@@ -81,11 +81,17 @@ class Causality:
             return False
 
 
-def without_displaced(knowledge: Knowledge, table: Table) -> Knowledge:
-    """Omit the versions that a confined site has dropped for another voter's, so that its changes conflict with them."""
-    due = {text: dots for text, dots in knowledge.due.items() if is_site_filter(text)}
-    if not due or table.on_conflict == NEWEST_WINS:
+def without_unseen(knowledge: Knowledge, table: Table) -> Knowledge:
+    """Omit the versions with which a confined site's changes must conflict, although its filter covers them.
+
+    The site has dropped them for another voter's, or they were hidden when it had already changed their rows.
+    """
+    unseen = knowledge.due.get(UNSEEN, NO_DOTS)
+    displaced = {} if table.on_conflict == NEWEST_WINS else knowledge.due
+    if not (unseen or any(map(is_site_filter, displaced))):
         return knowledge
-    return replace(
-        knowledge, filtered={text: dots - due.get(text, NO_DOTS) for text, dots in knowledge.filtered.items()}
-    )
+    filtered = {
+        text: dots - unseen - displaced.get(text, NO_DOTS) if is_site_filter(text) else dots
+        for text, dots in knowledge.filtered.items()
+    }
+    return replace(knowledge, filtered=filtered)

@@ -6,14 +6,17 @@ The node therefore marks the old dot as *due*, until a shipment has *repeated* i
 
 In any table, a confined site also marks the versions that the hub has withdrawn, or that another voter's have displaced.
 And it marks the old versions that one voter has delivered or withdrawn, until each other voter has examined them.
+It marks the hidden versions of rows that it has changed as *unseen*, until the hub has judged its changes.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from typing import Final
 
 from exdbsql.engine.distributed.prepared_exchange import Incoming
+from exdbsql.engine.mvcc.dots.origins import node_of
 from exdbsql.schema.distribution.dot_set import NO_DOTS, Dot, DotSet
-from exdbsql.schema.distribution.knowledge import MAX_RANGES, WITHDRAWN, Knowledge, unlisted_for
+from exdbsql.schema.distribution.knowledge import MAX_RANGES, UNSEEN, WITHDRAWN, Knowledge, unlisted_for
+from exdbsql.schema.distribution.shipment import Change
 
 _UNLISTED_RANGES: Final = 64
 
@@ -74,9 +77,22 @@ def note_first_delivery(incoming: Incoming, own: Knowledge, shipped: Knowledge) 
             incoming.gained |= Knowledge(due={unlisted_for(voter): heard})
 
 
-def note_returned(incoming: Incoming, own: Knowledge, delivered: Iterable[Dot]) -> None:
-    """Remove the marks of `note_withdrawn` from the rows that the hub shows again."""
-    if due := own.due.get(WITHDRAWN):
-        incoming.repeated[WITHDRAWN] = incoming.repeated.get(WITHDRAWN, NO_DOTS) | DotSet.of(
-            filter(due.__contains__, delivered)
-        )
+def note_unseen(incoming: Incoming, hidden: Sequence[Dot]) -> None:
+    """Mark the hidden versions of rows that a site has changed. `causality.without_unseen` reads the marks."""
+    if hidden:
+        incoming.gained |= Knowledge(due={UNSEEN: DotSet.of(hidden)})
+
+
+def note_shipped(incoming: Incoming, own: Knowledge, voter: Knowledge, site: int) -> None:
+    """Remove the marks of `note_unseen` if a voter has received those versions and all changes of the site."""
+    if unseen := own.due.get(UNSEEN):
+        written = DotSet.up_to({origin: at for origin, at in own.bound.items() if node_of(origin) == site})
+        if written | unseen <= voter.received:
+            incoming.repeated[UNSEEN] = unseen
+
+
+def note_returned(incoming: Incoming, own: Knowledge, delivered: Sequence[Change]) -> None:
+    """Remove the marks of `note_withdrawn` and `note_unseen` from the versions that the hub shows again."""
+    for key in own.due.keys() & {WITHDRAWN, UNSEEN}:
+        shown = DotSet.of(filter(own.due[key].__contains__, (change[2:] for change in delivered)))
+        incoming.repeated[key] = incoming.repeated.get(key, NO_DOTS) | shown

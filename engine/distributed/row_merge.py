@@ -35,7 +35,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Final, Protocol
 
 from exdbsql.engine.distributed import due_changes, shipments
-from exdbsql.engine.distributed.causality import Causality, without_displaced
+from exdbsql.engine.distributed.causality import Causality, without_unseen
 from exdbsql.engine.distributed.column_merge import ColumnMerge, Joined, by_insert, has_news
 from exdbsql.engine.distributed.counter_merge import CounterMerge, by_author, delivered, submitted
 from exdbsql.engine.distributed.merge_target import Conflicts, MergeTarget
@@ -219,6 +219,7 @@ class RowMerge:
         self._incoming.senders.add(self._source)
         if is_site_filter(self._filter) and self._has_level_5:
             due_changes.note_first_delivery(self._incoming, self._dots.knowledge, theirs)
+            due_changes.note_shipped(self._incoming, self._dots.knowledge, theirs, node_of(self._database.origin))
         self._incoming.aside.note_source(self._source, theirs)
         if self._filter is None and theirs.is_partial:
             doubtful = doubtful_dots(theirs, node_of(self._database.origin), self._target.knowledge())
@@ -262,7 +263,7 @@ class RowMerge:
     def _ours(self) -> Causality:
         return Causality(
             node_of(self._database.origin),
-            without_displaced(self._target.knowledge(), self._store.definition),
+            without_unseen(self._target.knowledge(), self._store.definition),
             self._compile,
         )
 
@@ -274,7 +275,7 @@ class RowMerge:
         """
         remaining = [change for change in changes if type(change[1]) is tuple]
         rowless = [change for change in changes if type(change[1]) is not tuple]
-        ours, left, contested, withdrawn = self._ours(), {}, [], []
+        ours, left, contested, withdrawn, unseen = self._ours(), {}, [], [], []
         for change, mine in zip(rowless, self._target.dots_of([change[0] for change in rowless]), strict=True):
             key, dot = change[0], change[2:]
             if self._newest_wins and self._store.reserved.key_taken(key, self._pending):
@@ -291,6 +292,8 @@ class RowMerge:
             elif self._store.definition.has_row_states:  # The row stays while the source may lack a part of it.
                 if self._theirs.holds(mine, row):
                     left[key] = mine
+            elif self._has_level_5 and self._is_unsent(Version(row, mine)):
+                unseen += [] if ours.has_seen(dot, row) else [dot]
             elif self._theirs.supersedes(dot, None, mine, row):
                 if self._theirs.is_blind_write(dot, mine, row):
                     if self._is_strict and self._keep != KEEP_SOURCE:
@@ -304,7 +307,8 @@ class RowMerge:
                 contested.append(dot)  # it will win without a new dot, so it has to come again
         self._remove(left)
         due_changes.note_withdrawn(self._incoming, ours.knowledge, withdrawn, has_level_5=self._has_level_5)
-        due_changes.note_returned(self._incoming, ours.knowledge, (change[2:] for change in remaining))
+        due_changes.note_unseen(self._incoming, unseen)
+        due_changes.note_returned(self._incoming, ours.knowledge, remaining)
         if is_site_filter(text) and self._has_level_5 and ours.knowledge.bookmarks.keys() - {self._source}:
             old = [change for change in remaining if change[1] and covers(ours.knowledge.bound, change[2:])]
             stored = self._dots.get_many([change[0] for change in old])

@@ -11,7 +11,7 @@ from functools import partial
 from itertools import chain, repeat
 from typing import TYPE_CHECKING, Any, Final
 
-from exdbsql.engine.distributed.causality import without_displaced
+from exdbsql.engine.distributed.causality import without_unseen
 from exdbsql.engine.distributed.pieces import piece_rows, read_slices
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots.dot_blocks import Block, part_of, provenances_in
@@ -135,7 +135,7 @@ def select(
     """Capture the changes that `target` lacks under the row filter `text`. The caller holds the commit lock."""
     own, (bound, gaps) = dots.knowledge, target.with_bookmark(dots.epoch).bound_and_gaps(text)
     if own.bookmarks or own.due or target.due:
-        own = replace(without_displaced(own, store.definition), bookmarks={}, due=target.due)
+        own = replace(without_unseen(own, store.definition), bookmarks={}, due=target.due)
     may_miss_deletes = bool(dots.floor) and (target.is_partial or not covers_all(target.bound, dots.floor))
     misses_deletes = may_miss_deletes and not (DotSet.up_to(dots.floor) & own.held) <= target.under(text)
     # A new target gets all rows anyway. Otherwise, the absence of a row proves nothing after an eviction.

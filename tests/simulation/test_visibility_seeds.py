@@ -35,6 +35,7 @@ def lists_nothing_twice(database, table, skipped, keys_of=shipments.keys_of):
         ((shipments, "keys_of", lists_nothing_twice), "keeps"),
         ((ReturnedParents, "added_to", lambda parents, shipment: shipment), "lacks"),
         ((eviction, "_spared", lambda *_: []), "lacks"),
+        ((due_changes, "note_unseen", lambda *_: None), "are lost"),
         pytest.param((due_changes, "note_unlisted", lambda *_: None), "keeps", marks=pytest.mark.soak),
     ],
 )

@@ -10,6 +10,8 @@
    versions that it has received and does not show.
 5. A row that has become visible is sent, and named as *returned* if the site has evicted later changes of its origin.
    Without its memory, the voter sends the rows that the site lacks and has certainly not evicted.
+6. If a row that the site has changed has a new hidden version, the voter sends its dot. The site's change must still
+   conflict with that version when the row becomes visible again.
 """
 
 import os
@@ -245,7 +247,7 @@ class Delivery:
             keys, dots = listed.keys[part], listed[part].dots()
             with self._database.commit_lock:
                 newest = self._dots.get_many(keys)  # Only those that `own` has received are in the snapshot.
-            gone: list[Change] = []
+            gone, unseen = list[Change](), list[Change]()
             for key, dot, row, mine, is_shown in zip(
                 keys, dots, rows, newest, self.visible(view, keys, rows), strict=True
             ):
@@ -253,11 +255,18 @@ class Delivery:
                     gone.append(self._delete(key, mine))
                 elif (row is None or is_shown is False) and self._withdraws(dot, mine):
                     gone.append((key, EXCLUDED, dot[0], dot[1]))
+                elif row and is_shown is False and mine and self._is_unseen(mine):
+                    unseen.append((key, EXCLUDED, mine[0], mine[1]))
                 self._note(key, None if gone and gone[-1][0] is key else bool(row and is_shown))
             removed = {change[0] for change in gone}
             found = zip(keys, dots, rows, newest, strict=True)
             present.update((key, () if key in removed else dot[:2]) for key, dot, row, mine in found if row or mine)
-            yield gone
+            yield gone + unseen
+
+    def _is_unseen(self, hidden: Dot) -> bool:
+        """Whether rule 6 applies to this node's version of a listed row."""
+        is_new = hidden in self.own.received and hidden not in self.target.offered
+        return is_new and not self.store.definition.has_row_states and self._database.features.has_level_5()
 
     def _withdraws(self, dot: Dot, mine: Dot | None) -> bool:
         """Whether the site is to remove its version `dot` of a hidden or absent row, whose version here is `mine`."""

@@ -355,3 +355,36 @@ def test_a_reload_learns_of_a_forgotten_delete_beside_a_quarantine(trusted):
     trusted.scatter(3, 0)
     trusted.gather(1, 0, keep=RELOAD)
     assert ids(trusted, "t", 1) == [2]
+
+
+def edit_while_hidden(net, forgets=False):
+    """The site and the hub change step 10. The site gathers only while the job belongs to another site."""
+    net.everywhere("ALTER TABLE job SET (on_error = quarantine)")
+    net.run(1, "UPDATE step SET note = 'site' WHERE id IN (10, 11)")
+    net.run(0, "UPDATE job SET owner = 'site2' WHERE id = 1", "UPDATE step SET note = 'hub' WHERE id = 10")
+    if forgets:
+        forget(net)
+    for _ in range(2):
+        net.gather(1, 0)
+    net.run(0, "UPDATE job SET owner = 'site1' WHERE id = 1")
+
+
+@pytest.mark.parametrize("forgets", [False, True])
+@pytest.mark.parametrize("finds_out", ["scatter", "gather"])
+def test_an_unshipped_change_conflicts_with_a_version_that_was_hidden(start, finds_out, forgets):
+    edit_while_hidden(net := start(), forgets)
+    with pytest.raises(ConflictError, match=r"\(id\)=\(10\) of table step"):
+        getattr(net, finds_out)(1, 0)
+
+
+@pytest.mark.parametrize("rule", RULES[1:3])
+@pytest.mark.parametrize("finds_out", ["scatter", "gather"])
+def test_a_conflict_with_a_version_that_was_hidden_is_listed(start, rule, finds_out):
+    edit_while_hidden(net := start(rule=rule))
+    for exchange in getattr(net, finds_out), net.scatter, net.gather:
+        exchange(1, 0)
+    assert [one for node in (0, 1) for one in net.run(node, "SELECT losing_row ->> 'note' FROM exdb_conflicts")] == [
+        ("site",)
+    ]
+    assert net.run(1, "SELECT id, note FROM step WHERE job = 1") == [(10, "hub"), (11, "site")]
+    assert not net.hosts[1].engine.tables["step"].distributed.knowledge.due.get("unseen")

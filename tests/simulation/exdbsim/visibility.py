@@ -6,10 +6,11 @@ A step is visible with its job. A job is visible to its owner, and to all sites 
    evicted that version.
 2. No site hears of a job that it could never see.
 3. Evicted rows do not return because of other sites' changes, DDL, or the restart of a voter.
+4. Each version of a step is present, replaced by a user who had it, or listed as a loser.
 """
 
 from contextlib import suppress
-from itertools import count
+from itertools import count, islice
 from unittest.mock import patch
 
 from exdbsim.chain import HONEST, VOTERS, Chain, ChainNetwork
@@ -23,7 +24,7 @@ POLICY = "CREATE POLICY own ON t USING (shop = current_user OR id IN (SELECT id 
 
 class Visibility(Chain):
     def _open(self, folder):
-        self.versions, self.keep, self.evicted = count(1), None, set()
+        self.versions, self.keep, self.evicted, self.live = count(1), None, set(), set()
         rule, storage = ("newest", "newest_column")[self.seed % 2], "disk" if self.seed % 7 == 6 else "memory"
         options = f"WITH (on_conflict = {rule}, on_error = quarantine, storage = {storage})"
         self.net = net = ChainNetwork(
@@ -76,9 +77,15 @@ class Visibility(Chain):
             choices += [f"UPDATE t SET shop = {shop}, version = {version} WHERE id = {job}"] * 2
             choices += [f"UPDATE t SET version = {version} WHERE id = {SECRET}"]
             choices += [f"INSERT INTO shared VALUES ({job})", "DELETE FROM shared"]
+        before = self.step_versions(node)
         with suppress(ConflictError, IntegrityError):
             self.net.run(node, sql := rng.choice(choices))
             self.trace.append(f"{node} {sql}")
+            after = self.step_versions(node)
+            self.live = self.live - (before - after) | (after - before)
+
+    def step_versions(self, node):
+        return {version for (version,) in self.net.run(node, "SELECT version FROM step")}
 
     def exchange(self, node):
         kind, peer = self.rng.choice(("scatter", "gather")), self.rng.choice(sorted(self.net.hosts[node].neighbours()))
@@ -123,10 +130,36 @@ class Visibility(Chain):
                 self.require(held <= visible, f"site {site} keeps {held - visible} of {table}")
                 missing = {row for row in visible - held if (site, table, row) not in self.evicted}
                 self.require(not missing, f"site {site} lacks {missing} of {table}")
+        self.change_a_hidden_step(voter)
+        self.check_no_step_is_lost()
         heard = [frame[5] for site in HONEST for frame in net.heard[site] if type((*frame, *[0] * 5)[5]) is bytes]
         self.require(not any(SECRET.to_bytes(4) in rows for rows in heard), "a site has heard of a hidden key")
         self.check_evicted_rows_stay_away(voter)
         self.check_hidden_rows_arrive_after_an_eviction(voter)
+
+    def change_a_hidden_step(self, voter):
+        """Random steps rarely hide a row that a site has changed, change it too, and show it again."""
+        net, site, (key, ours, theirs) = self.net, self.rng.choice(HONEST), islice(self.versions, 3)
+        net.run(voter, f"INSERT INTO t VALUES ({key}, 'site{site}', 0)", f"INSERT INTO step VALUES ({key}, {key}, 0)")
+        net.gather(site, voter)
+        net.run(voter, f"UPDATE t SET shop = 'nobody' WHERE id = {key}")
+        for node, version in (voter, theirs), (site, ours):
+            net.run(node, f"UPDATE step SET version = {version} WHERE id = {key}")
+        self.live |= {ours, theirs}
+        for _ in range(self.rng.randrange(1, 4)):
+            net.gather(site, voter)
+            if self.rng.random() < 0.3:
+                net.crash(self.rng.choice((site, voter)))
+                net.end_faults()
+        net.run(voter, f"UPDATE t SET shop = 'site{site}' WHERE id = {key}")
+        for exchange in self.rng.choice((net.scatter, net.gather)), net.scatter, net.gather:
+            exchange(site, voter)
+
+    def check_no_step_is_lost(self):
+        for node in self.net.hosts:
+            losers = self.net.run(node, "SELECT coalesce(losing_row ->> 'version', '0')::int FROM exdb_conflicts")
+            self.live -= self.step_versions(node) | {version for (version,) in losers}
+        self.require(not self.live, f"the versions {self.live} are lost")
 
     def check_hidden_rows_arrive_after_an_eviction(self, voter):
         """Random steps rarely show an old row to a site that has evicted a later one, just after a voter's restart."""
