@@ -23,6 +23,7 @@ from exdbsql.engine.placement import settings as storage_settings
 from exdbsql.engine.txn.large import spilling
 from exdbsql.schema.memory.collector import paused_collections
 
+SOAK_TIMEOUT_S = 900
 HERE = Path(__file__).parent
 # Behind the package, which tests/exdbsql must not hide. examples/ is no package either: the tests use its modules as a reader would.
 sys.path += [str(HERE), str(HERE.parent / "examples")]
@@ -155,9 +156,11 @@ def pytest_itemcollected(item: pytest.Item) -> None:
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """`-m soak` runs those that run long; without it they are not counted among the tests of a run."""
-    if "soak" in (config.getoption("-m") or ""):
-        return
     long = [item for item in items if item.get_closest_marker("soak") is not None]
-    if long:
+    if "soak" in (config.getoption("-m") or ""):
+        for item in long:
+            if item.get_closest_marker("timeout") is None and config.getoption("timeout") is None:
+                item.add_marker(pytest.mark.timeout(SOAK_TIMEOUT_S))
+    elif long:
         items[:] = [item for item in items if item.get_closest_marker("soak") is None]
         config.hook.pytest_deselected(items=long)
