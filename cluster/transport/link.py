@@ -360,7 +360,7 @@ class Link(asyncio.Protocol):
         return True
 
     def _read_kept(self, parted: PartedFrame) -> None:
-        loop = self.closed.get_loop()
+        loop, has_ended = self.closed.get_loop(), False
 
         def take(body: bytes) -> None:
             timer.cancel()
@@ -370,13 +370,15 @@ class Link(asyncio.Protocol):
                 self._take(body, is_kept=True)
 
         def read() -> None:
-            body = parted.read()
+            nonlocal has_ended
+            body, has_ended = parted.read(), True
             with suppress(RuntimeError):  # The loop has ended.
                 loop.call_soon_threadsafe(self._strand.run, take, body)
 
         def give_up() -> None:
-            parted.history.clear()
-            take(b"")
+            if not has_ended:  # The strand may only have been busy.
+                parted.history.clear()
+                take(b"")
 
         timer = self._strand.call_later(HISTORY_TIMEOUT_S, give_up)
         parted.history.disk.submit(read)

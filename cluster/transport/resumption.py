@@ -14,7 +14,7 @@ The receiver gets exactly the frames that the sender has made now, so no other l
    connection and drops the history.
 5. The limits below bound both sides. They hold for a confined site too, which can append any bytes.
 6. One thread makes all calls on the files, in order. A frame with kept ranges waits for that thread, and so do the later
-   frames of its connection. A slow disk therefore delays nothing else.
+   frames of its connection. A slow disk delays no other frames. Frames that still wait at a close are lost.
 """
 
 import secrets
@@ -306,6 +306,7 @@ class Resumption:
                 elif now > stream.seen[1] + KEPT_S:
                     _drop(streams, channel)
         _shrink(self._indexes, TOTAL_CHUNKS)
+        self._disk.free = None  # A full disk gets no writes, which would measure it.
 
     def close(self) -> None:
         """Free the files."""

@@ -80,7 +80,7 @@ class _Side:
 
     def is_known_to(self, other: "_Side", stamp: Stamp) -> bool:
         """Whether the other node has received this whole version, or the stamp is unverified and so no change."""
-        return stamp[0] <= self.times.reinserted or other.holder.has_seen(self.dot, self.row)
+        return stamp[0] <= self.times.reinserted or other.holder.has_seen(self.dot, self.row or other.row)
 
     def is_heard_by(self, other: "_Side", stamp: Stamp) -> bool:
         """Whether the knowledge of the other node includes one of the changes of this version."""
@@ -156,7 +156,8 @@ class ColumnMerge:
             winner, loser, is_blind = loser, winner, False
             times = self._beating(winner.row, winner.times, loser.row, loser.times)
         is_doubtful = any(_may_be_overruled(loser, one, winner) for one in loser.times.stamps)
-        if not (is_conflict or (is_doubtful and (winner.row or loser.row))):
+        is_revived = winner.row and winner.times.base < loser.times.base  # A later insert overrules no delete.
+        if not (is_conflict or (is_doubtful and (loser.row or is_revived))):
             return Joined(winner.row, times)
         loss = Loss(loser.by(loser.times.newest), winner.by(winner.times.newest), (), is_blind)
         return Joined(winner.row, times, [loss])

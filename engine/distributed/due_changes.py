@@ -77,18 +77,17 @@ def note_first_delivery(incoming: Incoming, own: Knowledge, shipped: Knowledge) 
             incoming.gained |= Knowledge(due={unlisted_for(voter): heard})
 
 
-def note_unseen(incoming: Incoming, hidden: Sequence[Dot]) -> None:
-    """Mark the hidden versions of rows that a site has changed. `causality.without_unseen` reads the marks."""
-    if hidden:
-        incoming.gained |= Knowledge(due={UNSEEN: DotSet.of(hidden)})
+def note_unseen(incoming: Incoming, dots: Sequence[Dot]) -> None:
+    """Mark hidden versions, and the site's changes of their rows. `causality.without_unseen` reads the marks."""
+    if dots:
+        incoming.gained |= Knowledge(due={UNSEEN: DotSet.of(dots)})
 
 
 def note_shipped(incoming: Incoming, own: Knowledge, voter: Knowledge, site: int) -> None:
-    """Remove the marks of `note_unseen` if a voter has received those versions and all changes of the site."""
-    if unseen := own.due.get(UNSEEN):
-        written = DotSet.up_to({origin: at for origin, at in own.bound.items() if node_of(origin) == site})
-        if written | unseen <= voter.received:
-            incoming.repeated[UNSEEN] = unseen
+    """Remove the marks of `note_unseen` if a voter has them all, and has no later change of the site in its quarantine."""
+    unseen = own.due.get(UNSEEN)
+    if unseen and unseen <= voter.received and site not in map(node_of, voter.gaps.edges):
+        incoming.repeated[UNSEEN] = unseen
 
 
 def note_returned(incoming: Incoming, own: Knowledge, delivered: Sequence[Change]) -> None:

@@ -223,8 +223,9 @@ class Exchange:
         (store, dots), text = self._dots(table), site_filter(text)
         right, row_filter = self.site_rights.of(site, store, "SELECT"), self.compile_filter(store, text)
         memory = self._shown_keys = self._shown_keys or ShownKeys(self._database.memory.limit)
+        target, may_replace = Knowledge.of(vector), self.site_rights.may_replace(site, store)
         return Delivery(
-            self._database, memory, store, dots, site.node_id, right, Knowledge.of(vector), text, row_filter
+            self._database, memory, store, dots, site.node_id, right, target, text, row_filter, may_replace=may_replace
         )
 
     def read_keys(self, table: str, skipped: DotSet) -> Pieces:

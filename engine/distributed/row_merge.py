@@ -280,7 +280,13 @@ class RowMerge:
             key, dot = change[0], change[2:]
             if self._newest_wins and self._store.reserved.key_taken(key, self._pending):
                 contested.append(dot)  # another exchange may be bringing an older version
-            if mine is None or not ours.matches(text, row := self._target.row_of(key)):
+            if mine is None:
+                continue
+            row = self._target.row_of(key)
+            if change[1] is EXCLUDED and self._meets_hidden(Version(row, mine)):
+                unseen += [] if ours.has_seen(dot, row) else [dot, mine]
+                continue
+            if not ours.matches(text, row):
                 continue
             if change[1] is None and is_site_filter(text) and self._theirs.holds(mine, row):
                 left[key] = mine  # The eviction of a tombstone would keep older rows from arriving.
@@ -292,8 +298,6 @@ class RowMerge:
             elif self._store.definition.has_row_states:  # The row stays while the source may lack a part of it.
                 if self._theirs.holds(mine, row):
                     left[key] = mine
-            elif self._has_level_5 and self._is_unsent(Version(row, mine)):
-                unseen += [] if ours.has_seen(dot, row) else [dot]
             elif self._theirs.supersedes(dot, None, mine, row):
                 if self._theirs.is_blind_write(dot, mine, row):
                     if self._is_strict and self._keep != KEEP_SOURCE:
@@ -317,6 +321,10 @@ class RowMerge:
         if contested:
             self._incoming.gained |= Knowledge(due={text: DotSet.of(contested)})
         return remaining
+
+    def _meets_hidden(self, ours: Version) -> bool:
+        """Whether an excluded version must be marked as unseen. Row states record what a change has seen."""
+        return self._has_level_5 and not self._store.definition.has_row_states and self._is_unsent(ours)
 
     def _spill_if_large(self) -> Steps[None]:
         pending = self._pending

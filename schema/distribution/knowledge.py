@@ -30,7 +30,7 @@ SITE_FILTER: Final = "site "
 WITHDRAWN: Final = "withdrawn"
 """The key in `Knowledge.due` for a confined site's own versions that the hub has hidden. They can return."""
 UNSEEN: Final = "unseen"
-"""The key in `Knowledge.due` for the hidden versions of rows that a confined site has changed and not yet shipped."""
+"""The key in `Knowledge.due` for a confined site's unshipped changes of hidden rows, and the versions that are hidden."""
 RETURNED: Final = "returned"
 """The key in a shipment's `due` for the versions that the receiver is to take although it may have evicted them."""
 SPARED: Final = "spared"
@@ -91,7 +91,8 @@ class Knowledge(Mapping[int, int]):
         filtered: by the text of a row filter, the dots that it has received if their rows match. The last used is last.
         evicted: a received row that this vector covers may be absent although nobody has deleted it.
         bookmarks: by the ID of the sender. A shipment has only the one that its receiver is to keep.
-        due: by a row filter, "" or one of the keys above, the dots that must come again (engine/distributed/due_changes.py).
+        due: by a row filter, "" or one of the keys above, the dots that must come again or were not seen
+            (engine/distributed/due_changes.py).
         judged: for origins with gaps, the dots that the node has received or holds in its quarantine. Unlike `gaps`, it
             stays exact when the entries are scattered (engine/distributed/quarantine.py). No other node uses it.
         parked: in a request, the dots to omit (engine/distributed/parking.py). The shipment repeats this set.

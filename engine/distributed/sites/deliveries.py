@@ -73,6 +73,7 @@ class Delivery:
             visible.
         _unwanted: the dots that were offered to the site before, and are not sent again although it may lack their rows.
             Rule 5 makes exceptions.
+        _sends_unseen: whether rule 6 applies. Only a role that `may_replace` rows needs it.
         _has_news: whether the rows that the site's role sees may differ from those of `_base` (`Shown.content`).
         _has_room: False if `_changes` was dropped to make room for other deliveries. The next one then tries again.
     """
@@ -88,9 +89,12 @@ class Delivery:
         target: Knowledge,
         text: str,
         row_filter: RowFilter,
+        *,
+        may_replace: bool,
     ) -> None:
         self._database, self._memory, self._dots, self._site_id = database, memory, dots, site_id
         self.store, self.right, self.target, self._filter = store, right, target, row_filter
+        self._sends_unseen = may_replace and not store.definition.has_row_states and database.features.has_level_5()
         self.own = own = dots.knowledge
         self._node, self._basis = node_of(database.origin), (dots.epoch, text)
         self._is_by_key = right.is_by_key and row_filter.matches_key is not None
@@ -265,8 +269,7 @@ class Delivery:
 
     def _is_unseen(self, hidden: Dot) -> bool:
         """Whether rule 6 applies to this node's version of a listed row."""
-        is_new = hidden in self.own.received and hidden not in self.target.offered
-        return is_new and not self.store.definition.has_row_states and self._database.features.has_level_5()
+        return self._sends_unseen and hidden in self.own.received and hidden not in self.target.offered
 
     def _withdraws(self, dot: Dot, mine: Dot | None) -> bool:
         """Whether the site is to remove its version `dot` of a hidden or absent row, whose version here is `mine`."""

@@ -3,7 +3,7 @@
 import logging
 import os
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -135,6 +135,14 @@ class SiteRights:
         if (right := self._rights.get(key)) is None or right.is_outdated:
             right = self._rights[key] = Right(self._database, store.definition, site.role, command, is_new)
         return right
+
+    def may_replace(self, site: Admission, store: StoredTable) -> bool:
+        """Whether the site's role may update or delete any rows."""
+        for command in ("UPDATE", "DELETE"):
+            with suppress(NotSupportedError, ProgrammingError):  # An unusable policy allows no change.
+                if self.of(site, store, command).is_granted:
+                    return True
+        return False
 
     @contextmanager
     def view(self, site: Admission) -> Iterator[Transaction]:

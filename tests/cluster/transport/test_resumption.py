@@ -216,3 +216,13 @@ def test_a_hung_disk_delays_only_the_frames_behind_a_kept_one(monkeypatch, recov
         play(scenario)
     finally:
         released.set()
+
+
+def test_histories_return_when_a_full_disk_has_room(receiver, monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setattr(shutil, "disk_usage", lambda _: SimpleNamespace(free=0))
+        (channel := Channel(receiver)).send(DATA)
+        assert channel.connect().kept == 0
+    receiver.review(0)
+    channel.send(DATA)
+    assert channel.connect().send(DATA) < 1000

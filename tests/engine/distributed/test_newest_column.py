@@ -272,6 +272,15 @@ def test_a_value_that_was_written_while_its_row_was_hidden_is_listed(start, key,
     ]
 
 
+def test_an_insert_after_a_delivered_delete_overrules_nothing(start):
+    net = start()
+    net.run(0, "DELETE FROM t")
+    net.gather(1, 0)
+    net.run(1, "INSERT INTO t VALUES (1, 5, 5, 5)")
+    net.scatter(1, 0)
+    assert (net.run(0, "TABLE t"), losers(net)) == ([(1, 5, 5, 5)], [])
+
+
 def test_a_row_remembers_a_bounded_number_of_writers():
     times = ColumnTimes((1, 0), 0, {1: (100, 9)}).remembering((10 + node, node) for node in range(1, 10))
     assert times == ColumnTimes.of(times.in_dot((9, 100)))

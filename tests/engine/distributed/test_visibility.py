@@ -387,4 +387,37 @@ def test_a_conflict_with_a_version_that_was_hidden_is_listed(start, rule, finds_
         ("site",)
     ]
     assert net.run(1, "SELECT id, note FROM step WHERE job = 1") == [(10, "hub"), (11, "site")]
-    assert not net.hosts[1].engine.tables["step"].distributed.knowledge.due.get("unseen")
+    assert not unseen(net)
+
+
+def unseen(net):
+    return net.hosts[1].engine.tables["step"].distributed.knowledge.due.get("unseen")
+
+
+def test_a_filter_that_excludes_the_changed_row_does_not_hide_the_conflict(start):
+    net = start()
+    net.run(1, "UPDATE job SET note = 'site' WHERE id = 1")
+    net.everywhere("ALTER TABLE step DROP CONSTRAINT step_job_fkey", "ALTER POLICY own ON job USING (false)")
+    net.run(0, "UPDATE job SET n = 9 WHERE id = 1")
+    net.gather(1, 0, where="note = 'other'")
+    net.everywhere("ALTER POLICY own ON job USING (true)")
+    with pytest.raises(ConflictError, match=r"\(id\)=\(1\) of table job"):
+        net.scatter(1, 0)
+
+
+def test_a_site_that_keeps_writing_forgets_the_hidden_versions(start):
+    edit_while_hidden(net := start(rule=RULES[1]))
+    assert unseen(net)
+    net.scatter(1, 0)
+    net.run(1, "UPDATE step SET note = 'more' WHERE id = 30")
+    net.gather(1, 0)
+    assert not unseen(net)
+
+
+def test_a_site_that_may_only_read_hears_of_no_hidden_version(start):
+    net = start()
+    net.run(1, "INSERT INTO step VALUES (99, 1)")
+    net.everywhere("REVOKE UPDATE, DELETE ON step FROM sites")
+    net.run(0, "INSERT INTO step VALUES (99, 2)")
+    net.gather(1, 0)
+    assert not unseen(net)
