@@ -5,10 +5,11 @@ since its statement began.
 """
 
 from functools import partial
+from unittest.mock import patch
 
 from exdbsim.checks import Violation
 from exdbsim.lock_world import KEYS, LockWorld, Session, SimulatedHost
-from exdbsql.cluster.locks.table import GRANTED, LockRequest
+from exdbsql.cluster.locks.table import GRANTED, LockRequest, LockTable
 from exdbsql.schema.isolation.lock_modes import EXCLUSIVE
 
 FAR_NODE = 2
@@ -85,6 +86,14 @@ class SkipWorld(LockWorld):
         holders = [(lock.owner, lock.key) for lock in self.locks() if lock.granted]
         self.held_at.update(dict.fromkeys(self.holders + holders, self.now))
         self.holders = holders
+
+    def run(self):
+        def watched(table, request, narrow=LockTable._narrow):
+            self.note_holders()  # A new leader restores a lock, decides a request and releases the lock in one turn.
+            narrow(table, request)
+
+        with patch.object(LockTable, "_narrow", watched):
+            return super().run()
 
     def turn(self, node):
         super().turn(node)
