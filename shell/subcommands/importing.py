@@ -54,6 +54,9 @@ def _parse_encoding(_context: click.Context, _option: click.Parameter, value: st
 @click.option("--data-only", is_flag=True, help="Load into existing, empty tables.")
 @click.option("--append", is_flag=True, help="Add the rows to existing tables.")
 @click.option("--strict", is_flag=True, help="Import nothing if there is any omission or note.")
+@click.option("--follow", is_flag=True, help="Copy a PostgreSQL URL, and then keep applying its changes. Resumes.")
+@click.option("--cut-over", is_flag=True, help="Finish what --follow began, once the source's writers have stopped.")
+@click.option("--abandon", is_flag=True, help="Give up what --follow began, and remove its slot from the source.")
 @click.option(
     "--format",
     type=click.Choice(["sqlite", "mysql", "postgresql", "csv", "jsonl", "parquet", "excel"]),
@@ -94,6 +97,9 @@ def import_(
     data_only: bool,
     append: bool,
     strict: bool,
+    follow: bool,
+    cut_over: bool,
+    abandon: bool,
     **reading: Any,
 ) -> None:
     """Import another database or data files into TARGET, in one transaction.
@@ -113,13 +119,20 @@ def import_(
         raise click.UsageError(
             "--collation takes source or a locale, and applies only to tables that the import creates"
         )
-    if not source or not (target or dry_run):
+    step = "--abandon" if abandon else "--cut-over" if cut_over else "--follow" if follow else None
+    if step:
+        others = {"dry_run": dry_run, "replace": replace, "data_only": data_only, "append": append, **reading}
+        _check_move(step, source, others | {"cut_over": cut_over and abandon})
+    if not source or not (target or dry_run or abandon):
         raise click.UsageError("give a SOURCE, and a TARGET such as ./data or --dry-run")
     options = Options(append=data_only or append, **reading)
     if_exists: IfExists = "replace" if replace else "append" if append else "refuse"
     handler = signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that temporary files are removed
     try:
-        if target and not dry_run:
+        if step:
+            where = or_exit(lambda: _place(target), code=2) if target else None
+            or_exit(lambda: _move(step, source, where, options, strict=strict))
+        elif target and not dry_run:
             place = or_exit(lambda: _place(target), code=2)
             or_exit(lambda: _import(source, options, place, if_exists, only_data=data_only or append, strict=strict))
         else:
@@ -161,6 +174,41 @@ def _import(
             _print_report(report, plan.remarks)
     except KeyboardInterrupt:
         raise KeyboardInterrupt(outcome) from None
+
+
+def _check_move(step: str, source: str, options: dict[str, Any]) -> None:
+    if not source.startswith(("postgresql://", "postgres://")):
+        raise click.UsageError(f"{step} needs a postgresql:// URL as SOURCE")
+    for name, value in options.items():
+        if value not in (None, False, {}) and name != "collation" and (name, value) != ("format", "postgresql"):
+            raise click.UsageError(
+                f"{step} and --{'type' if name == 'types' else name.replace('_', '-')} cannot be combined"
+            )
+
+
+def _move(step: str, url: str, place: str | None, options: "Options", *, strict: bool) -> None:
+    from exdbsql.shell.importing.following import cut_over, first_copy, follower, move
+
+    def say(line: str) -> None:
+        click.echo(visible(line))
+
+    def check(report: "Report") -> None:
+        _refuse_omissions(report.omissions if strict else [])
+
+    try:
+        if step == "--abandon" or place is None:
+            move.abandon(url, place, say)
+        elif step == "--cut-over":
+            for line in _omission_lines(cut_over.cut_over(url, place, say)):
+                click.echo(line)
+        else:
+            if copied := first_copy.copy(url, place, options, check, say):
+                _print_report(*copied)
+            follower.follow(url, place, say)
+    except KeyboardInterrupt:
+        raise KeyboardInterrupt(
+            "run the command again to go on; a slot holds WAL until --cut-over or --abandon"
+        ) from None
 
 
 def _print_ddl(source: str, options: "Options", *, strict: bool) -> None:

@@ -38,6 +38,10 @@ class Target:
         """Returns the only value of a query."""
         return self.query(sql)[0][0]
 
+    def change(self, sql: str, rows: Sequence[Sequence[object]]) -> int:
+        """Runs a statement for each row of parameters, and returns the number of changed rows."""
+        return result_of(self._connection.session.run_many(sql, rows)).rowcount
+
     def oid(self, name: Name) -> int | None:
         """Returns the OID of a relation, or None if it does not exist."""
         found: int | None = self.value(f"SELECT to_regclass({literal(qualified(name))})::oid")

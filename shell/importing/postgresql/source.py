@@ -5,7 +5,7 @@ import os
 import re
 import shutil
 import subprocess
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryFile
@@ -30,10 +30,10 @@ def open_source(path: Path, options: Options) -> Iterator[Plan]:
 
 
 @contextmanager
-def open_server(url: str, options: Options) -> Iterator[Plan]:
-    """Dumps a running database. The dump is complete before the target changes."""
+def open_server(url: str, options: Options, flags: Sequence[str] = ()) -> Iterator[Plan]:
+    """Dumps a running database, with further `flags` of pg_dump. The dump is complete before the target changes."""
     address, password = split_password(url)
-    dump = ["pg_dump", *_FLAGS, f"--dbname={address}", *([] if options.encoding else ["--encoding=UTF8"])]
+    dump = ["pg_dump", *_FLAGS, *flags, f"--dbname={address}", *([] if options.encoding else ["--encoding=UTF8"])]
     with TemporaryFile() as spool:
         with _output(dump, {"PGPASSWORD": password} if password else {}) as lines:
             plan = read_script(lines, "the output of pg_dump", spool, options.encoding, is_generated=True)

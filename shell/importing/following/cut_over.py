@@ -1,0 +1,140 @@
+"""Ends a move whose source is no longer written. A refused cut-over can run again."""
+
+import time
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from typing import Any, Final
+
+from exdbsql.shell.importing.following import catalog, slot
+from exdbsql.shell.importing.following.catalog import OWN_RELATIONS, SourceTable
+from exdbsql.shell.importing.following.follower import Follower, MoveEnded, keep_trying
+from exdbsql.shell.importing.following.move import Move, Say, State, no_move
+from exdbsql.shell.importing.following.pgoutput import Begin, Change, Truncate, decode
+from exdbsql.shell.importing.following.source import Source
+from exdbsql.shell.importing.loading.loader import load
+from exdbsql.shell.importing.objects import created_object
+from exdbsql.shell.importing.steps import Definition, Name, Omission
+from exdbsql.shell.importing.translation.names import literal, qualified, quote
+from exdbsql.shell.render.progress import progress_bar
+
+_QUIET_S: Final = 1.0
+_WRITERS: Final = """
+    SELECT 'process ' || pid || ' of ' || usename || ' has written in an open transaction' FROM pg_stat_activity
+    WHERE datname = current_database() AND backend_xid IS NOT NULL AND usename IS NOT NULL
+    UNION ALL SELECT 'transaction ' || quote_literal(gid) || ' is prepared' FROM pg_prepared_xacts
+    WHERE database = current_database()"""
+
+
+def cut_over(url: str, place: str, say: Say) -> list[Omission]:
+    """Applies the last changes, copies what the slot does not carry, compares the tables, and ends the move."""
+    omissions: list[Omission] = []
+
+    def work(move: Move) -> None:
+        state = move.state(lock=True)
+        if state is not None and state.phase == "cut over":  # An earlier run did not finish cleaning up.
+            move.end(state, "cut over")
+        else:
+            move.target.query("ROLLBACK")
+            omissions[:] = _finish(move, Follower(move, say), say)
+
+    try:
+        keep_trying(url, place, work, say)
+    except MoveEnded:
+        raise no_move("--follow begins a move. --cut-over needs its finished copy, and runs only once.") from None
+    say("The cut-over is complete. The slot and the publication are removed. Point the application at the target.")
+    return omissions
+
+
+def _finish(move: Move, follower: Follower, say: Say) -> list[Omission]:
+    source = move.source
+    _refuse_writers([row[0] for row in source.query(_WRITERS)])
+    unpublished, end = _unpublished(source), slot.final_position(source)
+    while not follower.read() or follower.state.position < end:
+        pass
+    follower.read()  # advances the slot
+    state = follower.lock()
+    definitions = follower.check_definitions()
+    time.sleep(_QUIET_S)
+    _check_quiet(source, state, unpublished)
+    differences = list(_compare(move, list(follower.tables.values()), say))
+    if differences:
+        _check_quiet(source, state, unpublished)
+        hint = "The move goes on. Correct these rows in the target, or end the move with --abandon."
+        raise catalog.refusal("the contents of the target differ from the source's", differences, hint)
+    with slot.dump(source.url, "--data-only", "--blobs", "--exclude-table-data=*.*") as plan:
+        script = [*plan.script, *_positions(unpublished[0]), *_refreshes(source, definitions)]
+        report = load(move.connection, replace(plan, script=script, omissions=[]), if_exists="replace")
+    say(f"Copied {len(unpublished[0]):,} sequences and {len(plan.large_objects):,} large objects.")
+    follower.check_definitions()
+    _check_quiet(source, state, unpublished)
+    move.end(state, "cut over")
+    return report.omissions
+
+
+def _unpublished(source: Source) -> tuple[dict[str, tuple[int, bool]], object]:
+    """Returns the positions of the sequences, and a value that changes with the large objects."""
+    rows = source.query(f"SELECT nspname, relname FROM {OWN_RELATIONS} WHERE relkind = 'S'")
+    names = [qualified(Name(*row)) for row in rows]
+    positions = {name: tuple(source.query(f"SELECT last_value, is_called FROM {name}")[0]) for name in names}
+    versions = "SELECT xmin FROM pg_largeobject_metadata"
+    if source.value("SELECT has_table_privilege('pg_largeobject', 'SELECT')"):
+        versions += " UNION ALL SELECT xmin FROM pg_largeobject"
+    return positions, source.value(f"SELECT (count(*), sum(xmin::text::bigint))::text FROM ({versions}) v")
+
+
+def _check_quiet(source: Source, state: State, unpublished: tuple[Any, ...]) -> None:
+    """Raises 55000 if the source has a write that the target lacks. The caller has locked `state`."""
+    reasons = dict.fromkeys(row[0] for row in source.query(_WRITERS))
+    is_new = False
+
+    def take(data: bytes) -> None:
+        nonlocal is_new
+        if isinstance(message := decode(data), Begin):
+            is_new = message.position >= state.position
+        elif is_new and isinstance(message, Change | Truncate):
+            reasons["rows have changed during the cut-over"] = None
+
+    slot.peek(source, state.slot, slot.final_position(source), None, take)
+    if _unpublished(source) != unpublished:
+        reasons["a sequence or a large object has changed during the cut-over"] = None
+    _refuse_writers(list(reasons))
+
+
+def _refuse_writers(reasons: Sequence[str]) -> None:
+    if reasons:
+        hint = "The move goes on. Stop every program that writes to the source, and run --cut-over again."
+        raise catalog.refusal("the source is still being written", reasons, hint)
+
+
+def _compare(move: Move, tables: Sequence[SourceTable], say: Say) -> Iterator[str]:
+    """Yields the differences. Each side sums a hash of its rows, which needs no order, memory or transfer."""
+    total, is_equal = 0, True
+    with progress_bar("comparing", unit=" tables") as report:
+        for done, table in enumerate(tables, 1):
+            values = ", ".join(f'{quote(column.name)}::text COLLATE "C"' for column in table.columns)
+            digest = f"md5(convert_to(ARRAY[{values}]::text[]::text, 'UTF8'))"
+            sql = f"SELECT count(*), sum(('x' || left({digest}, 15))::bit(60)::bigint) FROM {table}"
+            theirs, ours = tuple(move.source.query(sql)[0]), tuple(move.target.query(sql)[0])
+            if theirs != ours:
+                is_equal = False
+                how = "other values" if theirs[0] == ours[0] else f"{ours[0]:,} rows instead of {theirs[0]:,}"
+                yield f"table {table} has {how}"
+            total += theirs[0]
+            report(done, len(tables))
+    if is_equal:
+        say(f"Compared {total:,} rows in {len(tables):,} tables. The contents match the source.")
+
+
+def _positions(sequences: dict[str, tuple[int, bool]]) -> Iterator[Definition]:
+    for name, (value, is_called) in sequences.items():
+        yield Definition(f"sequence {name}", f"SELECT setval({literal(name)}, {value}, {is_called})", required=True)
+
+
+def _refreshes(source: Source, definitions: Sequence[Definition]) -> Iterator[Definition]:
+    """The dump has each materialized view after those that it reads."""
+    rows = source.query(f"SELECT nspname, relname FROM {OWN_RELATIONS} WHERE relkind = 'm' AND relispopulated")
+    filled = {Name(*row) for row in rows}
+    for view in filter(None, map(created_object, definitions)):
+        if view.kind == "materialized view":
+            data = "" if view.name in filled else " WITH NO DATA"
+            yield Definition(f"refresh of {view}", f"REFRESH MATERIALIZED VIEW {qualified(view.name)}{data}")

@@ -1,0 +1,188 @@
+"""Applies the slot's transactions in batches, and reports the lag."""
+
+import time
+from collections.abc import Callable, Sequence
+from typing import Final
+
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.errors import DataError, Error, IntegrityError, OperationalError
+from exdbsql.shell.importing.following import catalog, slot
+from exdbsql.shell.importing.following.changes import Changes
+from exdbsql.shell.importing.following.move import Move, Say, State, open_move
+from exdbsql.shell.importing.following.pgoutput import Begin, Change, Commit, Relation, Truncate, decode
+from exdbsql.shell.importing.steps import Definition
+
+# Each read makes the source decode its WAL from the oldest transaction that the slot holds, so a read has many batches.
+_READ_MESSAGES: Final = 200_000
+_BATCH_MESSAGES: Final = 5_000
+_BATCH_BYTES: Final = 4 << 20
+_IDLE_S: Final = 0.2
+_RETRY_S: Final = 1.0
+_REPORT_S: Final = 5.0
+# A lost connection, an unknown outcome, a conflict, a server that stops or starts, and a slot that another process reads
+_PASSING_STATES: Final = ("08", "40", "57P", states.OBJECT_IN_USE)
+
+
+class MoveEnded(Exception):
+    """Another process has ended the move."""
+
+
+class Follower:
+    """Follows on one pair of connections. After an error, it must not be used again."""
+
+    def __init__(self, move: Move, say: Say) -> None:
+        self._move, self._say = move, say
+        self.state = self.lock()
+        self._digests, self._definitions = move.stored("table"), move.stored("definition")
+        move.target.query("ROLLBACK")
+        self.tables = self._check_tables()
+        self._changes = Changes(move.target, self.tables)
+        self._committed = 0  # the last position that this process has committed
+        self._reached = self.state  # the state after the transactions of the open batch
+        self._messages = self._batch_messages = self._batch_bytes = 0
+        self._skips = self._has_changes = False
+        self._status = slot.SlotStatus(0, 0, 0)
+        self._check_at = self._report_at = 0.0
+        self._read_time_s = self._commit_time_s = time.time()
+
+    def lock(self) -> State:
+        """Begins a transaction that excludes other processes, and returns the state."""
+        state = self._move.state(lock=True)
+        if state is None or state.phase != "following":
+            raise MoveEnded
+        return state
+
+    def _check_tables(self) -> catalog.Tables:
+        """Returns the source's tables. Raises 55000 if they are not those of the copy."""
+        tables = catalog.read_tables(self._move.source)
+        catalog.refuse_changes(self._digests, catalog.table_digests(tables))
+        return tables
+
+    def check_definitions(self) -> Sequence[Definition]:
+        """Returns all definitions of the source, from pg_dump. Raises 55000 if they are not those of the copy."""
+        self._check_tables()
+        definitions = slot.dump_definitions(self._move.source.url)
+        catalog.refuse_changes(self._definitions, catalog.definition_digests(definitions))
+        return definitions
+
+    def read(self) -> bool:
+        """Applies some of the source's transactions. Returns whether they were all that it had when this began."""
+        try:
+            return self._read()
+        except (DataError, IntegrityError):
+            self.check_definitions()  # A new label of an enum or a dropped constraint is the better explanation.
+            raise
+
+    def _read(self) -> bool:
+        source, name = self._move.source, self.state.slot
+        self._begin()
+        slot.advance(source, name, self._committed)
+        status = self._status = slot.status(source, name)
+        if not status.confirmed <= self.state.position <= status.flushed:
+            raise OperationalError(
+                f"the target is at {slot.lsn(self.state.position)}, but the slot has the changes from "
+                f"{slot.lsn(status.confirmed)} to {slot.lsn(status.flushed)}",
+                sqlstate=states.OBJECT_NOT_IN_PREREQUISITE_STATE,
+                detail="One side has returned to an earlier state, or something else has read the slot.",
+                hint=slot.BEGIN_AGAIN,
+            )
+        self._messages, self._read_time_s = 0, time.time()
+        if self.state.position < status.flushed:
+            slot.peek(source, name, status.flushed, _READ_MESSAGES, self._take)
+        if is_complete := self._messages < _READ_MESSAGES:
+            self._reached = self._reached._replace(position=max(self._reached.position, status.flushed))
+        self._commit()
+        self._report()
+        if time.monotonic() >= self._check_at:
+            self._check_tables()
+            self._check_at = time.monotonic() + _REPORT_S
+        return is_complete
+
+    def _begin(self) -> None:
+        self._reached = self.state = self.lock()
+        self._move.target.query("SET CONSTRAINTS ALL DEFERRED")
+        self._batch_messages = self._batch_bytes = 0
+
+    def _commit(self) -> None:
+        self._changes.flush()
+        if self._reached.position != self._committed:
+            self.state = self._move.update(self.state, self._reached)
+        self._move.target.query("COMMIT")
+        self._committed = self.state.position
+
+    def _take(self, data: bytes) -> None:
+        self._messages += 1
+        match message := decode(data):
+            case Begin(position):
+                self._skips, self._has_changes = position < self._reached.position, False
+            case Relation():
+                self._changes.describe(message)
+            case _ if self._skips:
+                pass
+            case Change():
+                self._changes.add(message, len(data))
+                self._count(data)
+            case Truncate():
+                self._changes.truncate(message)
+                self._count(data)
+            case Commit(position, time_s):
+                self._end_transaction(position, time_s)
+
+    def _count(self, data: bytes) -> None:
+        self._has_changes = True  # Before version 15, PostgreSQL also sends empty transactions.
+        self._batch_messages += 1
+        self._batch_bytes += len(data)
+
+    def _end_transaction(self, position: int, time_s: float) -> None:
+        transactions = self._reached.transactions + self._has_changes
+        self._reached = self._reached._replace(position=position, transactions=transactions)
+        self._commit_time_s = time_s
+        if self._batch_messages >= _BATCH_MESSAGES or self._batch_bytes >= _BATCH_BYTES:
+            self._commit()
+            self._report()
+            self._begin()
+
+    def _report(self) -> None:
+        """Prints the lag, if that is due. The connection can be busy, so the sizes are those from before the read."""
+        if time.monotonic() < self._report_at:
+            return
+        self._report_at = time.monotonic() + _REPORT_S
+        behind = max(0, self._status.flushed - self.state.position)
+        lag_s = max(0.0, time.time() - (self._commit_time_s if behind else self._read_time_s))
+        self._say(
+            f"Lag {lag_s:,.1f} s, {behind / 1e6:,.1f} MB. Applied {self.state.transactions:,} transactions, up to "
+            f"{slot.lsn(self.state.position)}. The slot holds {self._status.held_bytes / 1e6:,.1f} MB of WAL."
+        )
+
+
+def follow(url: str, place: str, say: Say) -> None:
+    """Follows until another process ends the move."""
+
+    def work(move: Move) -> None:
+        follower = Follower(move, say)
+        while True:
+            if follower.read():
+                time.sleep(_IDLE_S)
+
+    say("Following. To finish, stop the source's writers, and run this command with --cut-over in place of --follow.")
+    try:
+        keep_trying(url, place, work, say)
+    except MoveEnded:
+        say("Another command has ended the move.")
+
+
+def keep_trying(url: str, place: str, work: Callable[[Move], None], say: Say) -> None:
+    """Runs `work`, and again on new connections after each error that can pass. The first connections must succeed."""
+    last = None
+    while True:
+        try:
+            with open_move(url, place) as move:
+                last = ""
+                return work(move)
+        except Error as error:
+            if last is None or not (error.retryable or error.sqlstate.startswith(_PASSING_STATES)):
+                raise
+            if error.message != last:
+                say(f"Trying again every second: {error.message}")
+            last = error.message
+            time.sleep(_RETRY_S)

@@ -1,0 +1,438 @@
+"""``exdbsql import --follow`` from a PostgreSQL of its own. EXDBSQL_POSTGRESQL_18_BIN replaces the installed version."""
+
+import itertools
+import os
+import signal
+import subprocess
+import sys
+import threading
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+import psycopg
+import pytest
+
+import loopback
+from benchmarks.postgres_server import PostgresServer
+from exdbsql.daemon.local_cluster import LocalCluster
+from waiting import eventually
+
+BINARIES = os.environ.get("EXDBSQL_POSTGRESQL_18_BIN")
+NUMBERS = itertools.count()
+TEXT_SETTINGS = """SET DateStyle = ISO; SET IntervalStyle = postgres; SET TimeZone = UTC; SET bytea_output = hex;
+    SET extra_float_digits = 3; SET client_encoding = UTF8; SET standard_conforming_strings = on"""
+RELATIONS = """SELECT format('%I.%I', nspname, relname), relkind FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace
+    WHERE nspname NOT IN ('pg_catalog', 'information_schema', 'exdbsql_follow') AND relkind IN ('r', 'm', 'S')"""
+LEFTOVERS = """SELECT slot_name FROM pg_replication_slots WHERE database = current_database()
+    UNION ALL SELECT pubname FROM pg_publication"""
+SMALL = "CREATE TABLE t (k serial PRIMARY KEY, v text); INSERT INTO t (v) VALUES ('a'), ('b')"
+
+
+@pytest.fixture(scope="module")
+def postgresql():
+    port = loopback.free_ports(1)[0]
+    server = PostgresServer(
+        port, ["wal_level=logical", "max_replication_slots=30"], binaries=BINARIES and Path(BINARIES)
+    )
+    yield f"postgresql://bench@127.0.0.1:{port}"
+    server.stop()
+
+
+def sql(url, text):
+    with psycopg.connect(url, autocommit=True) as con:
+        con.execute(TEXT_SETTINGS)
+        cursor = con.execute(text)
+        return cursor.fetchall() if cursor.description is not None else None
+
+
+def contents(url, kinds="r"):
+    with psycopg.connect(url, autocommit=True) as con:
+        con.execute(TEXT_SETTINGS)
+        return {
+            name: sorted(
+                con.execute(f"SELECT {'last_value, is_called' if kind == 'S' else 'one::text'} FROM {name} one").fetchall()
+            )
+            for name, kind in con.execute(RELATIONS).fetchall()
+            if kind in kinds
+        }
+
+
+class Move:
+    """A new database on each side, and the commands between them."""
+
+    def __init__(self, postgresql, node, folder, options=""):
+        self.name, self.folder, self.processes = f"move{os.getpid()}_{next(NUMBERS)}", folder, []
+        sql(f"{postgresql}/postgres", f"CREATE DATABASE {self.name} {options}")
+        sql(node, f"CREATE DATABASE {self.name}")
+        self.source, self.target = f"{postgresql}/{self.name}", f"{node.rpartition('/')[0]}/{self.name}"
+
+    def start(self, *arguments):
+        log = self.folder / f"import{len(self.processes)}.log"
+        path = os.pathsep.join(filter(None, [BINARIES, os.environ["PATH"]]))
+        with log.open("w") as file:
+            command = [sys.executable, "-m", "exdbsql", "import", *arguments]
+            process = subprocess.Popen(command, stdout=file, stderr=file, env=os.environ | {"PATH": path})
+        process.output = log.read_text
+        self.processes.append(process)
+        return process
+
+    def follow(self, until="Lag "):
+        process = self.start(self.source, self.target, "--follow")
+        self.wait(process, lambda: until in process.output())
+        return process
+
+    def wait(self, process, condition):
+        eventually(lambda: condition() or process.poll() is not None, process.output())
+        assert process.poll() is None, process.output()
+
+    def run(self, *flags, code=0):
+        return self.ended(self.start(self.source, self.target, *flags), code)
+
+    def ended(self, process, code):
+        assert process.wait(60) == code, process.output()
+        assert "Traceback" not in process.output()
+        return process.output()
+
+    def is_clean(self):
+        return not sql(self.source, LEFTOVERS) + sql(self.target, "SELECT FROM pg_namespace WHERE nspname ~ 'follow'")
+
+
+@pytest.fixture
+def new_move(postgresql, tmp_path):
+    moves = []
+
+    def create(node, options=""):
+        moves.append(Move(postgresql, node, tmp_path, options))
+        return moves[-1]
+
+    yield create
+    for process in (process for move in moves for process in move.processes):
+        process.kill()
+        process.wait()
+
+
+@pytest.fixture
+def move(new_move, urls):
+    return new_move(urls[0])
+
+
+@contextmanager
+def writing(url, work, pause_s=0.002):
+    """Runs `work` again and again, also after the server has restarted."""
+    stop = threading.Event()
+
+    def write():
+        while not stop.wait(0.02):
+            with suppress(psycopg.OperationalError), psycopg.connect(url, autocommit=True) as con:
+                while not stop.wait(pause_s):
+                    con.execute(work)
+
+    thread = threading.Thread(target=write)
+    thread.start()
+    try:
+        yield
+    finally:
+        stop.set()
+        thread.join()
+
+
+SCHEMA = r"""
+    CREATE TYPE mood AS ENUM ('ok', 'né'); CREATE TYPE pair AS (a int, b text); CREATE DOMAIN code AS varchar(5);
+    CREATE TABLE kinds (k int PRIMARY KEY, f float8, r real, d date, z timestamptz, i interval, b bytea, t text, j json,
+        jb jsonb, a text[], m mood, p pair, c code, ch char(3), bits bit(3), n numeric, ip inet, u uuid, g int4range,
+        yes bool, pt point, cash money, v tsvector, x xml);
+    CREATE TABLE bag (LIKE kinds); ALTER TABLE bag REPLICA IDENTITY FULL, ALTER k DROP NOT NULL;
+    CREATE TABLE toast (k text PRIMARY KEY, n int, big text);
+    ALTER TABLE toast ALTER big SET STORAGE EXTERNAL, ALTER k SET STORAGE EXTERNAL;
+    CREATE TABLE full_toast (n numeric, big text, twice numeric GENERATED ALWAYS AS (n * 2) STORED);
+    ALTER TABLE full_toast REPLICA IDENTITY FULL, ALTER big SET STORAGE EXTERNAL;
+    CREATE TABLE parent (k int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, n int, s int GENERATED ALWAYS AS IDENTITY,
+        twice int GENERATED ALWAYS AS (n * 2) STORED);
+    CREATE TABLE child (k serial PRIMARY KEY, p int REFERENCES parent ON DELETE CASCADE ON UPDATE CASCADE);
+    CREATE TABLE audit (k serial PRIMARY KEY, what text);
+    CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS
+        'BEGIN INSERT INTO public.audit (what) VALUES (TG_NAME || TG_OP); RETURN NULL; END';
+    CREATE TRIGGER usual AFTER INSERT OR UPDATE OR DELETE ON child FOR EACH ROW EXECUTE FUNCTION note();
+    CREATE TRIGGER always AFTER INSERT OR TRUNCATE ON child EXECUTE FUNCTION note();
+    CREATE TRIGGER replica AFTER INSERT ON child FOR EACH ROW EXECUTE FUNCTION note();
+    ALTER TABLE child ENABLE ALWAYS TRIGGER always, ENABLE REPLICA TRIGGER replica;
+    CREATE TABLE part (k int GENERATED ALWAYS AS IDENTITY, side int, PRIMARY KEY (k, side)) PARTITION BY LIST (side);
+    CREATE TABLE part1 PARTITION OF part FOR VALUES IN (1); CREATE TABLE part2 PARTITION OF part DEFAULT;
+    CREATE TRIGGER always AFTER INSERT ON part FOR EACH ROW EXECUTE FUNCTION note();
+    ALTER TABLE part ENABLE ALWAYS TRIGGER always;
+    CREATE TABLE part_user (k int, side int, PRIMARY KEY (k, side), FOREIGN KEY (k, side) REFERENCES part)
+        PARTITION BY LIST (side);
+    CREATE TABLE part_user1 PARTITION OF part_user DEFAULT;
+    CREATE TABLE ranks (k int PRIMARY KEY, rank int UNIQUE DEFERRABLE);
+    CREATE TABLE late (k int PRIMARY KEY DEFERRABLE, v text); ALTER TABLE late REPLICA IDENTITY FULL;
+    CREATE TABLE indexed (a int NOT NULL, b text NOT NULL, c int, UNIQUE (b, a) INCLUDE (c));
+    ALTER TABLE indexed REPLICA IDENTITY USING INDEX indexed_b_a_c_key;
+    CREATE TABLE nothing (); ALTER TABLE nothing REPLICA IDENTITY FULL;
+    CREATE SCHEMA "Odd 'é"; CREATE TABLE "Odd 'é"."a.""b%s\" ("select" serial PRIMARY KEY, "$1 ?ü" text);
+    CREATE MATERIALIZED VIEW z_inner AS SELECT count(*) FROM child;
+    CREATE MATERIALIZED VIEW a_outer AS SELECT count + 1 AS more FROM z_inner;
+    CREATE SEQUENCE unused START 7; CREATE SEQUENCE down INCREMENT -1;
+    SELECT lo_from_bytea(7001, 'old'), lo_from_bytea(7002, 'gone');
+"""
+ROWS = r"""
+    INSERT INTO kinds SELECT coalesce(max(k), 0) + 1, 0.1::float8 + 0.2, 1.1234567, '2024-03-04', '2024-03-04 05:06:07.8+02',
+        '-1 day +2 hours', '\x00ff5c', E'é\t\n\\ ''"', '{"a":  1}', '{"a": [1.0]}', '{"a b",NULL}', 'né', '(,)', 'abc',
+        'x', '101', 1.50, '10.0.0.1', gen_random_uuid(), '[1,5)', true, '(1.5,2)', 12.5, 'a:1 b', '<a>b</a>' FROM kinds;
+    INSERT INTO bag SELECT kinds.* FROM kinds, generate_series(1, 3); INSERT INTO bag (k) VALUES (NULL), (NULL), (NULL);
+    INSERT INTO toast SELECT repeat(md5(random()::text), n), n, repeat('é', 9000) FROM (VALUES (1), (70)) v (n);
+    INSERT INTO full_toast VALUES (1.0, repeat('x', 9000)), (1.00, repeat('x', 9000));
+    INSERT INTO parent (n) VALUES (1), (2), (3); INSERT INTO child (p) SELECT k FROM parent;
+    INSERT INTO part (side) VALUES (1), (2); INSERT INTO nothing SELECT FROM generate_series(1, 2);
+    INSERT INTO ranks SELECT n, n FROM (SELECT count(*) FROM ranks) c, generate_series(count + 1, count + 3) n;
+    INSERT INTO late SELECT n, n FROM (SELECT count(*) FROM late) c, generate_series(count + 1, count + 3) n;
+    INSERT INTO indexed SELECT count(*), 'b', 1 FROM indexed;
+    INSERT INTO "Odd 'é"."a.""b%s\" VALUES (DEFAULT, 'ü');
+"""
+CHANGES = r"""
+    UPDATE kinds SET k = -k, f = f / 3, d = d + 1;
+    DELETE FROM bag WHERE ctid IN (SELECT min(ctid) FROM bag GROUP BY k);
+    UPDATE bag SET t = 'one of them' WHERE ctid IN (SELECT min(ctid) FROM bag GROUP BY k);
+    UPDATE toast SET n = n + 1; UPDATE toast SET k = k || 'x' WHERE n = 2;
+    UPDATE full_toast SET n = 5 WHERE n::text = '1.00';
+    UPDATE parent SET k = DEFAULT, s = DEFAULT, n = 10 WHERE n = 1; DELETE FROM parent WHERE n = 2;
+    UPDATE part SET side = 3 - side; INSERT INTO part_user TABLE part;
+    UPDATE ranks SET rank = 7 - rank; UPDATE late SET k = k + 1; UPDATE indexed SET a = a + 10; UPDATE indexed SET c = 2;
+    DELETE FROM nothing WHERE ctid = (SELECT min(ctid) FROM nothing);
+    UPDATE "Odd 'é"."a.""b%s\" SET "$1 ?ü" = NULL WHERE "select" = 1;
+"""
+TRUNCATIONS = """
+    INSERT INTO parent (n) VALUES (4); TRUNCATE parent, part RESTART IDENTITY CASCADE;
+    INSERT INTO parent (n) VALUES (5); INSERT INTO child (p) VALUES (1); INSERT INTO part (side) VALUES (1);
+    SELECT nextval('down'), lo_put(7001, 0, 'newer'), lo_unlink(7002), lo_from_bytea(7003, '\\x00ff');
+    REFRESH MATERIALIZED VIEW z_inner; REFRESH MATERIALIZED VIEW a_outer"""
+SWITCHES = """SELECT tgrelid::regclass::text, tgname::text, tgenabled FROM pg_trigger WHERE NOT tgisinternal UNION ALL
+    SELECT attrelid::regclass::text, attname, attidentity FROM pg_attribute
+    WHERE attidentity <> '' AND attrelid::regclass::text !~ 'part[12]'"""
+
+
+def test_every_kind_of_change_arrives_once_whatever_the_settings_of_the_source(new_move, urls):
+    move = new_move(urls[0], "ENCODING LATIN1 TEMPLATE template0")
+    sql(move.source, SCHEMA + ROWS)
+    for setting in (
+        *("DateStyle = 'SQL, DMY'", "extra_float_digits = -3", "bytea_output = escape", "IntervalStyle = sql_standard"),
+        *("TimeZone = 'Asia/Tokyo'", "standard_conforming_strings = off", "idle_in_transaction_session_timeout = 200"),
+    ):
+        sql(move.source, f"ALTER DATABASE {move.name} SET {setting}")
+    follower = move.follow()
+    assert "max_slot_wal_keep_size is unlimited" in follower.output()
+    assert "MB of WAL" in follower.output() and "--abandon" in follower.output()
+    assert sql(move.source, "SELECT puballtables FROM pg_publication") == [(False,)]
+    for work in (ROWS, CHANGES, TRUNCATIONS):
+        sql(move.source, work)
+        expected = contents(move.source)
+        move.wait(follower, lambda: contents(move.target) == expected)  # noqa: B023
+    assert "The contents match the source" in move.run("--cut-over")
+    assert "has ended the move" in move.ended(follower, 0)
+    assert contents(move.target, "rmS") == contents(move.source, "rmS")
+    for query in ("SELECT oid, lo_get(oid) FROM pg_largeobject_metadata", SWITCHES):
+        assert sorted(sql(move.target, query)) == sorted(sql(move.source, query))
+    assert move.is_clean()
+
+
+BANK = """
+    CREATE TABLE account (k int PRIMARY KEY, balance int); INSERT INTO account SELECT generate_series(0, 99), 0;
+    CREATE TABLE history (k int, at timestamptz DEFAULT clock_timestamp()); ALTER TABLE history REPLICA IDENTITY FULL"""
+TRANSFER = """
+    UPDATE account SET balance = balance + 1 WHERE k = txid_current() % 100;
+    INSERT INTO history VALUES (txid_current() % 100)"""
+IS_WHOLE = "SELECT (SELECT sum(balance) FROM account) = count(*), count(*) FROM history"
+
+
+def test_kills_of_every_process_lose_and_repeat_nothing(new_move, tmp_path):
+    def advances(process):
+        def applied():
+            with suppress(psycopg.OperationalError):
+                ((is_whole, count),) = sql(reader, IS_WHOLE)
+                assert is_whole
+                counts.append(count)
+            return counts and counts[-1] > counts[0] + 100
+
+        counts = []
+        move.wait(process, applied)
+
+    with LocalCluster.create(tmp_path / "cluster") as cluster:
+        move = new_move(cluster.url(0))
+        reader = move.target.replace(cluster.address(0), cluster.address(2))
+        sql(move.source, BANK)
+        with writing(move.source, TRANSFER), writing(move.source, TRANSFER):
+            move.follow("Copying").kill()
+            follower = move.follow()
+            assert "starts again" in follower.output()
+            assert len(sql(move.source, LEFTOVERS)) == 2
+            advances(follower)
+            follower.kill()
+            follower, second = move.follow(), move.follow()
+            advances(second)
+            cluster.kill(0)
+            cluster.start(0)
+            cluster.wait_ready(0)
+            advances(follower)
+            second.kill()
+            # PostgreSQL restarts after the kill of one of its processes, and returns the slot to its last saved position.
+            os.kill(
+                sql(move.source, "SELECT pid FROM pg_stat_activity WHERE backend_type = 'walwriter'")[0][0],
+                signal.SIGKILL,
+            )
+            move.wait(follower, lambda: "source" in follower.output().rpartition("Trying again")[2].partition("\n")[0])
+            advances(follower)
+            advances(follower)
+            assert "the source is still being written" in move.run("--cut-over", code=1)
+            follower.terminate()
+            assert "run the command again" in move.ended(follower, 130)
+        move.run("--cut-over")
+        assert contents(move.target) == contents(move.source)
+        assert move.is_clean()
+
+
+def test_a_slot_that_lags_repeats_nothing_and_one_that_leads_is_refused(move):
+    sql(move.source, BANK)
+    move.follow().kill()
+    ((name,), _) = sql(move.source, LEFTOVERS)
+    eventually(lambda: not sql(move.source, "SELECT FROM pg_stat_activity WHERE application_name = 'exdbsql import'"))
+    sql(move.source, f"SELECT pg_copy_logical_replication_slot('{name}', 'earlier')")
+    sql(move.source, TRANSFER)
+    follower = move.follow()
+    move.wait(follower, lambda: sql(move.target, IS_WHOLE) == [(True, 1)])
+    follower.kill()
+    eventually(lambda: not sql(move.source, "SELECT FROM pg_stat_activity WHERE application_name = 'exdbsql import'"))
+    sql(
+        move.source, f"SELECT pg_drop_replication_slot('{name}'), pg_copy_logical_replication_slot('earlier', '{name}')"
+    )
+    sql(move.source, f"SELECT pg_drop_replication_slot('earlier'); SET synchronous_commit = on; {TRANSFER}")
+    follower = move.follow()
+    assert sql(move.target, IS_WHOLE) == [(True, 2)]
+    follower.kill()
+    follower.wait()
+    sql(move.target, "UPDATE exdbsql_follow.move SET position = 1")
+    assert "has returned to an earlier state" in move.run("--follow", code=1)
+
+
+def test_the_checks_name_every_obstacle_and_change_nothing(move):
+    sql(
+        move.source,
+        f"""{SMALL}; CREATE TABLE keyless (n int); CREATE UNLOGGED TABLE cache (k int PRIMARY KEY);
+        CREATE TABLE late (k int PRIMARY KEY DEFERRABLE); CREATE TABLE off (k int PRIMARY KEY);
+        ALTER TABLE off REPLICA IDENTITY NOTHING; CREATE ROLE {move.name} LOGIN;
+        CREATE TABLE computed (n int, k int GENERATED ALWAYS AS (n + 1) STORED PRIMARY KEY)""",
+    )
+    output = move.run("--follow", code=1)
+    for table in ("keyless", "late", "off"):
+        assert f"public.{table} has no replica identity" in output
+    assert "public.cache is unlogged" in output and "public.computed has a generated column" in output
+    sql(move.source, "UPDATE keyless SET n = 1; DROP TABLE keyless, cache, late, off, computed")
+    plain = move.source.replace("bench@", f"{move.name}@")
+    output = move.ended(move.start(plain, move.target, "--follow"), 1)
+    assert "needs CREATE on the database" in output and "public.t belongs to another role" in output
+    sql(move.source, f"ALTER DATABASE {move.name} OWNER TO {move.name}; ALTER TABLE t OWNER TO {move.name}")
+    assert "replication" in move.ended(move.start(plain, move.target, "--follow"), 1).lower()
+    assert move.is_clean()
+
+    sql(move.source, f"ALTER ROLE {move.name} REPLICATION")
+    move.source = f"{plain}?connect_timeout=5"
+    sql(move.target, "CREATE TABLE t ()")
+    assert "the target already has table" in move.run("--follow", code=1)
+    assert move.is_clean()
+    sql(move.target, "DROP TABLE t")
+    move.follow()
+    sql(move.source, "INSERT INTO t (v) VALUES ('c')")
+    sql(move.source, f"ALTER DATABASE {move.name} SET default_transaction_read_only = on")
+    move.run("--cut-over")
+    assert contents(move.target, "rS") == contents(move.source, "rS")
+
+
+def test_a_source_without_logical_decoding_is_refused(move):
+    port = loopback.free_ports(1)[0]
+    server = PostgresServer(port)
+    try:
+        process = move.start(f"postgresql://bench@127.0.0.1:{port}/postgres", move.target, "--follow")
+        assert "wal_level is not logical" in move.ended(process, 1)
+    finally:
+        server.stop()
+
+
+def test_changed_definitions_stop_the_move(move):
+    sql(move.source, f"{SMALL}; CREATE UNIQUE INDEX one ON t (v)")
+    follower = move.follow()
+    sql(move.source, "CREATE VIEW seen AS TABLE t")
+    assert "view public.seen is new" in move.run("--cut-over", code=1)
+    sql(move.source, "DROP VIEW seen; DROP INDEX one; INSERT INTO t (v) VALUES ('a')")
+    assert "CREATE UNIQUE INDEX one ON public.t USING btree (v) is gone" in move.ended(follower, 1)
+    sql(move.target, "DROP INDEX one")
+    sql(move.source, "CREATE TABLE later (k int)")
+    assert "table public.later is new" in move.run("--cut-over", code=1)
+    sql(move.source, "DROP TABLE later; ALTER TABLE t ADD w int; INSERT INTO t (w) VALUES (1); ALTER TABLE t DROP w")
+    assert "public.t was written with other columns" in move.run("--follow", code=1)
+    move.run("--abandon")
+    assert move.is_clean()
+    assert sql(move.target, "SELECT v FROM t WHERE k = 2") == [("b",)]
+    assert "follows no source" in move.run("--cut-over", code=1)
+
+
+def test_the_cut_over_needs_stopped_writers_and_equal_contents(move):
+    sql(move.source, SMALL)
+    move.follow().kill()
+    with psycopg.connect(move.source) as writer:
+        writer.execute("INSERT INTO t (v) VALUES ('open')")
+        assert "has written in an open transaction" in move.run("--cut-over", code=1)
+    with writing(move.source, "SELECT setval('t_k_seq', nextval('t_k_seq'))", pause_s=0.1):
+        assert "still being written" in move.run("--cut-over", code=1)
+    sql(move.target, "UPDATE t SET v = 'A' WHERE k = 1")
+    assert "table public.t has other values" in move.run("--cut-over", code=1)
+    assert len(sql(move.source, LEFTOVERS)) == 2
+    sql(move.target, "DELETE FROM t WHERE k = 1")
+    sql(move.source, "UPDATE t SET v = 'c' WHERE k = 1")
+    assert "the target lacks a row" in move.run("--cut-over", code=1)
+    sql(move.target, "INSERT INTO t VALUES (1, 'a')")
+    move.run("--cut-over")
+    assert contents(move.target, "rS") == contents(move.source, "rS")
+
+
+def test_a_killed_start_can_be_abandoned_without_its_target(move, postgresql):
+    sql(move.source, SMALL)
+    with psycopg.connect(move.source) as writer:
+        writer.execute("INSERT INTO t (v) VALUES ('keeps the slot waiting')")
+        follower = move.follow("Creating the slot")
+        move.wait(follower, lambda: len(sql(move.source, LEFTOVERS)) == 2)
+        follower.kill()
+        assert "Removed the slot" in move.ended(move.start(move.source, "--abandon"), 0)
+    assert sql(move.source, LEFTOVERS) == []
+    assert "from another database" in move.ended(move.start(f"{postgresql}/postgres", move.target, "--abandon"), 1)
+    move.run("--abandon")
+    assert move.is_clean()
+
+
+def test_a_large_transaction_passes_through_little_memory(move):
+    def peak_mb():
+        return int(Path(f"/proc/{follower.pid}/status").read_text().partition("VmHWM:")[2].split()[0]) / 1000
+
+    sql(move.source, SMALL)
+    follower = move.follow()
+    before = peak_mb()
+    sql(move.source, "INSERT INTO t SELECT 3, repeat('x', 100000)")
+    sql(
+        move.source,
+        "DO $$ BEGIN FOR n IN 1..400 LOOP UPDATE t SET v = repeat(n::text, 33000) WHERE k = 3; END LOOP; END $$",
+    )
+    move.wait(follower, lambda: sql(move.target, "SELECT FROM t WHERE v LIKE '400%'"))
+    assert peak_mb() - before < 15  # The transaction has 36 MB.
+
+
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [
+        (["old.db", "./new", "--follow"], "needs a postgresql:// URL"),
+        (["postgresql:///old", "./new", "--follow", "--replace"], "--follow and --replace cannot be combined"),
+        (["postgresql:///old", "./new", "--cut-over", "--abandon"], "--abandon and --cut-over cannot be combined"),
+        (["postgresql:///old", "--cut-over"], "and a TARGET"),
+    ],
+)
+def test_wrong_usage(arguments, message):
+    done = subprocess.run(
+        [sys.executable, "-m", "exdbsql", "import", *arguments], capture_output=True, text=True, check=False
+    )
+    assert (done.returncode, message in done.stderr) == (2, True), done.stderr
