@@ -124,7 +124,8 @@ test-clients: install-clients
 	PATH="$(abspath $(BIN)):$$PATH" NODE_PATH=$(CLIENTS)/node_modules $(BIN)/python -m pytest -q tests/clients
 
 test-postgresql-18: $(INSTALLED)
-	$(BIN)/python -m pytest -q tests/clients/test_postgresql_18.py tests/clients/test_subscriptions.py
+	$(BIN)/python -m pytest -q tests/clients/test_postgresql_18.py tests/clients/test_subscriptions.py \
+		tests/clients/test_following.py::test_every_kind_of_change_arrives_once
 
 # The namespace has only loopback, so the store's client cannot ask a metadata address.
 test-object-store: $(INSTALLED)

@@ -55,6 +55,7 @@ SECTIONS = {
     "statements": Section("statements.py", "--rows 20000"),
     "memory": Section("memory.py", "--rows 20000"),
     "import": Section("importing.py", "--rows 2000 --rounds 1"),
+    "follow": Section("following.py", "--backlogs 200"),
     "disk": Section("disk.py", "--rows 20000 --scale 1 --rounds 1 --statement-rows 2000"),
     "billing": Section("billing.py", "--rows 2000"),
     "stalls": Section(f"{STALLS} --rows 200000 --rounds 3", "--rows 2000 --rounds 1 --only purge"),

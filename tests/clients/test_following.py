@@ -50,7 +50,9 @@ def contents(url, kinds="r"):
         con.execute(TEXT_SETTINGS)
         return {
             name: sorted(
-                con.execute(f"SELECT {'last_value, is_called' if kind == 'S' else 'one::text'} FROM {name} one").fetchall()
+                con.execute(
+                    f"SELECT {'last_value, is_called' if kind == 'S' else 'one::text'} FROM {name} one"
+                ).fetchall()
             )
             for name, kind in con.execute(RELATIONS).fetchall()
             if kind in kinds
@@ -210,7 +212,7 @@ SWITCHES = """SELECT tgrelid::regclass::text, tgname::text, tgenabled FROM pg_tr
     WHERE attidentity <> '' AND attrelid::regclass::text !~ 'part[12]'"""
 
 
-def test_every_kind_of_change_arrives_once_whatever_the_settings_of_the_source(new_move, urls):
+def test_every_kind_of_change_arrives_once(new_move, urls):
     move = new_move(urls[0], "ENCODING LATIN1 TEMPLATE template0")
     sql(move.source, SCHEMA + ROWS)
     for setting in (
@@ -305,11 +307,14 @@ def test_a_slot_that_lags_repeats_nothing_and_one_that_leads_is_refused(move):
     )
     sql(move.source, f"SELECT pg_drop_replication_slot('earlier'); SET synchronous_commit = on; {TRANSFER}")
     follower = move.follow()
+    move.wait(follower, lambda: sql(move.target, IS_WHOLE)[0][1] > 1)
     assert sql(move.target, IS_WHOLE) == [(True, 2)]
     follower.kill()
     follower.wait()
     sql(move.target, "UPDATE exdbsql_follow.move SET position = 1")
     assert "has returned to an earlier state" in move.run("--follow", code=1)
+    sql(move.source, f"SELECT pg_drop_replication_slot('{name}')")
+    assert "no longer has the slot" in move.run("--follow", code=1)
 
 
 def test_the_checks_name_every_obstacle_and_change_nothing(move):
@@ -385,17 +390,22 @@ def test_the_cut_over_needs_stopped_writers_and_equal_contents(move):
     assert "table public.t has other values" in move.run("--cut-over", code=1)
     assert len(sql(move.source, LEFTOVERS)) == 2
     sql(move.target, "DELETE FROM t WHERE k = 1")
-    sql(move.source, "UPDATE t SET v = 'c' WHERE k = 1")
+    sql(move.source, r"UPDATE t SET v = E'\uFEFF\\\uFEFF\b\f\r\013\001\u2028' WHERE k = 1")
     assert "the target lacks a row" in move.run("--cut-over", code=1)
     sql(move.target, "INSERT INTO t VALUES (1, 'a')")
     move.run("--cut-over")
     assert contents(move.target, "rS") == contents(move.source, "rS")
 
 
-def test_a_killed_start_can_be_abandoned_without_its_target(move, postgresql):
+def test_an_interrupted_start_cleans_up_and_a_killed_one_can_be_abandoned(move, postgresql):
     sql(move.source, SMALL)
     with psycopg.connect(move.source) as writer:
         writer.execute("INSERT INTO t (v) VALUES ('keeps the slot waiting')")
+        follower = move.follow("Creating the slot")
+        move.wait(follower, lambda: len(sql(move.source, LEFTOVERS)) == 2)
+        follower.terminate()
+        move.ended(follower, 130)
+        assert move.is_clean()
         follower = move.follow("Creating the slot")
         move.wait(follower, lambda: len(sql(move.source, LEFTOVERS)) == 2)
         follower.kill()

@@ -6,7 +6,8 @@ from dataclasses import replace
 from typing import Any, Final
 
 from exdbsql.shell.importing.following import catalog, slot
-from exdbsql.shell.importing.following.catalog import OWN_RELATIONS, SourceTable
+from exdbsql.shell.importing.following.catalog import OWN_RELATIONS
+from exdbsql.shell.importing.following.comparison import compare
 from exdbsql.shell.importing.following.follower import Follower, MoveEnded, keep_trying
 from exdbsql.shell.importing.following.move import Move, Say, State, no_move
 from exdbsql.shell.importing.following.pgoutput import Begin, Change, Truncate, decode
@@ -14,8 +15,7 @@ from exdbsql.shell.importing.following.source import Source
 from exdbsql.shell.importing.loading.loader import load
 from exdbsql.shell.importing.objects import created_object
 from exdbsql.shell.importing.steps import Definition, Name, Omission
-from exdbsql.shell.importing.translation.names import literal, qualified, quote
-from exdbsql.shell.render.progress import progress_bar
+from exdbsql.shell.importing.translation.names import literal, qualified
 
 _QUIET_S: Final = 1.0
 _WRITERS: Final = """
@@ -56,15 +56,16 @@ def _finish(move: Move, follower: Follower, say: Say) -> list[Omission]:
     definitions = follower.check_definitions()
     time.sleep(_QUIET_S)
     _check_quiet(source, state, unpublished)
-    differences = list(_compare(move, list(follower.tables.values()), say))
+    rows, differences = compare(move, list(follower.tables.values()))
     if differences:
         _check_quiet(source, state, unpublished)
         hint = "The move goes on. Correct these rows in the target, or end the move with --abandon."
         raise catalog.refusal("the contents of the target differ from the source's", differences, hint)
+    say(f"Compared {rows:,} rows. The contents match the source.")
     with slot.dump(source.url, "--data-only", "--blobs", "--exclude-table-data=*.*") as plan:
         script = [*plan.script, *_positions(unpublished[0]), *_refreshes(source, definitions)]
         report = load(move.connection, replace(plan, script=script, omissions=[]), if_exists="replace")
-    say(f"Copied {len(unpublished[0]):,} sequences and {len(plan.large_objects):,} large objects.")
+    say(f"Copied the sequences ({len(unpublished[0]):,}) and the large objects ({len(plan.large_objects):,}).")
     follower.check_definitions()
     _check_quiet(source, state, unpublished)
     move.end(state, "cut over")
@@ -104,25 +105,6 @@ def _refuse_writers(reasons: Sequence[str]) -> None:
     if reasons:
         hint = "The move goes on. Stop every program that writes to the source, and run --cut-over again."
         raise catalog.refusal("the source is still being written", reasons, hint)
-
-
-def _compare(move: Move, tables: Sequence[SourceTable], say: Say) -> Iterator[str]:
-    """Yields the differences. Each side sums a hash of its rows, which needs no order, memory or transfer."""
-    total, is_equal = 0, True
-    with progress_bar("comparing", unit=" tables") as report:
-        for done, table in enumerate(tables, 1):
-            values = ", ".join(f'{quote(column.name)}::text COLLATE "C"' for column in table.columns)
-            digest = f"md5(convert_to(ARRAY[{values}]::text[]::text, 'UTF8'))"
-            sql = f"SELECT count(*), sum(('x' || left({digest}, 15))::bit(60)::bigint) FROM {table}"
-            theirs, ours = tuple(move.source.query(sql)[0]), tuple(move.target.query(sql)[0])
-            if theirs != ours:
-                is_equal = False
-                how = "other values" if theirs[0] == ours[0] else f"{ours[0]:,} rows instead of {theirs[0]:,}"
-                yield f"table {table} has {how}"
-            total += theirs[0]
-            report(done, len(tables))
-    if is_equal:
-        say(f"Compared {total:,} rows in {len(tables):,} tables. The contents match the source.")
 
 
 def _positions(sequences: dict[str, tuple[int, bool]]) -> Iterator[Definition]:

@@ -42,8 +42,7 @@ class Follower:
         self._messages = self._batch_messages = self._batch_bytes = 0
         self._skips = self._has_changes = False
         self._status = slot.SlotStatus(0, 0, 0)
-        self._check_at = self._report_at = 0.0
-        self._read_time_s = self._commit_time_s = time.time()
+        self._check_at = self._report_at = self._read_time_s = self._commit_time_s = 0.0
 
     def lock(self) -> State:
         """Begins a transaction that excludes other processes, and returns the state."""
@@ -113,7 +112,8 @@ class Follower:
     def _take(self, data: bytes) -> None:
         self._messages += 1
         match message := decode(data):
-            case Begin(position):
+            case Begin(position, time_s):
+                self._commit_time_s = time_s
                 self._skips, self._has_changes = position < self._reached.position, False
             case Relation():
                 self._changes.describe(message)
@@ -125,21 +125,20 @@ class Follower:
             case Truncate():
                 self._changes.truncate(message)
                 self._count(data)
-            case Commit(position, time_s):
-                self._end_transaction(position, time_s)
+            case Commit(position):
+                self._end_transaction(position)
 
     def _count(self, data: bytes) -> None:
         self._has_changes = True  # Before version 15, PostgreSQL also sends empty transactions.
         self._batch_messages += 1
         self._batch_bytes += len(data)
+        self._report()
 
-    def _end_transaction(self, position: int, time_s: float) -> None:
+    def _end_transaction(self, position: int) -> None:
         transactions = self._reached.transactions + self._has_changes
         self._reached = self._reached._replace(position=position, transactions=transactions)
-        self._commit_time_s = time_s
         if self._batch_messages >= _BATCH_MESSAGES or self._batch_bytes >= _BATCH_BYTES:
             self._commit()
-            self._report()
             self._begin()
 
     def _report(self) -> None:
@@ -150,8 +149,8 @@ class Follower:
         behind = max(0, self._status.flushed - self.state.position)
         lag_s = max(0.0, time.time() - (self._commit_time_s if behind else self._read_time_s))
         self._say(
-            f"Lag {lag_s:,.1f} s, {behind / 1e6:,.1f} MB. Applied {self.state.transactions:,} transactions, up to "
-            f"{slot.lsn(self.state.position)}. The slot holds {self._status.held_bytes / 1e6:,.1f} MB of WAL."
+            f"Lag {lag_s:,.1f} s, {behind / 1e6:,.1f} MB. Position {slot.lsn(self.state.position)}, transactions "
+            f"applied: {self.state.transactions:,}. The slot holds {self._status.held_bytes / 1e6:,.1f} MB of WAL."
         )
 
 

@@ -18,16 +18,16 @@ Row = list[str | Unchanged | None]
 
 
 class Begin(NamedTuple):
-    """The start of a transaction. `position` is that of its commit record."""
-
-    position: int
-
-
-class Commit(NamedTuple):
-    """The end of a transaction. `position` follows its commit record, and `time_s` is a Unix time."""
+    """The start of a transaction. `position` is that of its commit record, and `time_s` the Unix time of that."""
 
     position: int
     time_s: float
+
+
+class Commit(NamedTuple):
+    """The end of a transaction. `position` follows its commit record."""
+
+    position: int
 
 
 class Relation(NamedTuple):
@@ -60,10 +60,10 @@ def decode(data: bytes) -> Begin | Commit | Relation | Change | Truncate | None:
             old, at = (None, 5) if data[5:6] == b"N" else _row(data, 6)
             return Change(_UINT32(data, 1)[0], kind == b"I", old, None if kind == b"D" else _row(data, at + 1)[0])
         case b"B":
-            return Begin(*unpack_from("!Q", data, 1))
+            position, time_us = unpack_from("!Qq", data, 1)
+            return Begin(position, _EPOCH_S + time_us / 1e6)
         case b"C":
-            position, time_us = unpack_from("!Qq", data, 10)
-            return Commit(position, _EPOCH_S + time_us / 1e6)
+            return Commit(*unpack_from("!Q", data, 10))
         case b"R":
             rest = data[5:].split(b"\0", 2)[2]
             columns, at = [], 3
