@@ -30,16 +30,11 @@ def copy(
         try:
             with connect_source(url, is_replication=True) as replication:  # This checks the privilege.
                 state = state or move.begin()
-                say(
-                    f"Creating the slot and the publication {state.slot}. This waits for the source's open transactions."
-                )
+                say(f"Creating the slot and the publication {state.slot}. This waits for open transactions.")
                 position, snapshot = slot.create(replication, state.slot, tables)
                 say("Copying. To give up the move, run this command with --abandon in place of --follow.")
                 report, plan = _load(move, snapshot, options)
             move.store("table", catalog.table_digests(tables))
-            catalog.refuse_changes(
-                catalog.table_digests(tables), catalog.table_digests(catalog.read_tables(move.source))
-            )
             check(report)
             move.update(state, state._replace(phase="following", position=position))
         except BaseException:

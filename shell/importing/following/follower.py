@@ -19,7 +19,7 @@ _BATCH_BYTES: Final = 4 << 20
 _IDLE_S: Final = 0.2
 _RETRY_S: Final = 1.0
 _REPORT_S: Final = 5.0
-# A lost connection, an unknown outcome, a conflict, a server that stops or starts, and a slot that another process reads
+# A lost connection or unknown outcome, a conflict, a server that stops or starts, and a slot that another process reads
 _PASSING_STATES: Final = ("08", "40", "57P", states.OBJECT_IN_USE)
 
 
