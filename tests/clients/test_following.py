@@ -1,4 +1,4 @@
-"""``exdbsql import --follow`` from a PostgreSQL of its own. EXDBSQL_POSTGRESQL_18_BIN replaces the installed version."""
+"""``exdbsql import --follow`` from its own PostgreSQL. EXDBSQL_POSTGRESQL_18_BIN replaces the installed version."""
 
 import itertools
 import os
@@ -21,7 +21,8 @@ BINARIES = os.environ.get("EXDBSQL_POSTGRESQL_18_BIN")
 NUMBERS = itertools.count()
 TEXT_SETTINGS = """SET DateStyle = ISO; SET IntervalStyle = postgres; SET TimeZone = UTC; SET bytea_output = hex;
     SET extra_float_digits = 3; SET client_encoding = UTF8; SET standard_conforming_strings = on"""
-RELATIONS = """SELECT format('%I.%I', nspname, relname), relkind FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace
+RELATIONS = """SELECT format('%I.%I', nspname, relname), relkind
+    FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace
     WHERE nspname NOT IN ('pg_catalog', 'information_schema', 'exdbsql_follow') AND relkind IN ('r', 'm', 'S')"""
 LEFTOVERS = """SELECT slot_name FROM pg_replication_slots WHERE database = current_database()
     UNION ALL SELECT pubname FROM pg_publication"""
@@ -177,9 +178,11 @@ SCHEMA = r"""
     SELECT lo_from_bytea(7001, 'old'), lo_from_bytea(7002, 'gone');
 """
 ROWS = r"""
-    INSERT INTO kinds SELECT coalesce(max(k), 0) + 1, 0.1::float8 + 0.2, 1.1234567, '2024-03-04', '2024-03-04 05:06:07.8+02',
-        '-1 day +2 hours', '\x00ff5c', E'é\t\n\\ ''"', '{"a":  1}', '{"a": [1.0]}', '{"a b",NULL}', 'né', '(,)', 'abc',
-        'x', '101', 1.50, '10.0.0.1', gen_random_uuid(), '[1,5)', true, '(1.5,2)', 12.5, 'a:1 b', '<a>b</a>' FROM kinds;
+    INSERT INTO kinds SELECT coalesce(max(k), 0) + 1, 0.1::float8 + 0.2, 1.1234567, '2024-03-04',
+        '2024-03-04 05:06:07.8+02',
+        '-1 day +2 hours', '\x00ff5c', E'é\t\n\\ ''"', '{"a":  1}', '{"a": [1.0]}',
+        '{"a b",NULL}', 'né', '(,)', 'abc', 'x', '101', 1.50,
+        '10.0.0.1', gen_random_uuid(), '[1,5)', true, '(1.5,2)', 12.5, 'a:1 b', '<a>b</a>' FROM kinds;
     INSERT INTO bag SELECT kinds.* FROM kinds, generate_series(1, 3); INSERT INTO bag (k) VALUES (NULL), (NULL), (NULL);
     INSERT INTO toast SELECT repeat(md5(random()::text), n), n, repeat('é', 9000) FROM (VALUES (1), (70)) v (n);
     INSERT INTO full_toast VALUES (1.0, repeat('x', 9000)), (1.00, repeat('x', 9000));
@@ -198,7 +201,8 @@ CHANGES = r"""
     UPDATE full_toast SET n = 5 WHERE n::text = '1.00';
     UPDATE parent SET k = DEFAULT, s = DEFAULT, n = 10 WHERE n = 1; DELETE FROM parent WHERE n = 2;
     UPDATE part SET side = 3 - side; INSERT INTO part_user TABLE part;
-    UPDATE ranks SET rank = 7 - rank; UPDATE late SET k = k + 1; UPDATE indexed SET a = a + 10; UPDATE indexed SET c = 2;
+    UPDATE ranks SET rank = 7 - rank; UPDATE late SET k = k + 1;
+    UPDATE indexed SET a = a + 10; UPDATE indexed SET c = 2;
     DELETE FROM nothing WHERE ctid = (SELECT min(ctid) FROM nothing);
     UPDATE "Odd 'é"."a.""b%s\" SET "$1 ?ü" = NULL WHERE "select" = 1;
 """
@@ -275,7 +279,7 @@ def test_kills_of_every_process_lose_and_repeat_nothing(new_move, tmp_path):
             cluster.wait_ready(0)
             advances(follower)
             second.kill()
-            # PostgreSQL restarts after the kill of one of its processes, and returns the slot to its last saved position.
+            # PostgreSQL restarts after the kill of a process, and returns the slot to its last saved position.
             os.kill(
                 sql(move.source, "SELECT pid FROM pg_stat_activity WHERE backend_type = 'walwriter'")[0][0],
                 signal.SIGKILL,

@@ -71,8 +71,8 @@ def read_tables(source: Source) -> Tables:
 
 def identify(source: Source) -> str:
     """Returns a text that differs between databases, whatever their addresses are."""
-    sql = "SELECT system_identifier || '/' || oid FROM pg_control_system(), pg_database WHERE datname = current_database()"
-    return str(source.value(sql))
+    sql = "SELECT system_identifier || '/' || oid FROM pg_control_system(), pg_database"
+    return str(source.value(f"{sql} WHERE datname = current_database()"))
 
 
 def check_source(source: Source) -> Tables:

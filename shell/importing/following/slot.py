@@ -104,7 +104,7 @@ def final_position(source: Source) -> int:
 
 
 def peek(source: Source, name: str, end: int, limit: int | None, consume: Callable[[bytes], object]) -> None:
-    """Passes on the messages of whole transactions up to `end`. It stops after the one that reaches `limit` messages."""
+    """Passes on the messages of whole transactions up to `end`. The one that reaches `limit` is the last."""
     arguments = f"'{name}', '{lsn(end)}', {limit or 'NULL'}, 'proto_version', '1', 'publication_names', '{name}'"
     query = f"SELECT encode(data, 'hex') FROM pg_logical_slot_peek_binary_changes({arguments})"
     source.stream(query, lambda line: consume(bytes.fromhex(line.decode())))
