@@ -67,7 +67,7 @@ def test_every_child_keeps_its_parent(seeds):
     [
         ("txn.integrity.foreign_key_checks.new_orphans", ()),
         ("txn.integrity.foreign_key_checks._gone", {}),
-        pytest.param("ddl.schema_change.shrunk_references", (), marks=pytest.mark.soak),
+        pytest.param("ddl.reference_checks.shrunk_references", (), marks=pytest.mark.soak),
     ],
 )
 def test_a_broken_rule_is_found(monkeypatch, rule, result):
