@@ -1,4 +1,8 @@
-"""A blocking connection to the PostgreSQL database that moves."""
+"""A blocking connection to the PostgreSQL database that moves.
+
+A request has no time limit, because decoding a large transaction can take hours. While a request gets no answer, a
+second connection asks whether the source works on it. Unlike TCP's keepalives, this also detects a server that hangs.
+"""
 
 import asyncio
 import re
@@ -42,6 +46,10 @@ _SETTINGS: Final = TEXT_SETTINGS | {
 }
 # asyncpg would send these options of libpq to the server, which does not know them.
 _CLIENT_OPTIONS: Final = re.compile(r"(?<=[?&])(?:connect_timeout|keepalives\w*|tcp_user_timeout)=[^&]*&?")
+_TIMEOUT_S: Final = 10
+_CONNECT_TIMEOUT: Final = re.compile(r"[?&]connect_timeout=0*([1-9]\d*)")
+_IS_WORKING: Final = """SELECT true FROM pg_stat_activity
+    WHERE pid = $1 AND coalesce(wait_event, '') NOT IN ('ClientRead', 'ClientWrite')"""
 
 
 class Source:
@@ -50,6 +58,8 @@ class Source:
     def __init__(self, url: str, loop: asyncio.AbstractEventLoop) -> None:
         self.url, self._loop = url, loop
         self._connection: Any = None
+        self._timeout_s = int(given[1]) if (given := _CONNECT_TIMEOUT.search(url)) else _TIMEOUT_S
+        self._chunks = 0  # counts what `stream` has received
 
     def query(self, sql: str, *parameters: object) -> Sequence[Any]:
         """Returns the rows of a statement."""
@@ -68,6 +78,7 @@ class Source:
         rest = bytearray()
 
         async def receive(data: bytes) -> None:
+            self._chunks += 1
             rest.extend(data)
             if b"\n" in data:
                 *lines, rest[:] = bytes(rest).split(b"\n")
@@ -77,10 +88,8 @@ class Source:
         self._run(self._connection.copy_from_query(query, output=receive))
 
     def _open(self, settings: dict[str, str]) -> None:
-        address, password = split_password(self.url)
-        address = _CLIENT_OPTIONS.sub("", address).rstrip("?&")
         try:
-            self._connection = self._run(asyncpg.connect(address, password=password or None, server_settings=settings))
+            self._connection = self._run(self._connect(settings))
         except ValueError as error:
             raise OperationalError(f"the source URL is invalid: {error}", sqlstate="22023") from None
         wanted = ", ".join(f"('{name}', '{value}')" for name, value in _SETTINGS.items())
@@ -88,26 +97,62 @@ class Source:
             f"SELECT set_config(name, v, false) FROM pg_settings JOIN (VALUES {wanted}) w (name, v) USING (name)"
         )
 
+    async def _connect(self, settings: dict[str, str]) -> Any:
+        address, password = split_password(self.url)
+        address = _CLIENT_OPTIONS.sub("", address).rstrip("?&")
+        settings = settings | {"application_name": "exdbsql import"}
+        return await asyncpg.connect(
+            address, password=password or None, server_settings=settings, timeout=self._timeout_s
+        )
+
+    async def _watch(self, work: Awaitable[T]) -> T:
+        """Raises TimeoutError if the source stays silent, and does not work on the request."""
+        request = asyncio.ensure_future(work)
+        doubted_at = None  # the value of `_chunks` when the last check failed
+        while True:
+            chunks = self._chunks
+            await asyncio.wait([request], timeout=self._timeout_s)
+            if request.done():
+                return request.result()
+            if doubted_at == self._chunks:  # An answer that was under way during the check has had time to arrive.
+                raise TimeoutError
+            if self._connection is not None and chunks == self._chunks and not await self._is_working():
+                doubted_at = chunks
+
+    async def _is_working(self) -> bool:
+        try:
+            other = await self._connect({})
+            try:
+                async with asyncio.timeout(self._timeout_s):
+                    return bool(await other.fetchval(_IS_WORKING, self._connection.get_server_pid()))
+            finally:
+                other.terminate()
+        except asyncpg.TooManyConnectionsError:
+            return True  # The server answers, and nothing is known against the request.
+        except (OSError, asyncpg.PostgresError, asyncpg.InterfaceError):
+            return False
+
     def _run(self, work: Awaitable[T]) -> T:
         try:
-            return self._loop.run_until_complete(work)
+            return self._loop.run_until_complete(self._watch(work))
         except asyncpg.PostgresError as error:
             message = f"source: {error.args[0]}"
             raise OperationalError(message, sqlstate=error.sqlstate, detail=error.detail, hint=error.hint) from None
         except asyncpg.ClientConfigurationError:
             raise
         except (OSError, asyncpg.InterfaceError, asyncpg.InternalClientError) as error:
-            raise OperationalError(f"no connection to the source: {error or 'timeout'}", sqlstate="08006") from None
+            reason = str(error) or "it does not answer"
+            raise OperationalError(f"no connection to the source: {reason}", sqlstate="08006") from None
 
 
 @contextmanager
 def connect_source(url: str, *, is_replication: bool = False) -> Iterator[Source]:
     """Connects to the database of a URL."""
     loop = asyncio.new_event_loop()
-    loop.set_exception_handler(lambda _loop, _context: None)  # Ctrl-C abandons a task.
+    loop.set_exception_handler(lambda _loop, _context: None)  # Ctrl-C or a timeout abandons a task.
     source = Source(url, loop)
     try:
-        source._open({"application_name": "exdbsql import"} | ({"replication": "database"} if is_replication else {}))
+        source._open({"replication": "database"} if is_replication else {})
         yield source
     finally:
         if source._connection is not None:

@@ -16,6 +16,8 @@ from exdbsql.shell.importing.postgresql.script import read_script
 from exdbsql.shell.importing.steps import Options, Plan
 
 _FLAGS = ("--no-tablespaces", "--create")  # only --create writes the database's settings, which the report lists
+# By default, libpq waits for two hours if the server's machine vanishes.
+_KEEPALIVES = "keepalives_idle=10&keepalives_interval=10&keepalives_count=3"
 
 
 @contextmanager
@@ -33,6 +35,8 @@ def open_source(path: Path, options: Options) -> Iterator[Plan]:
 def open_server(url: str, options: Options, flags: Sequence[str] = ()) -> Iterator[Plan]:
     """Dumps a running database, with further `flags` of pg_dump. The dump is complete before the target changes."""
     address, password = split_password(url)
+    address, _, query = address.partition("?")
+    address += f"?{_KEEPALIVES}&{query}".rstrip("&")  # The URL's own values come last, so they win.
     dump = ["pg_dump", *_FLAGS, *flags, f"--dbname={address}", *([] if options.encoding else ["--encoding=UTF8"])]
     with TemporaryFile() as spool:
         with _output(dump, {"PGPASSWORD": password} if password else {}) as lines:

@@ -231,6 +231,7 @@ def test_pg_dump_is_missing_or_fails_midway(tmp_path, monkeypatch):
     Path("pg_dump").chmod(0o700)
     output = command(url, "db", code=1)
     assert "version mismatch 6" in output
+    assert f"keepalives_count=3&host={tmp_path}" in output
     assert "secret" not in output
     assert not Path("db").exists()
 
