@@ -19,8 +19,9 @@ _BATCH_BYTES: Final = 4 << 20
 _IDLE_S: Final = 0.2
 _RETRY_S: Final = 1.0
 _REPORT_S: Final = 5.0
-# A lost connection or unknown outcome, a conflict, a server that stops or starts, and a slot that another process reads
-_PASSING_STATES: Final = ("08", "40", "57P", states.OBJECT_IN_USE)
+# These errors can pass: a lost connection or an unknown outcome, a conflict, too many connections, a server that stops
+# or starts, and a slot that another process reads.
+_PASSING_STATES: Final = ("08", "40", "53300", "57P", states.OBJECT_IN_USE)
 
 
 class MoveEnded(Exception):
@@ -99,6 +100,10 @@ class Follower:
 
     def _begin(self) -> None:
         self._reached = self.state = self.lock()
+        # The lock excludes other writers, and the node has caught up for it. Further locks and barriers would cost each
+        # statement two round trips to the leader.
+        self._move.target.query("SET LOCAL read_consistency = local")
+        self._move.target.query("SET LOCAL row_locks = optimistic")
         self._move.target.query("SET CONSTRAINTS ALL DEFERRED")
         self._batch_messages = self._batch_bytes = 0
 
