@@ -31,6 +31,9 @@ _SERVER_PROBLEMS: Final = {
         "no replication slot is free; raise max_replication_slots"
     ),
     "NOT has_database_privilege(current_database(), 'CREATE')": "the role needs CREATE on the database",
+    "EXISTS (SELECT FROM pg_largeobject_metadata WHERE lomacl IS NULL AND NOT pg_has_role(lomowner, 'USAGE'))": (
+        "the role cannot read some large objects, which the cut-over copies; grant their owners to it"
+    ),
 }
 _SHOWN: Final = 20
 
@@ -91,7 +94,7 @@ def _problem(table: SourceTable) -> str | None:
     generated = {column.name: column.generated for column in table.columns if column.generated}
     full = f"ALTER TABLE {table} REPLICA IDENTITY FULL"
     if not table.is_owned:
-        return "belongs to another role, and only its owner can publish it"
+        return "belongs to another role, and only its owner can publish it; grant that role to this one"
     if not table.is_logged:
         return f"is unlogged, so its changes are not in the WAL; run ALTER TABLE {table} SET LOGGED"
     if table.identity == "f":
@@ -105,7 +108,7 @@ def _problem(table: SourceTable) -> str | None:
 def table_digests(tables: Tables) -> dict[str, str]:
     """Returns the name of each table by a digest of what its changes depend on."""
     return {
-        _digest(repr((oid, *table.name, table.identity, table.is_logged, table.key, [*map(tuple, table.columns)]))): (
+        digest(repr((oid, *table.name, table.identity, table.is_logged, table.key, [*map(tuple, table.columns)]))): (
             f"table {table}"
         )
         for oid, table in tables.items()
@@ -114,16 +117,17 @@ def table_digests(tables: Tables) -> dict[str, str]:
 
 def definition_digests(definitions: Sequence[Definition]) -> dict[str, str]:
     """Returns the subject of each statement of a dump by its digest."""
-    return {_digest(each.sql): each.subject for each in definitions if not each.sql.startswith(("SET ", "SELECT "))}
+    return {digest(each.sql): each.subject for each in definitions if not each.sql.startswith(("SET ", "SELECT "))}
 
 
-def _digest(text: str) -> str:
+def digest(text: str) -> str:
+    """Returns a short text that stands for a long one."""
     return hashlib.sha256(text.encode()).hexdigest()
 
 
 def refuse_changes(before: Mapping[str, str], now: Mapping[str, str]) -> None:
     """Raises 55000 if two sets of digests differ."""
-    old, new = ({one[digest] for digest in one.keys() - other.keys()} for one, other in ((before, now), (now, before)))
+    old, new = ({one[key] for key in one.keys() - other.keys()} for one, other in ((before, now), (now, before)))
     if old or new:
         raise changed_definitions(
             [
@@ -133,9 +137,11 @@ def refuse_changes(before: Mapping[str, str], now: Mapping[str, str]) -> None:
         )
 
 
-def changed_definitions(changes: Sequence[str]) -> OperationalError:
+def changed_definitions(
+    changes: Sequence[str], advice: str = "Undo the change, or end the move with --abandon and begin again."
+) -> OperationalError:
     """Returns the error that stops a move after DDL on the source."""
-    hint = "The slot still holds WAL. Undo the change, or end the move with --abandon and begin again."
+    hint = f"The slot still holds WAL. {advice}"
     return refusal("the definitions of the source have changed since the copy", sorted(changes), hint)
 
 

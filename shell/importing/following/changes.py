@@ -85,14 +85,15 @@ class Changes:
     def describe(self, relation: Relation) -> None:
         """Raises 55000 if the table's rows no longer have the form of the copy."""
         if (table := self._tables.get(relation.oid)) is None:
-            raise changed_definitions([f"the publication has a new table, whose OID is {relation.oid}"])
+            raise changed_definitions([f"the publication has a new table, whose OID is {relation.oid}"], BEGIN_AGAIN)
         generated = {column.name for column in table.columns if column.generated}
         stored = [column.name for column in table.columns if not column.generated]
         if (
             relation.identity != table.identity
             or [name for name in relation.columns if name not in generated] != stored
         ):
-            raise changed_definitions([f"table {table} was written with other columns or another replica identity"])
+            change = f"table {table} was written with other columns or another replica identity"
+            raise changed_definitions([change], BEGIN_AGAIN)  # An undo would leave these rows in the slot.
         self._statements[relation.oid] = _Statements(table, relation.columns)
 
     def add(self, change: Change, size: int) -> None:

@@ -13,7 +13,8 @@ from exdbsql.shell.importing.following.move import Move
 from exdbsql.shell.importing.translation.names import quote_all
 from exdbsql.shell.render.progress import progress_bar
 
-_MARK: Final = "\ufeff".encode()  # Only the target's COPY escapes it.
+# The target's COPY writes a backslash before a byte order mark, and PostgreSQL's does not.
+_MARK: Final = "\ufeff".encode()
 
 
 @dataclass(slots=True)

@@ -28,14 +28,19 @@ _WRITERS: Final = """
 def cut_over(url: str, place: str, say: Say) -> list[Omission]:
     """Applies the last changes, copies what the slot does not carry, compares the tables, and ends the move."""
     omissions: list[Omission] = []
+    ended: State | None = None
 
     def work(move: Move) -> None:
-        state = move.state(lock=True)
-        if state is not None and state.phase == "cut over":  # An earlier run did not finish cleaning up.
-            move.end(state, "cut over")
-        else:
-            move.target.query("ROLLBACK")
-            omissions[:] = _finish(move, Follower(move, say), say)
+        nonlocal ended
+        if ended is None:
+            state = move.state()
+            if state is not None and state.phase == "cut over":
+                _confirm(move, say)
+            else:
+                state, omissions[:] = _finish(move, Follower(move, say), say)
+                move.end(state, "cut over")
+            ended = state
+        move.clean_up(ended)
 
     try:
         keep_trying(url, place, work, say)
@@ -45,20 +50,33 @@ def cut_over(url: str, place: str, say: Say) -> list[Omission]:
     return omissions
 
 
-def _finish(move: Move, follower: Follower, say: Say) -> list[Omission]:
+def _confirm(move: Move, say: Say) -> None:
+    """Checks a cut-over that committed but never reported success. The application may have gone on with the source."""
+    _refuse_writers([row[0] for row in move.source.query(_WRITERS)])
+    rows, differences = compare(move, list(catalog.read_tables(move.source).values()))
+    if catalog.digest(repr(_unpublished(move.source))) not in move.stored("unpublished"):
+        differences.append("a sequence or a large object of the source has changed")
+    if differences:
+        hint = "The target can no longer follow. Run --abandon. If the source has the newer data, begin again."
+        raise catalog.refusal("an earlier cut-over was interrupted, and the two sides now differ", differences, hint)
+    say(f"An earlier cut-over was interrupted. Compared {rows:,} rows again. The contents match the source.")
+
+
+def _finish(move: Move, follower: Follower, say: Say) -> tuple[State, list[Omission]]:
+    """Leaves a transaction open that has locked the returned state, and has made the target equal to the source."""
     source = move.source
     _refuse_writers([row[0] for row in source.query(_WRITERS)])
     unpublished, end = _unpublished(source), slot.final_position(source)
     while not follower.read() or follower.state.position < end:
         pass
-    follower.read()  # advances the slot
+    follower.read()  # This advances the slot, so that `_check_quiet` decodes little.
     state = follower.lock()
     definitions = follower.check_definitions()
     time.sleep(_QUIET_S)
     _check_quiet(source, state, unpublished)
     rows, differences = compare(move, list(follower.tables.values()))
     if differences:
-        _check_quiet(source, state, unpublished)
+        _check_quiet(source, state, unpublished)  # A writer is the better explanation.
         hint = "The move goes on. Correct these rows in the target, or end the move with --abandon."
         raise catalog.refusal("the contents of the target differ from the source's", differences, hint)
     say(f"Compared {rows:,} rows. The contents match the source.")
@@ -68,13 +86,13 @@ def _finish(move: Move, follower: Follower, say: Say) -> list[Omission]:
     say(f"Copied the sequences ({len(unpublished[0]):,}) and the large objects ({len(plan.large_objects):,}).")
     follower.check_definitions()
     _check_quiet(source, state, unpublished)
-    move.end(state, "cut over")
-    return report.omissions
+    move.store("unpublished", {catalog.digest(repr(unpublished)): ""})
+    return state, report.omissions
 
 
 def _unpublished(source: Source) -> tuple[dict[str, tuple[int, bool]], object]:
     """Returns the positions of the sequences, and a value that changes with the large objects."""
-    rows = source.query(f"SELECT nspname, relname FROM {OWN_RELATIONS} WHERE relkind = 'S'")
+    rows = source.query(f"SELECT nspname, relname FROM {OWN_RELATIONS} WHERE relkind = 'S' ORDER BY c.oid")
     names = [qualified(Name(*row)) for row in rows]
     positions = {name: tuple(source.query(f"SELECT last_value, is_called FROM {name}")[0]) for name in names}
     versions = "SELECT xmin FROM pg_largeobject_metadata"

@@ -53,7 +53,8 @@ def _earlier_attempt(move: Move, say: Say) -> State | None:
         move.target.query("ROLLBACK")
         return state
     if state.phase != "copying":
-        move.end(state, state.phase)
+        move.target.query("ROLLBACK")
+        move.clean_up(state)
         return None
     say("An earlier copy did not finish, so it starts again.")
     attempt = int(state.slot.removeprefix(state.prefix)) + 1
@@ -111,3 +112,4 @@ def _give_up(url: str, place: str, state: State, say: Say) -> None:
     with suppress(Error), open_move(url, place) as move:
         if move.state(lock=True) == state:
             move.end(state, "abandoned")
+            move.clean_up(state)

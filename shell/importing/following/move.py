@@ -19,7 +19,7 @@ _SETTINGS: Final = TEXT_SETTINGS | {"row_locks": "wait", "read_consistency": "li
 
 Say = Callable[[str], None]
 """Prints a line for the user."""
-Kind = Literal["table", "definition", "undo"]
+Kind = Literal["table", "definition", "undo", "unpublished"]
 
 
 class State(NamedTuple):
@@ -43,7 +43,6 @@ class Move:
     def __init__(self, source: Source, connection: exdbsql.Connection) -> None:
         self.source, self.connection, self.target = source, connection, Target(connection)
         self._identity = identify(source)
-        connection.autocommit = True
         for name, value in _SETTINGS.items():
             self.target.query(f"SET {name} = {literal(value)}")
         try:  # The effects of triggers and cascades arrive from the source.
@@ -108,12 +107,15 @@ class Move:
         }
 
     def end(self, state: State, phase: Literal["cut over", "abandoned"]) -> None:
-        """Commits the transaction that has locked `state`, with the target's definitions restored. Then cleans up."""
+        """Commits the transaction that has locked `state`, with the target's definitions restored."""
         if state.phase == "following":
             for undo in self.stored("undo"):
                 self.target.attempt(undo)  # The user can have dropped the table.
         self.update(state, state._replace(phase=phase))
         self.target.query("COMMIT")
+
+    def clean_up(self, state: State) -> None:
+        """Removes what an ended move has left on both sides. It can run again."""
         slot.remove(self.source, state.prefix)
         self.target.query(f"DROP SCHEMA IF EXISTS {SCHEMA} CASCADE")
 
@@ -124,6 +126,9 @@ def open_move(url: str, place: str) -> Iterator[Move]:
     with connect_source(url) as source:
         connection = exdbsql.connect(place)
         try:
+            connection.autocommit = True
+            if hasattr(connection.session, "resume") and Target(connection).value("SELECT pg_is_in_recovery()"):
+                connection.session.resume()  # The node has no quorum, so try the other hosts of TARGET.
             yield Move(source, connection)
         finally:
             with suppress(Error):  # It can be closed or broken.
@@ -141,6 +146,7 @@ def abandon(url: str, place: str | None, say: Say) -> None:
         if (state := move.state(lock=True)) is None:
             raise no_move("Without TARGET, --abandon removes the slots of all moves from the source's database.")
         move.end(state, "abandoned")
+        move.clean_up(state)
     say("Abandoned the move. The slot and the publication are removed, and the target keeps the tables that it has.")
 
 
