@@ -3,11 +3,13 @@
 import itertools
 import os
 import signal
+import socket
 import subprocess
 import sys
 import threading
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
+from urllib.parse import urlsplit
 
 import psycopg
 import pytest
@@ -295,6 +297,134 @@ def test_kills_of_every_process_lose_and_repeat_nothing(new_move, tmp_path):
         assert move.is_clean()
 
 
+class Relay:
+    """Forwards the connections to a server. `url` leads through it."""
+
+    def __init__(self, url):
+        server = urlsplit(url)
+        self._server, self._listener = (server.hostname, server.port), socket.create_server(("127.0.0.1", 0))
+        self.url = url.replace(f":{server.port}/", f":{self._listener.getsockname()[1]}/")
+        self._sockets, self._silent, self._texts, self._action = [], set(), [], None
+        self.is_silent = False
+        threading.Thread(target=self._accept, daemon=True).start()
+
+    def lose_answer(self, *texts, action=bool):
+        """Once a client has sent these texts in order, the server's answer is replaced by `action` and a disconnect."""
+        self._texts, self._action = list(texts), action
+
+    def silence(self):
+        """Discards the data of all open connections for good, and of new ones until `is_silent` is reset."""
+        self.is_silent = True
+        self._silent.update(self._sockets)
+
+    def close(self):
+        for one in (self._listener, *self._sockets):
+            with suppress(OSError):
+                one.shutdown(socket.SHUT_RDWR)
+            one.close()
+
+    def _accept(self):
+        with suppress(OSError):
+            while True:
+                pair, doomed = (self._listener.accept()[0], socket.create_connection(self._server)), []
+                self._sockets += pair
+                self._silent.update(pair * self.is_silent)
+                for ends in ((*pair, True), (*pair[::-1], False)):
+                    threading.Thread(target=self._copy, args=(*ends, doomed), daemon=True).start()
+
+    def _copy(self, origin, destination, is_request, doomed):
+        with suppress(OSError):
+            while data := origin.recv(1 << 16):
+                if is_request and self._texts and self._texts[0] in data:
+                    del self._texts[0]
+                    doomed += [self._action] * (not self._texts)
+                elif doomed and not is_request:
+                    doomed[0]()
+                    break
+                if origin not in self._silent:
+                    destination.sendall(data)
+        with suppress(OSError):
+            destination.shutdown(socket.SHUT_RDWR)
+
+
+def test_commits_with_an_unknown_outcome_lose_and_repeat_nothing(move):
+    sql(move.source, f"{BANK}; SELECT lo_from_bytea(7001, 'once')")
+    with closing(Relay(move.target)) as relay:
+        follower = move.start(move.source, relay.url, "--follow")
+        move.wait(follower, lambda: "Lag " in follower.output())
+        relay.lose_answer(b"INSERT INTO public.history", b"COMMIT")
+        sql(move.source, TRANSFER)
+        move.wait(follower, lambda: "Trying again" in follower.output())
+        sql(move.source, TRANSFER)
+        move.wait(follower, lambda: sql(move.target, IS_WHOLE)[0][1] > 1)
+        assert sql(move.target, IS_WHOLE) == [(True, 2)]
+        follower.kill()
+        relay.lose_answer(b"cut over", b"COMMIT", action=lambda: relay.lose_answer(b"DROP SCHEMA"))
+        output = move.ended(move.start(move.source, relay.url, "--cut-over"), 0)
+    assert output.count("Trying again") == 2 and "The cut-over is complete" in output
+    assert contents(move.target) == contents(move.source)
+    assert sql(move.target, "SELECT lo_get(7001)") == [(b"once",)]
+    assert move.is_clean()
+
+
+@pytest.mark.parametrize(
+    ("texts", "write", "refusal"),
+    [
+        ([b"cut over"], "INSERT INTO t (v) VALUES ('c')", None),
+        ([b"cut over", b"COMMIT"], "SELECT", None),
+        ([b"cut over", b"COMMIT"], "UPDATE t SET v = 'c'", "table public.t has other values"),
+        ([b"cut over", b"COMMIT"], "SELECT lo_put(7001, 0, 'new')", "a sequence or a large object"),
+    ],
+)
+def test_a_killed_cut_over_never_hides_later_writes(move, texts, write, refusal):
+    sql(move.source, f"{SMALL}; SELECT lo_from_bytea(7001, 'old')")
+    move.follow().kill()
+    with closing(Relay(move.target)) as relay:
+        relay.lose_answer(*texts, action=lambda: killed.kill())
+        killed = move.start(move.source, relay.url, "--cut-over")
+        move.ended(killed, -signal.SIGKILL)
+    sql(move.source, write)
+    if refusal:
+        assert refusal in move.run("--cut-over", code=1)
+        move.run("--abandon")
+    else:
+        move.run("--cut-over")
+        assert contents(move.target, "rS") == contents(move.source, "rS")
+        assert sql(move.target, "SELECT lo_get(7001)") == [(b"old",)]
+    assert move.is_clean()
+
+
+def test_a_silent_source_is_given_up_and_a_busy_one_is_awaited(move):
+    sql(move.source, SMALL)
+    with closing(Relay(move.source)) as relay:
+        with psycopg.connect(move.source) as writer:
+            writer.execute("INSERT INTO t (v) VALUES ('keeps the slot waiting')")
+            follower = move.start(f"{relay.url}?connect_timeout=2", move.target, "--follow")
+            move.wait(follower, lambda: len(sql(move.source, LEFTOVERS)) == 2)
+            writer.execute("SELECT pg_sleep(7)")
+        move.wait(follower, lambda: "Lag " in follower.output())
+        for count, is_reachable in enumerate((True, False), 4):
+            before = len(follower.output())
+            relay.silence()
+            relay.is_silent = not is_reachable
+            sql(move.source, "INSERT INTO t (v) VALUES ('c')")
+            move.wait(follower, lambda: "it does not answer" in follower.output()[before:])  # noqa: B023
+            relay.is_silent = False
+            move.wait(follower, lambda: len(sql(move.target, "TABLE t")) == count)  # noqa: B023
+
+
+def test_a_node_without_a_quorum_is_skipped(move, tmp_path):
+    sql(move.source, SMALL)
+    with LocalCluster.create(tmp_path / "cluster") as cluster:
+        sql(cluster.url(0), f"CREATE DATABASE {move.name}")
+        cluster.kill(1)
+        cluster.kill(2)
+        eventually(lambda: sql(cluster.url(0), "SELECT pg_is_in_recovery()") == [(True,)])
+        follower = move.start(move.source, move.target.replace("@", f"@{cluster.address(0)},"), "--follow")
+        move.wait(follower, lambda: "Lag " in follower.output())
+    assert contents(move.target) == contents(move.source)
+
+
 def test_a_slot_that_lags_repeats_nothing_and_one_that_leads_is_refused(move):
     sql(move.source, BANK)
     move.follow().kill()
@@ -335,7 +465,10 @@ def test_the_checks_name_every_obstacle_and_change_nothing(move):
     assert "public.cache is unlogged" in output and "public.computed has a generated column" in output
     sql(move.source, "UPDATE keyless SET n = 1; DROP TABLE keyless, cache, late, off, computed")
     plain = move.source.replace("bench@", f"{move.name}@")
+    sql(move.source, "SELECT lo_create(7001)")
     output = move.ended(move.start(plain, move.target, "--follow"), 1)
+    assert "cannot read some large objects" in output
+    sql(move.source, f"GRANT SELECT ON LARGE OBJECT 7001 TO {move.name}")
     assert "needs CREATE on the database" in output and "public.t belongs to another role" in output
     sql(move.source, f"ALTER DATABASE {move.name} OWNER TO {move.name}; ALTER TABLE t OWNER TO {move.name}")
     assert "replication" in move.ended(move.start(plain, move.target, "--follow"), 1).lower()
@@ -375,7 +508,8 @@ def test_changed_definitions_stop_the_move(move):
     sql(move.source, "CREATE TABLE later (k int)")
     assert "table public.later is new" in move.run("--cut-over", code=1)
     sql(move.source, "DROP TABLE later; ALTER TABLE t ADD w int; INSERT INTO t (w) VALUES (1); ALTER TABLE t DROP w")
-    assert "public.t was written with other columns" in move.run("--follow", code=1)
+    output = move.run("--follow", code=1)
+    assert "public.t was written with other columns" in output and "Undo" not in output
     move.run("--abandon")
     assert move.is_clean()
     assert sql(move.target, "SELECT v FROM t WHERE k = 2") == [("b",)]
