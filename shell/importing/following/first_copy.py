@@ -76,6 +76,7 @@ def _load(move: Move, snapshot: str, options: Options) -> tuple[Report, Plan]:
     definitions = slot.dump_definitions(move.source.url, f"--snapshot={snapshot}")
     with slot.dump(move.source.url, f"--snapshot={snapshot}", "--no-blobs") as dumped:
         plan = collated(dumped, options)
+        move.write_alone("SESSION")
         report = load(move.connection, plan)
     move.store("definition", catalog.definition_digests(definitions))
     move.store("undo", dict(_suspend(move.target, report.rows)))

@@ -100,10 +100,7 @@ class Follower:
 
     def _begin(self) -> None:
         self._reached = self.state = self.lock()
-        # The lock excludes other writers, and the node has caught up for it. Further locks and barriers would cost each
-        # statement two round trips to the leader.
-        self._move.target.query("SET LOCAL read_consistency = local")
-        self._move.target.query("SET LOCAL row_locks = optimistic")
+        self._move.write_alone("LOCAL")
         self._move.target.query("SET CONSTRAINTS ALL DEFERRED")
         self._batch_messages = self._batch_bytes = 0
 

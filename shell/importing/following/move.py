@@ -69,6 +69,14 @@ class Move:
             )
         return state
 
+    def write_alone(self, scope: Literal["LOCAL", "SESSION"]) -> None:
+        """Turns off locks and barriers, which cost each statement up to two round trips to the leader.
+
+        The node has caught up in `state`, and `update` detects another process that has written since.
+        """
+        self.target.query(f"SET {scope} read_consistency = local")
+        self.target.query(f"SET {scope} row_locks = optimistic")
+
     def begin(self) -> State:
         """Records a new move."""
         state = State(self._identity, f"{slot.PREFIX}{secrets.token_hex(4)}_0001", "copying", 0, 0)
