@@ -53,7 +53,8 @@ def _earlier_attempt(move: Move, say: Say) -> State | None:
         move.target.query("ROLLBACK")
         return state
     if state.phase != "copying":
-        move.end(state, state.phase)
+        move.target.query("ROLLBACK")
+        move.clean_up(state)
         return None
     say("An earlier copy did not finish, so it starts again.")
     attempt = int(state.slot.removeprefix(state.prefix)) + 1
@@ -75,6 +76,7 @@ def _load(move: Move, snapshot: str, options: Options) -> tuple[Report, Plan]:
     definitions = slot.dump_definitions(move.source.url, f"--snapshot={snapshot}")
     with slot.dump(move.source.url, f"--snapshot={snapshot}", "--no-blobs") as dumped:
         plan = collated(dumped, options)
+        move.write_alone("SESSION")
         report = load(move.connection, plan)
     move.store("definition", catalog.definition_digests(definitions))
     move.store("undo", dict(_suspend(move.target, report.rows)))
@@ -111,3 +113,4 @@ def _give_up(url: str, place: str, state: State, say: Say) -> None:
     with suppress(Error), open_move(url, place) as move:
         if move.state(lock=True) == state:
             move.end(state, "abandoned")
+            move.clean_up(state)
