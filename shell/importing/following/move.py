@@ -16,6 +16,7 @@ from exdbsql.shell.importing.translation.names import literal
 
 SCHEMA: Final = "exdbsql_follow"
 _SETTINGS: Final = TEXT_SETTINGS | {"row_locks": "wait", "read_consistency": "linearizable", "synchronous_commit": "on"}
+_DROPPED: Final = states.INVALID_SCHEMA_NAME, states.UNDEFINED_TABLE, states.UNDEFINED_COLUMN, states.UNDEFINED_OBJECT
 
 Say = Callable[[str], None]
 """Prints a line for the user."""
@@ -118,7 +119,8 @@ class Move:
         """Commits the transaction that has locked `state`, with the target's definitions restored."""
         if state.phase == "following":
             for undo in self.stored("undo"):
-                self.target.attempt(undo)  # The user can have dropped the table.
+                if (refusal := self.target.attempt(undo)) and refusal.sqlstate not in _DROPPED:
+                    raise refusal
         self.update(state, state._replace(phase=phase))
         self.target.query("COMMIT")
 
