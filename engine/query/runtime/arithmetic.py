@@ -7,6 +7,7 @@ Unlike Decimal, numeric has no negative zero. A unary plus removes that sign.
 
 import math
 import struct
+from collections.abc import Callable
 from decimal import ROUND_CEILING, ROUND_DOWN, ROUND_FLOOR, ROUND_HALF_UP, Decimal, localcontext
 from typing import Any, Final, NoReturn
 
@@ -48,6 +49,11 @@ def check_float(value: float, *operands: float) -> float:
     if math.isinf(value) and not any(math.isinf(x) for x in operands):
         raise beyond_range("value out of range: overflow")
     return value
+
+
+def as_double(function: Callable[..., float | None]) -> Callable[..., float | None]:
+    """The function with SQL's NaN in its result."""
+    return lambda *args: None if (found := function(*args)) is None else check_float(found, math.inf)
 
 
 def division_by_zero() -> NoReturn:

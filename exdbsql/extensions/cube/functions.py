@@ -9,6 +9,7 @@ from typing import Any, Final
 
 from exdbsql.engine.query.functions.registry import Module
 from exdbsql.engine.query.functions.signatures import Function
+from exdbsql.engine.query.runtime.arithmetic import as_double
 from exdbsql.extensions.cube.types import MAX_DIMENSIONS, NAME, Cube, cube
 from exdbsql.schema.errors import subscript_error
 from exdbsql.schema.types.sql_types import BOOLEAN, DOUBLE, INTEGER, SqlType, array_of
@@ -104,11 +105,6 @@ def enlarged(c: Cube, radius: float, dimensions: int) -> Cube:
     added = [(0.0, 0.0)] * (min(dimensions, MAX_DIMENSIONS) - len(c.first) if radius > 0 else 0)
     moved = ((low - radius, high + radius) for low, high in c.intervals + added)
     return _of_intervals(((low + high) / 2,) * 2 if low > high else (low, high) for low, high in moved)
-
-
-def as_double(function: Callable[..., float]) -> Callable[..., Any]:
-    """The function with SQL's NaN in its result."""
-    return lambda *args: DOUBLE.coerce(function(*args))
 
 
 _OPERATORS: Final[list[tuple[str, str, SqlType, SqlType, Callable[[Any, Any], Any]]]] = [

@@ -5,7 +5,8 @@ from typing import Any, Final
 
 from exdbsql.engine.query.functions.registry import Cast, CastContext, Module
 from exdbsql.engine.query.functions.signatures import Function
-from exdbsql.extensions.cube.functions import CUBE, as_double, distance, end_of, enlarged
+from exdbsql.engine.query.runtime.arithmetic import as_double
+from exdbsql.extensions.cube.functions import CUBE, distance, end_of, enlarged
 from exdbsql.extensions.cube.types import Cube, cube
 from exdbsql.extensions.earthdistance.types import NAME, RADIUS, on_earth
 from exdbsql.schema.errors import beyond_range

@@ -3,12 +3,12 @@
 import operator
 from collections.abc import Callable, Iterator
 from functools import partial
-from math import cos, inf, pi, sin, sqrt
+from math import cos, pi, sin, sqrt
 from typing import Any, Final
 
 from exdbsql.engine.query.functions.registry import Cast, CastContext, Module
 from exdbsql.engine.query.functions.signatures import Function
-from exdbsql.engine.query.runtime.arithmetic import check_float
+from exdbsql.engine.query.runtime.arithmetic import as_double
 from exdbsql.extensions.geometry import plane
 from exdbsql.extensions.geometry.plane import ARITHMETIC, BOX, POINT, Infix, at_most, equal, infix_operators, less, same
 from exdbsql.extensions.geometry.types import Box, Point, point
@@ -108,11 +108,6 @@ def _by_position(kind: SqlType, before: Callable[[float, float], bool], upto: Ca
     )
 
 
-def _as_double(function: Callable[..., float | None]) -> Callable[..., float | None]:
-    """The function with SQL's NaN in its result."""
-    return lambda *args: None if (found := function(*args)) is None else check_float(found, inf)
-
-
 _DISTANCES: Final[list[tuple[SqlType, SqlType, Callable[[Any, Any], float | None]]]] = [
     (LINE, POINT, lambda g, p: lines.line_to_point(g, p).gap),
     (LINE, LINE, lines.line_gap),
@@ -134,7 +129,7 @@ _RELATIONS: Final[list[tuple[str, str, SqlType, Callable[[Any, Any], bool]]]] = 
 ]
 """Each function with its operator."""
 _PARTIAL: Final[list[Infix]] = [
-    *(("<->", "<->" * (a != b), (a, b), DOUBLE, _as_double(one)) for a, b, one in _DISTANCES),
+    *(("<->", "<->" * (a != b), (a, b), DOUBLE, as_double(one)) for a, b, one in _DISTANCES),
     ("+", "", (PATH, PATH), PATH, lambda a, b: None if a.is_closed or b.is_closed else Path(a.points + b.points, False)),
     ("#", "", (LSEG, LSEG), POINT, lines.segments_meet),
     ("#", "", (LINE, LINE), POINT, lines.lines_meet),
@@ -224,7 +219,7 @@ _ASSIGNED: Final = ((PATH, POLYGON), (POLYGON, PATH), (BOX, POLYGON))
 def _unary(*, is_function: bool) -> Iterator[Function]:
     for names, kind, result, one in _UNARY:
         for name in (name for name in names.split() if name.isalpha() == is_function):
-            function = _as_double(one) if result == DOUBLE else one
+            function = as_double(one) if result == DOUBLE else one
             yield Function.by(name, (kind,), result, function, nullable=one is outlines.area)
 
 
