@@ -1,19 +1,22 @@
 """Checks that XML is well-formed, and reads its declaration.
 
-Expat opens an external entity or DTD only through a handler, and the parser here has none. Since version 2.4, it stops
-when entities have multiplied a text a hundredfold, beyond the first 8 MiB.
+Expat opens an external entity or DTD only through a handler, and the parser here has none. Its own limit on the
+expansion of entities depends on its version. A lower limit applies first, so that all nodes accept the same values.
 """
 
 import re
-from itertools import count
-from pyexpat import ExpatError, ParserCreate, version_info
+from collections.abc import Callable
+from graphlib import CycleError, TopologicalSorter
+from pyexpat import ExpatError, ParserCreate
 from typing import Final, NamedTuple
 
-from exdbsql.schema.errors import DataError, NotSupportedError, value_too_large
-from exdbsql.schema.threads.preemption import give_way, preempted
+from exdbsql.schema.errors import DataError, value_too_large
+from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 
 _MAX_ENTITIES: Final = 1000
 """Expat before 2.7 follows nested entities on the C stack."""
+_MAX_EXPANSION_MIB: Final = 4
+_REFERENCE: Final = re.compile("[&\ue000]([^&\ue000;]++);")
 _CHUNK: Final = 2**20
 _VALUE: Final = r"""\s*+=\s*+("[^"]*+"|'[^']*+')"""
 _DECLARATION: Final = re.compile(
@@ -48,23 +51,45 @@ def split(text: str) -> tuple[Declaration, str]:
 
 def check(text: str, is_document: bool) -> None:
     """Raise 2200M for a malformed document, and 2200N for malformed content. Every document is also content."""
-    body, parser, entities = split(text)[1], ParserCreate(), count(1)
+    body = split(text)[1]
     if not is_document and not _DOCTYPE.match(body):
         text = f"<content>{body}</content>"
-
-    def declare_entity(*_: object) -> None:
-        if version_info < (2, 4):
-            raise NotSupportedError("XML entity declarations need Expat 2.4 or later")
-        if next(entities) > _MAX_ENTITIES:
-            raise value_too_large(f"an XML document cannot declare more than {_MAX_ENTITIES} entities")
-
-    parser.EntityDeclHandler = declare_entity
     try:
-        for at in range(0, len(text), _CHUNK):
-            if preempted:
-                give_way()
-            parser.Parse(text[at : at + _CHUNK], False)
-        parser.Parse("", True)
+        if "<!ENTITY" in text:
+            _check_entities(text)
+        _parse(text)
     except (ExpatError, UnicodeEncodeError) as error:
         noun, state = ("document", "2200M") if is_document else ("content", "2200N")
         raise DataError(f"invalid XML {noun}", sqlstate=state, detail=str(error).partition(", column")[0]) from None
+
+
+def _check_entities(text: str) -> None:
+    """Compute how far the entities would expand, from a copy of the text in which no reference has its ampersand."""
+    values: dict[str, str] = {}
+
+    def declare(name: str, is_parameter: bool, value: str | None, *_: object) -> None:
+        if not is_parameter:
+            values[name] = value or ""
+        if len(values) > _MAX_ENTITIES:
+            raise value_too_large(f"an XML document cannot declare more than {_MAX_ENTITIES} entities")
+
+    _parse(re.sub("&(?!#)", "\ue000", text), declare)
+    used = {name: _REFERENCE.findall(value) for name, value in values.items()}
+    sizes: dict[str, int] = {}
+    try:
+        for name in filter(values.__contains__, TopologicalSorter(used).static_order()):
+            sizes[name] = len(values[name].encode()) + sum(sizes.get(one, 0) for one in yielding(used[name]))
+    except CycleError:
+        raise ExpatError("recursive entity reference") from None
+    if sum(sizes.get(one[1], 0) for one in yielding(_REFERENCE.finditer(text))) > _MAX_EXPANSION_MIB << 20:
+        raise ExpatError(f"entities expand to more than {_MAX_EXPANSION_MIB} MiB")
+
+
+def _parse(text: str, declare_entity: Callable[..., None] | None = None) -> None:
+    parser = ParserCreate()
+    parser.EntityDeclHandler = declare_entity
+    for at in range(0, len(text), _CHUNK):
+        if preempted:
+            give_way()
+        parser.Parse(text[at : at + _CHUNK], False)
+    parser.Parse("", True)

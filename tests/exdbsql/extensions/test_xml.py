@@ -26,9 +26,25 @@ def test_an_external_entity_is_not_read(con, tmp_path, template):
 @pytest.mark.parametrize("body", ["<a>&e30;</a>", '<a b="&e30;"/>'])
 def test_entities_expand_only_up_to_a_bound(con, body):
     entities = "".join(f'<!ENTITY e{n + 1} "{f"&e{n};" * 10}">' for n in range(30))
-    with pytest.raises(exdbsql.DataError, match="amplification") as caught:
+    with pytest.raises(exdbsql.DataError, match="more than 4 MiB") as caught:
         stored(con, f'<!DOCTYPE a [<!ENTITY e0 "{"x" * 100}">{entities}]>{body}')
     assert caught.value.sqlstate == "2200N"
+
+
+@pytest.mark.parametrize("ampersand", ["&", "&#38;"])
+@pytest.mark.parametrize("use", ["]><a>&many;</a>", '<!ATTLIST a b CDATA "&many;">]><a/>'])
+def test_the_bound_is_below_that_of_any_expat(con, ampersand, use):
+    def document(copies):
+        return f'<!DOCTYPE a [<!ENTITY many "{f"{ampersand}one;" * copies}"><!ENTITY one "{"é" * 5000}">{use}'
+
+    assert stored(con, document(200)) == document(200)
+    with pytest.raises(exdbsql.DataError, match="more than 4 MiB"):
+        stored(con, document(500))
+
+
+def test_entities_cannot_refer_to_themselves(con):
+    with pytest.raises(exdbsql.DataError, match="recursive"):
+        stored(con, '<!DOCTYPE a [<!ENTITY e "&f;"><!ENTITY f "&e;">]><a>&e;</a>')
 
 
 def test_entities_are_nested_only_up_to_a_bound(con):
