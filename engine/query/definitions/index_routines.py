@@ -104,9 +104,9 @@ def check_routines_kept(before: Dictionary, made: Dictionary) -> None:
 
 def check_search_casts(before: Dictionary, made: Dictionary) -> None:
     """Raise 0A000 if a key could depend on the names of a database's text search objects, which only a session has."""
-    databases = {split_name(name)[0] for part in SEARCH_PARTS.values() for name in getattr(made, part)}
-    has_more = any(len(getattr(made, part)) > len(getattr(before, part)) for part in SEARCH_PARTS.values())
-    names = made.indexes if has_more else before.indexes.changed_keys(made.indexes) if databases else ()
+    databases = _search_databases(made)
+    is_first = not databases <= _search_databases(before)  # Otherwise, the existing indexes have been checked.
+    names = made.indexes if is_first else before.indexes.changed_keys(made.indexes) if databases else ()
     for index in (made.indexes[name] for name in names if name in made.indexes and split_name(name)[0] in databases):
         for text, _ in index_expressions(index):
             value = stored_expression(text, made, made.tables[index.table], 1, "an index")[2]
@@ -117,6 +117,10 @@ def check_search_casts(before: Dictionary, made: Dictionary) -> None:
                         f'index "{bare_name(index.name)}" casts between text and a text search object, '
                         "which is not supported beside user-defined ones"
                     )
+
+
+def _search_databases(dictionary: Dictionary) -> set[str]:
+    return {split_name(name)[0] for part in SEARCH_PARTS.values() for name in getattr(dictionary, part)}
 
 
 def _check_partition_keys(before: Dictionary, made: Dictionary, extensions: set[str]) -> None:
