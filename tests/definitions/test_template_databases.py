@@ -131,5 +131,21 @@ def test_rows_with_the_oids_of_copied_objects_are_refused():
         admin.execute("CREATE DATABASE built_in TEMPLATE main")
         admin.execute("CREATE TEXT SEARCH CONFIGURATION own (COPY = french)")
         assert state_of(admin, "CREATE DATABASE copy TEMPLATE main") == "0A000"
-        run(admin, "DROP TABLE page; CREATE TABLE link (target regclass); INSERT INTO link VALUES ('link')")
+        run(admin, "DROP TABLE page; CREATE TABLE link (target regtype); INSERT INTO link VALUES ('link')")
         assert state_of(admin, "CREATE DATABASE copy TEMPLATE main") == "0A000"
+
+
+def test_values_of_regclass_name_the_copies():
+    with Database("main", Engine(exdbsql.Dictionary())) as database, connect(database, None) as admin:
+        run(admin, "CREATE TABLE old (id serial, target regclass PRIMARY KEY, others regclass[], n oid)")
+        run(admin, "ALTER TABLE old RENAME TO link; CREATE TABLE note (target regclass REFERENCES link)")
+        run(
+            admin,
+            "INSERT INTO link VALUES (1, 'link', '{{old_pkey,NULL},{old_id_seq,pg_class}}', 7), (2, 'note', NULL, 8)",
+        )
+        run(admin, "INSERT INTO note VALUES ('link'); CREATE DATABASE copy TEMPLATE main")
+        query = (
+            "SELECT target::text, others::text, n FROM link JOIN note USING (target) WHERE target = 'link'::regclass"
+        )
+        with connect(database, "copy") as copy:
+            assert copy.execute(query).fetchall() == [("link", "{{old_pkey,NULL},{old_id_seq,pg_class}}", 7)]

@@ -3,7 +3,8 @@
 The rows come from one snapshot, so other sessions can go on using the template. No trigger fires, and no policy applies.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any
 
 from exdbsql.engine.mvcc.base.row_sizes import rows_size_function
 from exdbsql.engine.mvcc.base.versions import Row
@@ -19,7 +20,10 @@ from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.lexer.stored_names import bare_name, split_name, stored_name
 from exdbsql.schema.model.changed_objects import changed_sequences, changed_tables
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.entries.oids import relations_of
+from exdbsql.schema.model.entries.parts import changed_entries, parts_of
 from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.values.array import Array
 
 
 def copy_contents(txn: Transaction, before: Dictionary, template: str, name: str) -> None:
@@ -29,8 +33,11 @@ def copy_contents(txn: Transaction, before: Dictionary, template: str, name: str
         return stored_name(template, *split_name(copy)[1:])
 
     copies = [txn.table(new.name) for _, new in changed_tables(before, txn.below) if new and new.partition_key is None]
+    entries = changed_entries(parts_of(before), parts_of(txn.below))
+    relations = (one for part, key, _, new in entries if new is not None for one in relations_of(part, key, new))
+    oids = {before.oid_of.relation(original(one)): txn.below.oid_of.relation(one) for one in relations}
     for store in copies:
-        _copy_rows(txn, txn.table(original(store.name)), store)
+        _copy_rows(txn, txn.table(original(store.name)), store, oids)
     for store in filter(txn.links.outgoing.get, copies):
         for rows, _ in _batches(txn, store):
             waive_orphans(txn, store, rows)
@@ -58,15 +65,29 @@ def _may_name_copies(dictionary: Dictionary, table: str, kind: SqlType) -> bool:
     return has_oids or any(split_name(name)[0] == split_name(table)[0] for name in names)
 
 
-def _copy_rows(txn: Transaction, source: StoredTable, target: StoredTable) -> None:
+def _with_oids(value: Any, oids: Mapping[int, int]) -> Any:
+    return value.map(lambda one: oids.get(one, one)) if isinstance(value, Array) else oids.get(value, value)
+
+
+def _copy_rows(txn: Transaction, source: StoredTable, target: StoredTable, oids: Mapping[int, int]) -> None:
+    """`oids` maps the relations of the template to their copies."""
     if not txn.can_read(source):
         raise constraints.altered_table_conflict(source.name)
     table = target.definition
     pending = PendingRows(txn._database, table)
+    # Other OIDs could belong to other partitions.
+    mapped = {
+        at
+        for at, one in enumerate(table.columns)
+        if (one.type.element or one.type) == SqlType("regclass") and not table.partition_of
+    }
     for batch, size in _batches(txn, source):
-        pending.add(batch, size)
-    for column in table.columns if pending else ():
-        if _may_name_copies(txn.below, table.name, column.type):  # The objects of the copy have other OIDs.
+        rows = (tuple(_with_oids(one, oids) if at in mapped else one for at, one in enumerate(row)) for row in batch)
+        pending.add(list(rows) if mapped else batch, size)
+    for at, column in enumerate(table.columns if pending else ()):
+        if at not in mapped and _may_name_copies(
+            txn.below, table.name, column.type
+        ):  # The objects of the copy have other OIDs.
             raise NotSupportedError(
                 f'cannot copy column "{column.name}" of table "{bare_name(table.name)}", which has type {column.type}',
                 hint="Copy the database with a dump.",
