@@ -17,7 +17,7 @@ from exdbsql.engine.query.binder.scalars.texts import MATCH_OPERATORS
 from exdbsql.engine.query.binder.system.system_relations import system_relation
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.functions.signatures import Function, Resolved
-from exdbsql.engine.query.ir.expressions import Column, Expr
+from exdbsql.engine.query.ir.expressions import Column, Expr, Not, Quantified
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Scope
@@ -177,6 +177,8 @@ def _observed(bind: Callable[..., Expr], binder: ExpressionBinder, node: nodes.E
             found += filter(None, [binder.context.made.get(f"newer column {rel} {index}")])
         case nodes.Quantified() as test, _ if _is_newer_quantifier(test, types.get(test.left), types.get(test.right)):
             found.append(f"this operator {test.op} with ANY or ALL")
+        case nodes.InQuery(), Quantified(is_repeated=False) | Not(arg=Quantified(is_repeated=False)):
+            found.append("IN with a subquery of this type")
     return bound
 
 

@@ -188,9 +188,11 @@ def in_query(
         skip = {i for i, found in enumerate(strangers) if found is not None}
     for value, column in zip(values, columns, strict=True):
         user_operators.require_built_in(binder, "=", value, Const(column.type, True, None))
+    test = syntax.Quantified(start=node.start, op="=", left=operand, right=query, is_all=False)
+    if any(kind and kind.is_unsortable for kind in (*(one.type for one in values), *(one.type for one in columns))):
+        return row_by_row(binder, test, values, plan, is_comparison=len(values) > 1)
     args, plan = comparable_with_query(binder.context, node, "=", values, plan, skip)
     if used_rels(plan) and must_be_repeated(*args):
-        test = syntax.Quantified(start=node.start, op="=", left=operand, right=query, is_all=False)
         return row_by_row(binder, test, list(args), plan)
     nullable = any(a.nullable for a in args) or any(c.nullable for c in columns)
     return InSubquery(BOOLEAN, nullable, args, plan)
