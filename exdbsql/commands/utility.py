@@ -32,7 +32,7 @@ from exdbsql.commands.planning.statement_cache import DdlText
 from exdbsql.commands.prepared import executed_query, run_prepared
 from exdbsql.commands.show import eviction_answer, exchange_answer, quarantine_answer, show
 from exdbsql.commands.statement import Control
-from exdbsql.commands.stored_settings import check_stored_setting
+from exdbsql.commands.stored_settings import with_checked_setting
 from exdbsql.commands.syntax.cluster_syntax import AlterCluster
 from exdbsql.commands.syntax.control import (
     AccessText,
@@ -213,9 +213,8 @@ def _listen_or_notify(session: CommandSession, statement: Listen | Notify) -> An
 
 def _change_access(session: CommandSession, statement: AccessText, change: ddl.AccessChange) -> Answer:
     session.block.check_writable(change.tag)
-    action = change.action
-    if isinstance(action, ConfigureRole) and action.setting is not None:
-        check_stored_setting(session, action.setting, action.value)
+    if isinstance(change.action, ConfigureRole):
+        change = replace(change, action=with_checked_setting(session, change.action))
     if large_objects.change_privileges(session, change):
         return _done(change.tag)
     if has_effect(session, change):

@@ -139,7 +139,8 @@ class Initdb:
 def _empty(session: Session) -> None:
     """Drop what scripts can have created, except for `INITDB_ROLE`. The default database cannot be dropped."""
     session.execute(f"ALTER DATABASE {_names(session, 'SELECT current_database()')[0]} RESET ALL")
-    session.execute(f"ALTER ROLE {SUPERUSER} RESET ALL")
+    for role in (SUPERUSER, "ALL"):
+        session.execute(f"ALTER ROLE {role} RESET ALL")
     for name in _names(session, "SELECT datname FROM pg_database WHERE datallowconn AND datname <> current_database()"):
         session.execute(f"DROP DATABASE {name} WITH (FORCE)")
     for name in _names(session, "SELECT nspname FROM pg_namespace WHERE nspname !~ '^(pg_|information_schema$)'"):

@@ -78,7 +78,7 @@ class Authorization:
                 detail="The role does not have the CONNECT privilege.",
             )
         own = {**role.settings, **role.database_settings.get(database, {})}
-        defaults = usable_settings({**dictionary.databases.get(database, {}), **own})
+        defaults = usable_settings({**dictionary.common_settings, **dictionary.databases.get(database, {}), **own})
         if "role" in defaults and not (defaults["role"] in access.roles and access.is_member(name, defaults["role"])):
             del defaults["role"]
         self._login = role

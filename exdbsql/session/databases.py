@@ -5,9 +5,8 @@ from time import monotonic, sleep
 from typing import Final
 
 from exdbsql.commands.context import CommandSession
-from exdbsql.commands.stored_settings import check_stored_setting
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.errors import NotSupportedError, OperationalError
+from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.statements.ddl_statements import AlterDatabase, CreateDatabase, DropDatabase, command_tag
 from exdbsql.session.owner import SessionOwner
 
@@ -30,10 +29,6 @@ def chosen_database(owner: SessionOwner, name: str | None) -> str:
 def check_database_statement(session: CommandSession, statement: CreateDatabase | AlterDatabase | DropDatabase) -> bool:
     """Raise unless the session can run the statement now. Return whether it needs a database without sessions."""
     if isinstance(statement, AlterDatabase):
-        if statement.setting in ("role", "session_authorization"):
-            raise NotSupportedError(f"{statement.setting} as a setting of a database is not supported")
-        if statement.setting is not None:
-            check_stored_setting(session, statement.setting, statement.value)
         if statement.new_name is None:
             return False
     elif not session.block.autocommitting:

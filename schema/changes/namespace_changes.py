@@ -10,6 +10,7 @@ from exdbsql.schema.changes.entries import routines_in, with_routines
 from exdbsql.schema.changes.moves import with_new_names
 from exdbsql.schema.changes.ownership import members_of, relation_key, require_schema
 from exdbsql.schema.changes.privilege_changes import with_owner
+from exdbsql.schema.changes.role_changes import changed_settings
 from exdbsql.schema.changes.schema_objects import with_moved_objects
 from exdbsql.schema.changes.type_rules import require_new_type, require_no_such_type
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
@@ -257,16 +258,14 @@ def _schemas_of(dictionary: Dictionary, database: str) -> list[str]:
 
 def alter_database(dictionary: Dictionary, statement: ddl.AlterDatabase) -> Dictionary:
     """The dictionary after ALTER DATABASE."""
-    name, new_name, setting = statement.name, statement.new_name, statement.setting
+    name, new_name = statement.name, statement.new_name
     dictionary.access.require_owner(statement.role, _require_database(dictionary, name))
     if new_name is not None:
         _require_new_database(dictionary, new_name, statement.role)
         if not name:
             raise NotSupportedError("cannot rename the default database")
         return _renamed_database(dictionary, name, new_name)
-    values = {key: value for key, value in dictionary.databases[name].items() if setting not in (key, None)}
-    if setting is not None and statement.value is not None:
-        values[setting] = statement.value
+    values = changed_settings(dictionary.databases[name], statement)
     return dictionary.changed(databases=dictionary.databases.set(name, values))
 
 

@@ -5,7 +5,7 @@ from itertools import product
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.changes.entries import policies_naming, with_policy_roles
-from exdbsql.schema.errors import OperationalError, ProgrammingError, invalid_object
+from exdbsql.schema.errors import NotSupportedError, OperationalError, ProgrammingError, invalid_object
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.objects.access import (
     ATTRIBUTES,
@@ -20,8 +20,9 @@ from exdbsql.schema.model.objects.access import (
 )
 from exdbsql.schema.model.objects.admissions import SAME_LOGINS, Admission
 from exdbsql.schema.model.statements.access_actions import ConfigureRole, DefineRole, DropRoles, GrantRoles, RenameRole
+from exdbsql.schema.model.statements.ddl_statements import AlterDatabase
 from exdbsql.schema.structures.copies import replace
-from exdbsql.schema.structures.persistent_map import PersistentMap
+from exdbsql.schema.structures.persistent_map import PersistentMap, persistent
 
 
 def with_roles_renamed(acl: Acl, names: Mapping[str, str]) -> Acl:
@@ -40,6 +41,16 @@ def role_in_use(name: str, dependents: list[str]) -> ProgrammingError:
         detail="\n".join(dependents[:100]),
         hint="Use REASSIGN OWNED and DROP OWNED first.",
     )
+
+
+def changed_settings(former: Mapping[str, str], change: ConfigureRole | AlterDatabase) -> dict[str, str]:
+    """The stored settings after SET or RESET."""
+    if change.from_current and change.value is None:
+        raise NotSupportedError("SET ... FROM CURRENT in a list of definitions is not supported")
+    settings = {name: value for name, value in former.items() if change.setting not in (None, name)}
+    if change.setting is not None and change.value is not None:
+        settings[change.setting] = change.value
+    return settings
 
 
 class RoleChanges:
@@ -131,16 +142,23 @@ class RoleChanges:
 
     def configure(self, action: ConfigureRole) -> None:
         """ALTER ROLE ... SET and RESET."""
-        role = self._alterable(action.name)
-        if role.name != self.user:
+        role = None if action.for_all else self._alterable(action.name)
+        if role and role.name != self.user:
             self._require_manager("alter role", superuser=role.superuser)
-        if (database := action.database) is not None and database not in self.dictionary.databases:
+        known, database = self.dictionary, action.database
+        if database is not None and database not in known.databases:
             raise ProgrammingError(f'database "{database}" does not exist', sqlstate=sqlstate.INVALID_CATALOG_NAME)
-        former = role.settings if database is None else role.database_settings.get(database, {})
-        settings = {name: value for name, value in former.items() if action.setting not in (None, name)}
-        if action.setting is not None and action.value is not None:
-            settings[action.setting] = action.value
-        self._put(role.with_settings(settings, database))
+        if role:
+            former = role.settings if database is None else role.database_settings.get(database, {})
+            self._put(role.with_settings(changed_settings(former, action), database))
+        elif database is not None:
+            self.access.require_owner(self.user, ObjectKey("database", database))
+            settings = changed_settings(known.databases[database], action)
+            self.dictionary = known.changed(databases=known.databases.set(database, settings))
+        elif not self.access.is_superuser(self.user):
+            raise denied("must be superuser to alter settings globally")
+        elif (settings := changed_settings(known.common_settings, action)) != dict(known.common_settings):
+            self.dictionary = known.changed(common_settings=persistent(settings))
 
     def rename(self, action: RenameRole) -> None:
         """ALTER ROLE ... RENAME TO."""

@@ -15,7 +15,7 @@ from typing import Any, Final
 from exdbsql.schema import sqlstate
 from exdbsql.schema.credentials.passwords import make_verifier, parse_verifier
 from exdbsql.schema.ddl.names import read_cascade, read_column_names, read_if_exists, read_relation_name
-from exdbsql.schema.ddl.namespaces import read_setting_value
+from exdbsql.schema.ddl.namespaces import read_setting
 from exdbsql.schema.ddl.publications import read_database_member
 from exdbsql.schema.ddl.resolving_reader import ResolvingReader
 from exdbsql.schema.ddl.routine_names import ROUTINE_KINDS, read_routine_name
@@ -158,26 +158,22 @@ class AccessParser:
 
     def _alter_role(self) -> actions.AccessAction:
         reader = self._reader
+        if reader.accept("all"):
+            return self._configure("", for_all=True)
         name = self._role()
         if reader.accept("rename", "to"):
             return actions.RenameRole(name, reader.name("a role name"))
         if verb := reader.accept_one_of("add", "drop"):
             reader.expect("user")
             return actions.GrantRoles((name,), self._roles(), revoke=verb == "drop")
-        database = reader.database_name() if reader.accept("in", "database") else None
-        if reader.accept("reset"):
-            return actions.ConfigureRole(name, None if reader.accept("all") else self._setting(), None, database)
-        if database is None and reader.key != "set":
-            return self._define(name, {}, create=False)
-        reader.expect("set")
-        setting = self._setting()
-        if not reader.accept("="):
-            reader.expect("to")
-        return actions.ConfigureRole(name, setting, read_setting_value(reader, setting), database)
+        return self._configure(name) if reader.key in ("in", "set", "reset") else self._define(name, {}, create=False)
 
-    def _setting(self) -> str:
-        name = self._reader.name("the name of a setting").lower()
-        return f"{name}.{self._setting()}" if self._reader.accept(".") else name
+    def _configure(self, name: str, *, for_all: bool = False) -> actions.ConfigureRole:
+        reader = self._reader
+        database = reader.database_name() if reader.accept("in", "database") else None
+        verb = reader.expect_one_of("set", "reset", expected="SET or RESET")
+        setting, value, from_current = read_setting(reader, resets=verb == "reset")
+        return actions.ConfigureRole(name, setting, value, database, from_current, for_all)
 
     def _define(self, name: str, defaults: dict[str, Any], *, create: bool) -> actions.DefineRole:
         reader = self._reader

@@ -71,19 +71,27 @@ def _read_alter_database(reader: UtilityReader) -> ddl.AlterDatabase:
     name = reader.database_name()
     if reader.accept("rename", "to"):
         return ddl.AlterDatabase(name, new_name=reader.database_name(new=True))
-    if reader.accept("reset"):
-        return ddl.AlterDatabase(name, None if reader.accept("all") else ".".join(reader.dotted_name()).lower())
-    reader.expect_one_of("set", expected="RENAME TO, OWNER TO, SET or RESET")
-    setting = "timezone"
-    if not reader.accept("time", "zone"):
-        setting = ".".join(reader.dotted_name()).lower()
-        if not reader.accept("="):
-            reader.expect("to")
-    return ddl.AlterDatabase(name, setting, read_setting_value(reader, setting))
+    verb = reader.expect_one_of("set", "reset", expected="RENAME TO, OWNER TO, SET or RESET")
+    setting, value, from_current = read_setting(reader, resets=verb == "reset")
+    return ddl.AlterDatabase(name, setting, value, from_current=from_current)
 
 
-def read_setting_value(reader: UtilityReader, setting: str) -> str | None:
-    """The value of a role's or database's setting, or None for DEFAULT."""
+def read_setting(reader: UtilityReader, *, resets: bool) -> ddl.SettingChange:
+    """Consume what follows SET or RESET for a routine, a role or a database."""
+    if resets and reader.accept("all"):
+        return ddl.SettingChange(None)
+    special = {("time", "zone"): "timezone", ("session", "authorization"): "session_authorization"}
+    name = next((name for words, name in special.items() if reader.accept(*words)), "")
+    needs_operator, name = not name, name or ".".join(reader.dotted_name("the name of a setting")).lower()
+    if resets or reader.accept("from", "current"):
+        return ddl.SettingChange(name, from_current=not resets)
+    if needs_operator and not (reader.accept("=") or reader.accept("to") or name == "role"):
+        raise reader.error(expected="TO")
+    return ddl.SettingChange(name, _read_setting_value(reader, name))
+
+
+def _read_setting_value(reader: UtilityReader, setting: str) -> str | None:
+    """The value of a setting, or None for DEFAULT."""
     if reader.accept("default"):
         return None
     values = reader.list_of(lambda _: ("-" if reader.accept("-") else "") + reader.take().value)

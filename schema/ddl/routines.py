@@ -9,7 +9,7 @@ from typing import Any, Final, Literal
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.ddl.names import read_dropped
-from exdbsql.schema.ddl.namespaces import read_setting_value
+from exdbsql.schema.ddl.namespaces import read_setting
 from exdbsql.schema.ddl.operators import read_alter_operator, read_create_operator
 from exdbsql.schema.ddl.routine_names import (
     ROUTINE_KINDS,
@@ -134,7 +134,7 @@ def _read_options(
     while True:
         token = reader.token()
         if verb := reader.accept_one_of("set", "reset"):
-            settings.append(_read_setting(reader, resets=verb == "reset"))
+            settings.append(read_setting(reader, resets=verb == "reset"))
             continue
         if kind == "procedure" and reader.next_is("window"):
             raise _invalid("invalid attribute in procedure definition")
@@ -183,19 +183,6 @@ def _read_definition(reader: UtilityReader, options: dict[str, Any]) -> tuple[st
         _require_language(language)
         raise _invalid(f'only one AS item needed for language "{language}"')
     return "body", body
-
-
-def _read_setting(reader: UtilityReader, *, resets: bool) -> SettingChange:
-    if resets and reader.accept("all"):
-        return SettingChange(None)
-    special = {("time", "zone"): "timezone", ("session", "authorization"): "session_authorization"}
-    name = next((name for words, name in special.items() if reader.accept(*words)), "")
-    needs_operator, name = not name, name or ".".join(reader.dotted_name("the name of a setting")).lower()
-    if resets or reader.accept("from", "current"):
-        return SettingChange(name, from_current=not resets)
-    if needs_operator and not (reader.accept("=") or reader.accept("to") or name == "role"):
-        raise reader.error(expected="TO")
-    return SettingChange(name, read_setting_value(reader, name))
 
 
 def _read_standard_body(reader: UtilityReader) -> tuple[str, str] | None:

@@ -86,6 +86,7 @@ class Dictionary(ABC):
         replica_identities: by table, except the default. They count in a start-up schema, in `to_sql` and in
             `difference` only beside a publication.
         event_triggers, search_configurations, search_dictionaries: by name.
+        common_settings: the values of ALTER ROLE ALL SET.
         layouts: the permanent IDs of columns and labels. Only a commit updates them; `with_ddl` does not.
         column_ids: see `column_ids_of`. Only a commit updates them. They are neither stored nor sent.
         shared_column_ids: like `column_ids`, but equal on all nodes. They cover the same DDL as `layouts`.
@@ -119,6 +120,7 @@ class Dictionary(ABC):
     event_triggers: PersistentMap[str, EventTrigger] = field(default_factory=PersistentMap, kw_only=True)
     search_configurations: PersistentMap[str, SearchConfiguration] = field(default_factory=PersistentMap, kw_only=True)
     search_dictionaries: PersistentMap[str, SearchDictionary] = field(default_factory=PersistentMap, kw_only=True)
+    common_settings: PersistentMap[str, str] = field(default_factory=PersistentMap, kw_only=True)
     layouts: Layouts = field(default=NO_LAYOUTS, compare=False, repr=False)
     column_ids: PersistentMap[int, Mapping[str, object]] = field(
         default_factory=PersistentMap, compare=False, repr=False, kw_only=True

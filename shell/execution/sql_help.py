@@ -288,7 +288,7 @@ SET CONSTRAINTS {ALL | name, ...} {DEFERRED | IMMEDIATE}
     "ALTER ROLE": (
         "change a role",
         """ALTER {ROLE | USER} name {option ... | RENAME TO name}
-ALTER {ROLE | USER} name [IN DATABASE name] {SET setting = value | RESET {setting | ALL}}""",
+ALTER {ROLE | USER} {name | ALL} [IN DATABASE name] {SET setting {= value | FROM CURRENT} | RESET {setting | ALL}}""",
     ),
     "DROP ROLE": (
         "remove a role, or its objects and privileges",

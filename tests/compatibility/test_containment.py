@@ -107,7 +107,12 @@ def test_the_optional_fields_that_level_1_lacks():
         "SortKey.using",
         "SortKey.schema",
         "Access.admissions",
-        "ConfigureRole.database",
+        *(
+            "ConfigureRole.database",
+            "ConfigureRole.for_all",
+            "ConfigureRole.from_current",
+            "AlterDatabase.from_current",
+        ),
         "CreateDatabase.template",
         "Column.is_virtual",
         "Check.uses_session_zone",

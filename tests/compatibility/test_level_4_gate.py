@@ -22,6 +22,8 @@ LEVEL_5 = [
     "CREATE VIEW patterns AS SELECT data LIKE ANY (ARRAY[data]) a FROM shapes",
     "CREATE VIEW areas AS SELECT b < ALL (SELECT b FROM shapes) a FROM shapes",
     "ALTER ROLE exdb IN DATABASE other SET work_mem = '8MB'",
+    "ALTER ROLE ALL SET work_mem = '8MB'",
+    "CREATE VIEW same_areas AS SELECT b IN (SELECT b FROM shapes) a FROM shapes",
     *(f"CREATE TABLE of_{kind} (a {kind})" for kind in ("macaddr", "money", "xml", "polygon")),
     "CREATE TYPE ports AS (a macaddr8[])",
     "CREATE VIEW priced AS SELECT 1::money::text a",

@@ -170,6 +170,7 @@ def pg_default_acl(source: CatalogSource) -> Rows:
 def pg_db_role_setting(source: CatalogSource) -> Rows:
     """The rows of ``pg_db_role_setting``."""
     rows = [(0, role.id, role.settings) for role in source.access.roles.values()]
+    rows += [(0, 0, source.dictionary.common_settings)]
     rows += [
         (source.oid_of.database(name), role.id, settings)
         for role in source.access.roles.values()

@@ -13,6 +13,7 @@ from exdbsql.commands.definitions.large_objects import follow_ddl
 from exdbsql.commands.definitions.partition_bounds import with_constant_bound
 from exdbsql.commands.definitions.routine_ddl import check_code, with_session_settings
 from exdbsql.commands.planning.statement_cache import DdlText, DefinitionsChanged
+from exdbsql.commands.stored_settings import with_checked_setting
 from exdbsql.engine.ddl.definition_changes import only_renames
 from exdbsql.engine.ddl.padded_columns import trimming_steps
 from exdbsql.engine.ddl.table_locks import (
@@ -93,6 +94,8 @@ def _execute_any(session: CommandSession, ddl: DdlText) -> None:
         statement = with_table_defaults(statement, session.settings)
     elif isinstance(statement, CreatePolicy | AlterPolicy):
         statement = replace(statement, session_user=session.settings.session_user)
+    elif isinstance(statement, AlterDatabase):
+        statement = with_checked_setting(session, statement)
     elif isinstance(statement, CreateDatabase) and statement.template == session.names.path.default_database:
         statement = replace(statement, template="")
     session.check_roles()

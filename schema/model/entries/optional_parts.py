@@ -63,6 +63,7 @@ _table_guards: Final = partial(_member_guards, "table")
 
 OPTIONAL_PARTS: Final[dict[str, OptionalPart]] = {
     "oids": OptionalPart("the OID of", str, lambda key, seed: [seed_term(key, seed)], SeedKey, is_definition=False),
+    "common_settings": OptionalPart("the value for all roles of", str, lambda name, value: (), is_definition=False),
     "collations": OptionalPart(
         "collation",
         Collation,

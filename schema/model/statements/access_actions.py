@@ -45,6 +45,8 @@ class ConfigureRole:
     setting: str | None
     value: str | None
     database: str | None = None
+    from_current: bool = False
+    for_all: bool = False
 
 
 @lazy_dataclass(frozen=True)

@@ -434,6 +434,7 @@ class AlterDatabase(DdlStatement):
     setting: str | None = None
     value: str | None = None
     new_name: str | None = None
+    from_current: bool = False
 
 
 @lazy_dataclass(frozen=True)
@@ -446,7 +447,7 @@ class DropDatabase(DdlStatement):
 
 
 class SettingChange(NamedTuple):
-    """SET or RESET for a routine. None stands for all settings, or for no value. The session resolves FROM CURRENT."""
+    """SET or RESET. None stands for all settings, or for no value. The session resolves FROM CURRENT."""
 
     name: str | None
     value: str | None = None

@@ -192,8 +192,40 @@ def test_settings_of_a_role_in_one_database(conninfo):
         assert outcome(con, "SET ROLE other", "ALTER ROLE exdb IN DATABASE two RESET ALL") == "42501"
 
 
+def test_settings_for_all_roles_and_from_current(conninfo):
+    def shown(database):
+        with psycopg.connect(conninfo, dbname=database) as connection:
+            return outcome(
+                connection, "SELECT concat(current_setting('app.a', true), ' ', current_setting('work_mem'))"
+            )
+
+    stored = "SELECT string_agg(setconfig::text, ' ') FROM pg_db_role_setting WHERE setrole = 0 AND setdatabase = 0"
+    with psycopg.connect(conninfo, autocommit=True) as con:
+        for statement in (
+            *("CREATE DATABASE one", "CREATE DATABASE two", "CREATE ROLE other CREATEROLE", "SET work_mem = '5MB'"),
+            *("ALTER ROLE ALL SET app.a = every", "ALTER USER ALL SET work_mem FROM CURRENT", "SET work_mem = '6MB'"),
+            *("ALTER ROLE ALL IN DATABASE one SET app.a = first", "ALTER DATABASE two SET work_mem FROM CURRENT"),
+            *("CREATE DATABASE three TEMPLATE one", "ALTER DATABASE three RENAME TO four", "DROP DATABASE four"),
+            *("CREATE TEMPORARY TABLE scratch (n int)", "DISCARD TEMP"),
+        ):
+            con.execute(statement)
+        assert [shown(name) for name in ("one", "two", con.info.dbname)] == ["first 5MB", "every 6MB", "every 5MB"]
+        assert outcome(con, "ALTER ROLE ALL RESET work_mem", stored) == "{app.a=every}"
+        assert outcome(con, "ALTER ROLE exdb SET work_mem FROM CURRENT", "ALTER ROLE ALL RESET ALL", stored) is None
+        assert shown(con.info.dbname) == " 6MB"
+        assert outcome(con, "ALTER ROLE exdb SET app.unset FROM CURRENT") == "42704"
+        assert outcome(con, "ALTER ROLE ALL SET work_mem = much") == "22023"
+        assert outcome(con, "ALTER ROLE ALL SET role = other") == "0A000"
+        assert outcome(con, "ALTER ROLE ALL LOGIN") == "42601"
+        assert outcome(con, "SET ROLE other", "ALTER ROLE ALL SET app.a = 1") == "42501"
+        assert outcome(con, "ALTER ROLE ALL IN DATABASE two RESET ALL") == "42501"
+
+
 def test_settings_of_a_role_in_one_database_are_stored(tmp_path):
     with exdbsql.connect(tmp_path / "db") as con:
         con.execute("ALTER ROLE exdb IN DATABASE db SET app.a = 1")
+        con.execute("SET app.b = 2")
+        con.execute("ALTER ROLE ALL SET app.b FROM CURRENT")
     with exdbsql.connect(tmp_path / "db") as con:
-        assert con.execute("SELECT setconfig::text FROM pg_db_role_setting").fetchall() == [("{app.a=1}",)]
+        stored = con.execute("SELECT setconfig::text FROM pg_db_role_setting ORDER BY 1").fetchall()
+        assert stored == [("{app.a=1}",), ("{app.b=2}",)]
