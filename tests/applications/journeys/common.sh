@@ -35,6 +35,22 @@ unpack_debian() {
     rm "$1"_*.deb
 }
 
+# The same, with every dependency that the system lacks. The journey then calls overlay_usr.
+unpack_with_dependencies() {
+    apt-get update -qq
+    apt-get download -qq $(apt-get install --simulate --reinstall --no-install-recommends "$@" | awk '/^Inst/ {print $2}')
+    for package in *.deb; do
+        dpkg --extract "$package" root
+        rm "$package"
+    done
+}
+
+# Shows the unpacked files in /usr, only to this journey.
+overlay_usr() {
+    mount -t overlay overlay -o "lowerdir=$DIR/root/usr:/usr" /usr
+    PATH=$PATH:/usr/sbin
+}
+
 if [ "$1" = install ]; then
     wanted="$VERSION $(declare -f install)"
     if [ "$(cat installed 2>/dev/null)" != "$wanted" ]; then
