@@ -82,8 +82,8 @@ def _copy_rows(txn: Transaction, source: StoredTable, target: StoredTable, oids:
         if (one.type.element or one.type) == SqlType("regclass") and not table.partition_of
     }
     for batch, size in _batches(txn, source):
-        rows = (tuple(_with_oids(one, oids) if at in mapped else one for at, one in enumerate(row)) for row in batch)
-        pending.add(list(rows) if mapped else batch, size)
+        copies = (tuple(_with_oids(one, oids) if at in mapped else one for at, one in enumerate(row)) for row in batch)
+        pending.add(list(copies) if mapped else batch, size)
     for at, column in enumerate(table.columns if pending else ()):
         if at not in mapped and _may_name_copies(
             txn.below, table.name, column.type

@@ -8,6 +8,7 @@ import pytest
 import exdbsql
 from exdbsql.commands.configuration.settings import usable_settings
 from exdbsql.commands.configuration.tuning_settings import TUNING
+from tests.exdbsql.real_nodes import nodes
 
 SHOWN = {
     "enable_memoize = of": "off",
@@ -229,3 +230,16 @@ def test_settings_of_a_role_in_one_database_are_stored(tmp_path):
     with exdbsql.connect(tmp_path / "db") as con:
         stored = con.execute("SELECT setconfig::text FROM pg_db_role_setting ORDER BY 1").fetchall()
         assert stored == [("{app.a=1}",), ("{app.b=2}",)]
+
+
+def test_settings_for_all_roles_reach_every_node(tmp_path):
+    with nodes(tmp_path, (1, 1, 1), is_disk=True) as cluster, cluster.connect(1) as admin:
+        admin.autocommit = True
+        for statement in ("SET synchronous_commit = all", "SET app.a = 1", "ALTER ROLE ALL SET app.a FROM CURRENT"):
+            admin.execute(statement)
+        cluster.crash(2)
+        cluster.start(2)
+        cluster.ready()
+        for node in range(3):
+            with cluster.connect(node) as con:
+                assert con.execute("SELECT setconfig::text FROM pg_db_role_setting").fetchall() == [("{app.a=1}",)]

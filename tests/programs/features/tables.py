@@ -138,6 +138,7 @@ def points_and_boxes(g):
     yield f"CREATE INDEX {g.name('i')} ON {table} USING {g.choice(['gist', 'spgist'])} ({name})"
     yield f"UPDATE {table} SET {name} = {name} * point({number} % 7, 1){g.where(table)}"
     yield f"SELECT {name}::text, {name} <-> point(0, 0) FROM {table} WHERE {name} <@ box '-2,0,3,{g.randrange(12)}'"
+    yield f"SELECT bound_box({name}::box, '0,0,0,0') {g.maybe('NOT ')}IN (SELECT box '0,0,2,1') FROM {table}"
     yield f"ALTER TABLE {table} DROP {name}"
 
 
