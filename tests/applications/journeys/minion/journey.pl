@@ -30,6 +30,7 @@ else {
     ok $minion->unlock('valve');
     $minion->repair;
     $minion->backend->pg->migrations->migrate(0)->migrate;
-    is $minion->jobs->total, 0;
+    # The prepared statements of the first connection name a type that was dropped.
+    is(Minion->new(Pg => $ENV{URL})->jobs->total, 0);
 }
 done_testing;
