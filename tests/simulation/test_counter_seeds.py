@@ -13,7 +13,7 @@ from exdbsql.engine.mvcc.dots.pn_counters import Counters, PnCounter, Total
     "seeds",
     [
         [5],
-        pytest.param([*range(12), 63], marks=pytest.mark.slow),
+        pytest.param([*range(12), 63, 166], marks=pytest.mark.slow),
         *(pytest.param(range(first, first + 50), marks=pytest.mark.soak) for first in range(12, 212, 50)),
     ],
 )

@@ -63,6 +63,8 @@ class Counting(PartialReplicas):
         for key, (*_, value) in (item for node in self.nodes for item in self.rows(node).items()):
             self.require(not value & ~self.added[key], f"a change of row {key} counts twice")
             held |= value
+        for row in self.last_copies():
+            held |= int(row[3])
         return {version for version in self.live if not held & 4**version}
 
     def finish(self):

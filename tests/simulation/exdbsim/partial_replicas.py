@@ -124,7 +124,13 @@ class PartialReplicas(Scenario):
                 self.require(
                     one.losing_row[2] not in self.ancestors[one.winning_row[2]], f"an update is reported: {one}"
                 )
-        return self.live.keys() - {version for node in self.nodes for version in self.rows(node).values()}
+        held = {version for node in self.nodes for version in self.rows(node).values()}
+        return self.live.keys() - held - {row[2] for row in self.last_copies()}
+
+    def last_copies(self):
+        """The quarantined rows. After a restore of their sender, no table may have their changes."""
+        entries = (one for node in self.nodes for one in dots_of(node).conflicts.quarantine)
+        return [one.row for one in entries if one.action == "write"] if self.counts["restores"] else []
 
     def knows_ancestors(self, conflict):
         winners = self.ancestors[conflict.winning_row[2]] & self.winners

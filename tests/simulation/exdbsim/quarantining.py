@@ -16,11 +16,6 @@ class Quarantining(PartialReplicas):
         node.con.execute("ALTER TABLE t SET (on_error = quarantine)")
         node.con.execute("CREATE UNIQUE INDEX u ON t ((version % 7))")
 
-    def lost(self):
-        """A restore of the sender can leave an entry as the last copy of a version."""
-        entries = [one for node in self.nodes for one in dots_of(node).conflicts.quarantine if self.counts["restores"]]
-        return super().lost() - {one.row[2] for one in entries if one.action == "write"}
-
     def write(self, node):
         with suppress(IntegrityError):
             super().write(node)
