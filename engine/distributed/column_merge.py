@@ -80,7 +80,8 @@ class _Side:
 
     def is_known_to(self, other: "_Side", stamp: Stamp) -> bool:
         """Whether the other node has received this whole version, or the stamp is unverified and so no change."""
-        return stamp[0] <= self.times.reinserted or other.holder.has_seen(self.dot, self.row or other.row)
+        row = self.row or (other.row if other.times.base > self.times.base else None)  # A later insert fits its filter.
+        return stamp[0] <= self.times.reinserted or other.holder.has_seen(self.dot, row)
 
     def is_heard_by(self, other: "_Side", stamp: Stamp) -> bool:
         """Whether the knowledge of the other node includes one of the changes of this version."""

@@ -385,6 +385,7 @@ def test_a_killed_cut_over_never_hides_later_writes(move, texts, write, refusal)
         move.ended(killed, -signal.SIGKILL)
     sql(move.source, write)
     if refusal:
+        assert "Run --cut-over again" in move.run("--follow", code=1)
         assert refusal in move.run("--cut-over", code=1)
         move.run("--abandon")
     else:

@@ -149,3 +149,10 @@ def test_values_of_regclass_name_the_copies():
         )
         with connect(database, "copy") as copy:
             assert copy.execute(query).fetchall() == [("link", "{{old_pkey,NULL},{old_id_seq,pg_class}}", 7)]
+
+
+@pytest.mark.parametrize("more", ["o oid GENERATED ALWAYS AS (target::oid) STORED", "CHECK (target::oid > 0)"])
+def test_values_of_regclass_that_an_expression_reads_are_refused(more):
+    with Database("main", Engine(exdbsql.Dictionary())) as database, connect(database, None) as admin:
+        run(admin, f"CREATE TABLE link (target regclass, {more}); INSERT INTO link VALUES ('link')")
+        assert state_of(admin, "CREATE DATABASE copy TEMPLATE main") == "0A000"

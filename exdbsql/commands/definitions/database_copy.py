@@ -75,19 +75,16 @@ def _copy_rows(txn: Transaction, source: StoredTable, target: StoredTable, oids:
         raise constraints.altered_table_conflict(source.name)
     table = target.definition
     pending = PendingRows(txn._database, table)
-    # Other OIDs could belong to other partitions.
-    mapped = {
-        at
-        for at, one in enumerate(table.columns)
-        if (one.type.element or one.type) == SqlType("regclass") and not table.partition_of
-    }
+    # A mapped value could leave its partition, break a check, or differ from the input of a generated column.
+    may_map = not (table.partition_of or table.checks or any(one.generated for one in table.columns))
+    kinds = (one.type.element or one.type for one in table.columns)
+    mapped = {at for at, kind in enumerate(kinds) if may_map and kind == SqlType("regclass")}
     for batch, size in _batches(txn, source):
         copies = (tuple(_with_oids(one, oids) if at in mapped else one for at, one in enumerate(row)) for row in batch)
         pending.add(list(copies) if mapped else batch, size)
     for at, column in enumerate(table.columns if pending else ()):
-        if at not in mapped and _may_name_copies(
-            txn.below, table.name, column.type
-        ):  # The objects of the copy have other OIDs.
+        # The objects of the copy have other OIDs.
+        if at not in mapped and _may_name_copies(txn.below, table.name, column.type):
             raise NotSupportedError(
                 f'cannot copy column "{column.name}" of table "{bare_name(table.name)}", which has type {column.type}',
                 hint="Copy the database with a dump.",

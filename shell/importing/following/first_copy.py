@@ -3,7 +3,8 @@
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 
-from exdbsql.schema.errors import Error
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.errors import Error, OperationalError
 from exdbsql.shell.importing.collation import collated
 from exdbsql.shell.importing.following import catalog, slot
 from exdbsql.shell.importing.following.move import Move, Say, State, open_move
@@ -52,7 +53,13 @@ def _earlier_attempt(move: Move, say: Say) -> State | None:
     if state is None or state.phase == "following":
         move.target.query("ROLLBACK")
         return state
-    if state.phase != "copying":
+    if state.phase == "cut over":
+        raise OperationalError(
+            "an earlier cut-over was interrupted",
+            sqlstate=states.OBJECT_NOT_IN_PREREQUISITE_STATE,
+            hint="Run --cut-over again, which compares the two sides.",
+        )
+    if state.phase == "abandoned":
         move.target.query("ROLLBACK")
         move.clean_up(state)
         return None

@@ -59,6 +59,7 @@ class Source:
         self.url, self._loop = url, loop
         self._connection: Any = None
         self._timeout_s = int(given[1]) if (given := _CONNECT_TIMEOUT.search(url)) else _TIMEOUT_S
+        self._pid = 0
         self._chunks = 0  # counts what `stream` has received
 
     def query(self, sql: str, *parameters: object) -> Sequence[Any]:
@@ -92,6 +93,9 @@ class Source:
             self._connection = self._run(self._connect(settings))
         except ValueError as error:
             raise OperationalError(f"the source URL is invalid: {error}", sqlstate="22023") from None
+        self._pid = self._connection.get_server_pid()
+        if "replication" not in settings:
+            self._pid = self.value("SELECT pg_backend_pid()")  # A pooler announces a number of its own.
         wanted = ", ".join(f"('{name}', '{value}')" for name, value in _SETTINGS.items())
         self.execute(
             f"SELECT set_config(name, v, false) FROM pg_settings JOIN (VALUES {wanted}) w (name, v) USING (name)"
@@ -124,7 +128,7 @@ class Source:
             other = await self._connect({})
             try:
                 async with asyncio.timeout(self._timeout_s):
-                    return bool(await other.fetchval(_IS_WORKING, self._connection.get_server_pid()))
+                    return bool(await other.fetchval(_IS_WORKING, self._pid))
             finally:
                 other.terminate()
         except asyncpg.TooManyConnectionsError:

@@ -281,6 +281,16 @@ def test_an_insert_after_a_delivered_delete_overrules_nothing(start):
     assert (net.run(0, "TABLE t"), losers(net)) == ([(1, 5, 5, 5)], [])
 
 
+def test_keep_target_keeps_a_delete_that_a_filter_has_skipped(start):
+    net = start()
+    net.run(0, "DELETE FROM t")
+    net.run(1, "UPDATE t SET a = 2")
+    net.gather(1, 0, where="a = 0")
+    net.run(1, "UPDATE t SET a = 0")
+    net.scatter(1, 0, keep="target")
+    assert net.run(0, "TABLE t") == []
+
+
 def test_a_row_remembers_a_bounded_number_of_writers():
     times = ColumnTimes((1, 0), 0, {1: (100, 9)}).remembering((10 + node, node) for node in range(1, 10))
     assert times == ColumnTimes.of(times.in_dot((9, 100)))
