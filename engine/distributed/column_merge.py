@@ -28,7 +28,7 @@ from exdbsql.engine.distributed.prepared_exchange import SETTLED_HERE
 from exdbsql.engine.distributed.resolution import Version
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.dots.column_times import KEPT, ColumnTimes, Stamp
-from exdbsql.engine.mvcc.dots.origins import node_of, resolution_origin
+from exdbsql.engine.mvcc.dots.origins import node_of, resolution_origin, writer_of
 from exdbsql.engine.mvcc.dots.row_states import RowStates, differ
 from exdbsql.engine.mvcc.tables.catalog import definitions_in_force
 from exdbsql.engine.mvcc.tables.definition_compiler import compiler
@@ -202,7 +202,8 @@ class ColumnMerge:
         """Whether the winner's node may have lacked a change. In two cases, its knowledge of that stamp proves nothing.
 
         The rows may stem from different inserts. And a voter hears of a site's change without getting it, if the site has
-        already taken the row back from another voter. So does each site that fetches from the first voter.
+        already taken the row back from another voter. So does each site that fetches from the first voter. Only a row
+        that has replaced this very change then proves the opposite.
         """
         if loser.is_known_to(winner, lost_at):
             return False
@@ -211,6 +212,7 @@ class ColumnMerge:
         is_other_row = is_other_row and loser.times.base != winner.times.base
         is_hearsay = holder == rival if holder in self._sites else loser.holder.node_id not in self._sites
         is_relayed = author in self._sites and author != rival and is_hearsay
+        is_relayed = is_relayed and (lost_at[0], writer_of(lost_at[1])) not in winner.claimed.replaced
         return is_other_row or is_relayed or not loser.is_heard_by(winner, lost_at)
 
     def _completed(self, row: Row, *sides: Row) -> tuple[Row, Error | None]:

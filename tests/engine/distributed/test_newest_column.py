@@ -291,6 +291,17 @@ def test_keep_target_keeps_a_delete_that_a_filter_has_skipped(start):
     assert net.run(0, "TABLE t") == []
 
 
+def test_a_replaced_value_that_also_reaches_another_voter_is_not_listed(start):
+    net = start()
+    net.run(1, "UPDATE t SET a = 1")
+    net.scatter(1, 0)
+    net.run(0, "UPDATE t SET a = 2")
+    net.run(1, "UPDATE t SET c = 3")
+    net.scatter(1, 3)
+    net.gather(0, 3)
+    assert (net.run(0, "TABLE t"), losers(net)) == ([(1, 2, 0, 3)], [])
+
+
 def test_a_row_remembers_a_bounded_number_of_writers():
     times = ColumnTimes((1, 0), 0, {1: (100, 9)}).remembering((10 + node, node) for node in range(1, 10))
     assert times == ColumnTimes.of(times.in_dot((9, 100)))
