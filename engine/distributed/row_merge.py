@@ -174,6 +174,7 @@ class RowMerge:
                 if self._filter is None:  # Without these dots, each shipment would be complete again.
                     incoming.floor = merged(incoming.floor, floor)
                     self._gain(self._theirs.knowledge.passed_on(None, forgotten))
+                    self._check_overlap()
                 changes, self._present = changes[1:], self._pending.new_map()
             if submission is None:
                 check_times(self._store.definition, columns_of(changes).provenances)
@@ -242,14 +243,18 @@ class RowMerge:
         return dot not in ours.knowledge.due.get(WITHDRAWN, ()) and ours.has_seen(dot, row)
 
     def _check_overlap(self) -> None:
-        """A filter reserves no key for an excluded row, so no other exchange may bring an earlier version meanwhile."""
+        """No other exchange may bring an earlier version of a row whose key stays unreserved.
+
+        That applies to the rows that a filter excludes, and to those whose tombstones the source has forgotten.
+        """
+        omits_rows = self._filter is not None or self._incoming.floor
         for other in self._exchanges.incoming_to(self._store):
-            if other is not self._incoming and (self._filter is not None or other.gained.filtered):
+            if other is not self._incoming and (omits_rows or other.gained.filtered or other.floor):
                 known = self._dots.knowledge
                 for text in (None, *other.gained.filtered):
                     shared = other.gained.under(text) & self._theirs.knowledge.held
                     if shared - known.under(text) - known.under(self._filter):
-                        self._conflicts.reserved = constraints.pending_conflict(self._store, "a filtered row")
+                        self._conflicts.reserved = constraints.pending_conflict(self._store, "a filtered or deleted row")
 
     def _gain_single_dots(self, changes: Sequence[Change]) -> None:
         """A partial replica also ships rows outside the ranges that it holds. They need not travel again."""
@@ -655,8 +660,10 @@ class RowMerge:
 
     def _is_unsent(self, ours: Version) -> bool:
         """Whether a version is a change of this confined site that the source has not received."""
-        is_own = is_site_filter(self._filter) and is_written_on(node_of(self._database.origin), ours.dot)
-        return is_own and ours.dot not in self._theirs.knowledge.received
+        here = node_of(self._database.origin)
+        # A merge of columns gives the site's change the dot of a resolution.
+        is_own = node_of(ours.dot[0]) == here if self._columns else is_written_on(here, ours.dot)
+        return is_own and is_site_filter(self._filter) and ours.dot not in self._theirs.knowledge.received
 
     def _report(self, key: Key, mine: Dot, theirs: Dot, *, is_blind_write: bool) -> None:
         """Abort the exchange for a conflict, or apply rule 12."""

@@ -7,6 +7,7 @@ import pytest
 
 from exdbsim.exchange_world import ExchangeWorld
 from exdbsim.runs import first_broken
+from exdbsql.engine.distributed.row_merge import RowMerge
 
 BLOCKS, SEEDS_PER_BLOCK = 2, 20
 SPAN = 100
@@ -20,6 +21,14 @@ def run(seed: int) -> ExchangeWorld:
     except Exception as error:
         raise AssertionError(f"seed {seed} at {world.now} ms: {error}") from error
     return world
+
+
+@pytest.mark.parametrize("seed", [20270119, 20270133])
+def test_a_pending_exchange_cannot_bring_back_a_row_whose_tombstone_is_forgotten(seed, monkeypatch) -> None:
+    run(seed)
+    monkeypatch.setattr(RowMerge, "_check_overlap", lambda merge: None)
+    with pytest.raises(AssertionError, match="which replaced it"):
+        run(seed)
 
 
 @pytest.mark.timeout(300)

@@ -16,7 +16,7 @@ from exdbsql.schema.distribution.dot_set import NO_DOTS
     "seeds",
     [
         range(1, 2),
-        pytest.param(range(2, 6), marks=pytest.mark.slow),
+        pytest.param([*range(2, 6), 20270107], marks=pytest.mark.slow),
         *(pytest.param(range(first, first + 100), marks=pytest.mark.soak) for first in (6, 106)),
     ],
 )

@@ -224,7 +224,7 @@ def test_a_row_cannot_leave_a_filter_while_its_earlier_version_is_prepared(start
     filters = ExchangeTables(hub.session, ["t"], "v < 5").filters()
     run_steps(target.prepare("earlier", [(0, source.read_changes({"t": {}}, filters))]))
     hub.run("UPDATE t SET v = 9")
-    with pytest.raises(exdbsql.ConflictError, match="a filtered row"):
+    with pytest.raises(exdbsql.ConflictError, match="a filtered or deleted row"):
         ship(hub, site, "v < 5")
     run_steps(target.finish("earlier", True))
     assert ids(site) == [1]
