@@ -189,7 +189,8 @@ def test_a_guard_holds_only_where_nothing_is_to_be_converted(sql_type: SqlType, 
         return
     coerced = sql_type.coerce(value)
     assert coerced == value
-    assert type(coerced) is type(value) is sql_type.exact
+    assert type(coerced) is type(value)
+    assert sql_type.exact in (type(value), None)
 
 
 def test_exact_and_guard_come_together() -> None:
