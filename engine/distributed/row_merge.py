@@ -254,7 +254,9 @@ class RowMerge:
                 for text in (None, *other.gained.filtered):
                     shared = other.gained.under(text) & self._theirs.knowledge.held
                     if shared - known.under(text) - known.under(self._filter):
-                        self._conflicts.reserved = constraints.pending_conflict(self._store, "a filtered or deleted row")
+                        self._conflicts.reserved = constraints.pending_conflict(
+                            self._store, "a filtered or deleted row"
+                        )
 
     def _gain_single_dots(self, changes: Sequence[Change]) -> None:
         """A partial replica also ships rows outside the ranges that it holds. They need not travel again."""
