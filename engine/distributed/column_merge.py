@@ -28,7 +28,7 @@ from exdbsql.engine.distributed.prepared_exchange import SETTLED_HERE
 from exdbsql.engine.distributed.resolution import Version
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.dots.column_times import KEPT, ColumnTimes, Stamp
-from exdbsql.engine.mvcc.dots.origins import node_of, resolution_origin, writer_of
+from exdbsql.engine.mvcc.dots.origins import WRITER_BITS, node_of, resolution_origin
 from exdbsql.engine.mvcc.dots.row_states import RowStates, differ
 from exdbsql.engine.mvcc.tables.catalog import definitions_in_force
 from exdbsql.engine.mvcc.tables.definition_compiler import compiler
@@ -112,8 +112,9 @@ class ColumnMerge:
         theirs.times = self._verified(theirs.times, ours.times if ours.row else None)
         if here.node_id in self._sites and not here.has_seen(source.dot, source.row):
             ours.times = _without_dropped(ours.times, theirs.times, here.node_id, there.knowledge.received)
-        row, times, losses, error = self._combined(ours, theirs)
-        return Joined(row, times.remembering(ours.claimed.history + self._history(theirs.claimed)), losses, error)
+        made = self._combined(ours, theirs)
+        times = made.times.remembering(ours.claimed.history + self._history(theirs.claimed))
+        return made if times is made.times else Joined(made.row, times, made.losses, made.error)
 
     def _history(self, sent: ColumnTimes) -> list[Stamp]:
         """A voter takes from a confined site only its own changes, so only those count as had."""
@@ -212,7 +213,7 @@ class ColumnMerge:
         is_other_row = is_other_row and loser.times.base != winner.times.base
         is_hearsay = holder == rival if holder in self._sites else loser.holder.node_id not in self._sites
         is_relayed = author in self._sites and author != rival and is_hearsay
-        is_relayed = is_relayed and (lost_at[0], writer_of(lost_at[1])) not in winner.claimed.replaced
+        is_relayed = is_relayed and (lost_at[0], lost_at[1] & WRITER_BITS) not in winner.claimed.replaced
         return is_other_row or is_relayed or not loser.is_heard_by(winner, lost_at)
 
     def _completed(self, row: Row, *sides: Row) -> tuple[Row, Error | None]:

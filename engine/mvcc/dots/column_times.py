@@ -10,7 +10,7 @@ from functools import lru_cache, partial
 from struct import Struct
 from typing import Final, NamedTuple, TypeAlias
 
-from exdbsql.engine.mvcc.dots.origins import writer_of
+from exdbsql.engine.mvcc.dots.origins import WRITER_BITS
 from exdbsql.engine.mvcc.dots.pn_counters import Counters, PnCounter
 from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.errors import ProtocolError
@@ -41,7 +41,7 @@ class ColumnTimes(NamedTuple):
         reinserted: the time just before the last insert that has followed a delete or an eviction, or 0. A version
             with an earlier base is dead. A base of this very time is unverified (distributed/column_merge.py).
         changed: by column ID, the stamps that are later than `base`.
-        replaced: the last change that the row has had of a writer (`writer_of`), unless a present stamp tells it.
+        replaced: the last change that the row has had of a writer (`WRITER_BITS`), unless a present stamp tells it.
             These decide no winner. They prove that an older value was superseded, and so is no loser.
     """
 
@@ -100,21 +100,31 @@ class ColumnTimes(NamedTuple):
     @property
     def history(self) -> list[Stamp]:
         """The verified stamps and the replaced ones. The row has had these changes, and their writers' earlier ones."""
-        return [stamp for stamp in self.stamps if stamp[0] > self.reinserted] + list(self.replaced)
+        base, reinserted, changed, replaced = self
+        stamps = [*changed.values(), base]
+        if min(stamps)[0] <= reinserted:
+            stamps = [stamp for stamp in stamps if stamp[0] > reinserted]
+        return [*stamps, *replaced] if replaced else stamps
 
     def has_had(self, stamp: Stamp) -> bool:
         """Whether the row has certainly had a change."""
-        writer = writer_of(stamp[1])
-        return any(time >= stamp[0] and writer_of(origin) == writer for time, origin in self.history)
+        if stamp == self.base:
+            return True
+        writer = stamp[1] & WRITER_BITS
+        return any(time >= stamp[0] and origin & WRITER_BITS == writer for time, origin in self.history)
 
     def remembering(self, history: Iterable[Stamp]) -> "ColumnTimes":
         """Return the times whose `replaced` has what `history` adds to the present stamps."""
-        times = _times((*self[:3], ()))
-        if not (absent := set(history).difference(self.stamps)):
-            return times
-        latest = {writer_of(origin): time for time, origin in sorted(absent)}
-        replaced = [stamp for writer, time in latest.items() if not times.has_had(stamp := (time, writer))]
-        return _times((*self[:3], tuple(sorted(replaced)[-MAX_REPLACED:])))
+        base, reinserted, changed, replaced = self
+        latest = {origin & WRITER_BITS: time for time, origin in sorted(history)}
+        for time, origin in (base, *changed.values()):
+            if time > reinserted and latest.get(origin & WRITER_BITS, time + 1) <= time:
+                del latest[origin & WRITER_BITS]
+        if not (latest or replaced):
+            return self
+        return _times(
+            (base, reinserted, changed, tuple(sorted(zip(latest.values(), latest, strict=True))[-MAX_REPLACED:]))
+        )
 
 
 _times: Final = partial(tuple.__new__, ColumnTimes)

@@ -10,6 +10,8 @@ _RESOLUTION_MARK: Final = 0x7F << 56
 
 A stored origin of users' changes may have these bits by chance. That can only cause a needless conflict.
 """
+WRITER_BITS: Final = 1 << 62 | (1 << NODE_BITS) - 1
+"""Selects the node and the highest bit of the mark, which is all of an origin but its incarnation."""
 
 
 def origin_of(node_id: int, incarnation: int) -> int:
@@ -35,8 +37,3 @@ def is_written_on(node_id: int, dot: Dot) -> bool:
 def node_of(origin: int) -> int:
     """The node id of an origin."""
     return origin & ((1 << NODE_BITS) - 1)
-
-
-def writer_of(origin: int) -> int:
-    """An origin without its incarnation."""
-    return node_of(origin) | (_RESOLUTION_MARK if is_resolution((origin, 0)) else 0)
