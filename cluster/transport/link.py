@@ -346,7 +346,7 @@ class Link(asyncio.Protocol):
         if self._postponed and not is_kept:
             self._postponed_bytes += len(data)
             if self._postponed_bytes > QUEUED_LIMIT and not self.transport.is_closing():
-                with suppress(NotImplementedError):
+                with suppress(NotImplementedError):  # MPI cannot pause one connection.
                     self.transport.pause_reading()
         return len(frames)
 
@@ -396,7 +396,7 @@ class Link(asyncio.Protocol):
         else:
             was_paused, self._postponed_bytes = self._postponed_bytes > QUEUED_LIMIT, 0
             if was_paused:
-                with suppress(NotImplementedError):
+                with suppress(NotImplementedError):  # MPI has not paused.
                     self._resume_reading()
         return frames
 

@@ -310,7 +310,7 @@ class Resumption:
 
     def close(self) -> None:
         """Free the files."""
-        _shrink(self._histories, -1)
+        _shrink(self._histories, -1)  # This also ends the empty ones.
 
 
 def _drop(streams: dict[Hashable, History] | dict[Hashable, Index], channel: Hashable) -> None:

@@ -233,7 +233,7 @@ def test_every_kind_of_change_arrives_once(new_move, urls):
     for work in (ROWS, CHANGES, TRUNCATIONS):
         sql(move.source, work)
         expected = contents(move.source)
-        move.wait(follower, lambda: contents(move.target) == expected)  # noqa: B023
+        move.wait(follower, lambda expected=expected: contents(move.target) == expected)
     assert "The contents match the source" in move.run("--cut-over")
     assert "has ended the move" in move.ended(follower, 0)
     assert contents(move.target, "rmS") == contents(move.source, "rmS")
@@ -409,9 +409,9 @@ def test_a_silent_source_is_given_up_and_a_busy_one_is_awaited(move):
             relay.silence()
             relay.is_silent = not is_reachable
             sql(move.source, "INSERT INTO t (v) VALUES ('c')")
-            move.wait(follower, lambda: "it does not answer" in follower.output()[before:])  # noqa: B023
+            move.wait(follower, lambda before=before: "it does not answer" in follower.output()[before:])
             relay.is_silent = False
-            move.wait(follower, lambda: len(sql(move.target, "TABLE t")) == count)  # noqa: B023
+            move.wait(follower, lambda count=count: len(sql(move.target, "TABLE t")) == count)
 
 
 def test_a_node_without_a_quorum_is_skipped(move, tmp_path):
