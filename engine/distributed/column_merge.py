@@ -80,7 +80,8 @@ class _Side:
 
     def is_known_to(self, other: "_Side", stamp: Stamp) -> bool:
         """Whether the other node has received this whole version, or the stamp is unverified and so no change."""
-        row = self.row or (other.row if other.times.base > self.times.base else None)  # A later insert fits its filter.
+        # A filter may have skipped a delete, unless the other row was inserted later.
+        row = self.row or (other.row if other.times.base > self.times.base else None)
         return stamp[0] <= self.times.reinserted or other.holder.has_seen(self.dot, row)
 
     def is_heard_by(self, other: "_Side", stamp: Stamp) -> bool:

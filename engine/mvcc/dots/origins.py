@@ -11,7 +11,7 @@ _RESOLUTION_MARK: Final = 0x7F << 56
 A stored origin of users' changes may have these bits by chance. That can only cause a needless conflict.
 """
 WRITER_BITS: Final = 1 << 62 | (1 << NODE_BITS) - 1
-"""Selects the node and the highest bit of the mark, which is all of an origin but its incarnation."""
+"""Selects the node and the highest bit of the mark. A stored origin with that bit counts as its node's resolutions."""
 
 
 def origin_of(node_id: int, incarnation: int) -> int:
