@@ -174,7 +174,7 @@ class RowMerge:
                 if self._filter is None:  # Without these dots, each shipment would be complete again.
                     incoming.floor = merged(incoming.floor, floor)
                     self._gain(self._theirs.knowledge.passed_on(None, forgotten))
-                    self._check_overlap()
+                    self._check_overlap(self._theirs.knowledge.held)
                 changes, self._present = changes[1:], self._pending.new_map()
             if submission is None:
                 check_times(self._store.definition, columns_of(changes).provenances)
@@ -213,8 +213,8 @@ class RowMerge:
     def _begin(self, piece: TableShipment) -> None:
         self._theirs = Causality(self._source, Knowledge.of(piece.vector), self._compile)
         self._filter = piece.row_filter
-        self._check_overlap()
         theirs = self._theirs.knowledge
+        self._check_overlap(theirs.held)
         if self._is_reload and _lacks_evicted(theirs, self._dots):
             raise shipments.lags_behind_eviction(self._store.name, self._source)
         self._incoming.senders.add(self._source)
@@ -242,7 +242,7 @@ class RowMerge:
             return False
         return dot not in ours.knowledge.due.get(WITHDRAWN, ()) and ours.has_seen(dot, row)
 
-    def _check_overlap(self) -> None:
+    def _check_overlap(self, brought: DotSet) -> None:
         """No other exchange may bring an earlier version of a row whose key stays unreserved.
 
         That applies to the rows that a filter excludes, and to those whose tombstones the source has forgotten.
@@ -252,7 +252,7 @@ class RowMerge:
             if other is not self._incoming and (omits_rows or other.gained.filtered or other.floor):
                 known = self._dots.knowledge
                 for text in (None, *other.gained.filtered):
-                    shared = other.gained.under(text) & self._theirs.knowledge.held
+                    shared = other.gained.under(text) & brought
                     if shared - known.under(text) - known.under(self._filter):
                         self._conflicts.reserved = constraints.pending_conflict(
                             self._store, "a filtered or deleted row"
@@ -265,7 +265,8 @@ class RowMerge:
             columns = columns_of(changes)
             dots = list(zip(columns.origins, columns.counters, strict=True))
             if not (theirs.held if self._vouched is None else self._vouched).includes_all(dots):
-                self._gain(theirs.passed_on(self._filter, DotSet.of(dots)))
+                self._check_overlap(brought := DotSet.of(dots))
+                self._gain(theirs.passed_on(self._filter, brought))
 
     def _ours(self) -> Causality:
         return Causality(

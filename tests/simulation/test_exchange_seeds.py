@@ -26,7 +26,7 @@ def run(seed: int) -> ExchangeWorld:
 @pytest.mark.parametrize("seed", [20270119, 20270133])
 def test_a_pending_exchange_cannot_bring_back_a_row_whose_tombstone_is_forgotten(seed, monkeypatch) -> None:
     run(seed)
-    monkeypatch.setattr(RowMerge, "_check_overlap", lambda merge: None)
+    monkeypatch.setattr(RowMerge, "_check_overlap", lambda merge, brought: None)
     with pytest.raises(AssertionError, match="which replaced it"):
         run(seed)
 

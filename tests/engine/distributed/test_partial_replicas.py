@@ -230,3 +230,19 @@ def test_a_row_cannot_leave_a_filter_while_its_earlier_version_is_prepared(start
     assert ids(site) == [1]
     ship(hub, site, "v < 5")
     assert ids(site) == []
+
+
+@pytest.mark.parametrize("policy", ["error", "newest", "newest_column"])
+def test_a_partial_replica_cannot_bring_a_row_while_its_forgotten_delete_is_prepared(start, policy):
+    hub, relay, target = (start(node, policy) for node in range(3))
+    fill(hub, 2)
+    ship(hub, relay, "v = 1")
+    hub.run("DELETE FROM t WHERE id = 1")
+    ship(hub, relay, "v = 3")
+    assert tombstones_after(3 * GRACE, hub) == 0
+    run_steps(target.engine.exchange.prepare("delete", [(0, hub.engine.exchange.read_changes({"t": {}}))]))
+    with pytest.raises(exdbsql.ConflictError, match="a filtered or deleted row"):
+        ship(relay, target)
+    run_steps(target.engine.exchange.finish("delete", True))
+    ship(relay, target)
+    assert ids(target) == [2]
