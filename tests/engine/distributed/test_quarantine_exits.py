@@ -368,3 +368,20 @@ def test_a_site_does_not_reload_the_version_before_one_that_it_has_evicted(chain
     net.evict(1, 0)
     with pytest.raises(ConflictError, match="lacks changes of table job"):
         net.gather(1, 3, keep=RELOAD)
+
+
+@pytest.mark.parametrize("rule", ["newest", "newest_column", "newest_column, counters = hours"])
+@pytest.mark.parametrize("voters", [(0, 3), (3, 0)])
+def test_a_discard_is_not_repeated_for_a_row_that_a_second_voter_changes(chain, rule, voters):
+    net = chain(f"on_conflict = {rule}", voters=(0, 3))
+    net.run(1, "INSERT INTO job VALUES (3, 'site1', 'b', '', 0)")
+    net.scatter(1, 0, 3)
+    assert resolve(net, "discard") == (1, 0)
+    net.run(1, "UPDATE job SET note = 'leaks' WHERE id = 3")
+    discarded = []
+    for _ in range(4):
+        net.scatter(1, 0)
+        net.run(3, "UPDATE job SET hours = hours + 1 WHERE id = 3")
+        net.gather(1, *voters)
+        discarded.append(resolve(net, "discard")[0])
+    assert discarded == [1, 0, 0, 0]
