@@ -6,6 +6,8 @@ code also differ in speed, so each section starts its processes several times.
 A ratio is the median of all rounds, so it omits rare pauses such as checkpoints. Below 1, the working tree is slower.
 The spread is the range of the ratios of the starts. Trust a difference only if the spread excludes 1. With --base HEAD,
 an unchanged tree shows the noise of the machine.
+
+The section `counts` has the bytecodes and system calls of single operations, which show smaller changes (calls.py).
 """
 
 import argparse
@@ -19,11 +21,13 @@ from itertools import chain
 from pathlib import Path
 from statistics import median
 
+import calls
 from compare_work import SECTIONS, Rounds, Section
 from report import duration, header, machine, ratio, report, row
 from rounds import turns
 from versions import PACKAGES, ROOT, extract, releases
 
+NAMES = [*SECTIONS, "counts"]
 Pair = tuple[float, float]
 """The seconds of the base and of the working tree in one round."""
 
@@ -63,25 +67,30 @@ def compare(section: Section, source: Path, starts: int, seconds: float) -> Iter
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("sections", nargs="*", help=f"any of {', '.join(SECTIONS)}; by default all")
+    parser.add_argument("sections", nargs="*", help=f"any of {', '.join(NAMES)}; by default all")
     parser.add_argument("--base", default=list(releases())[-1], help="the commit; by default the latest release")
     parser.add_argument("--starts", type=int, default=3, help="how often the processes are started")
     parser.add_argument("--seconds", type=float, default=5, help="time for each workload in each start")
     options = parser.parse_args()
-    if unknown := set(options.sections) - set(SECTIONS):
-        parser.error(f"unknown section {min(unknown)}; choose from {', '.join(SECTIONS)}")
+    if unknown := set(options.sections) - set(NAMES):
+        parser.error(f"unknown section {min(unknown)}; choose from {', '.join(NAMES)}")
     if options.starts < 1:
         parser.error("--starts must be at least 1")
     source = extract(options.base)
     for side in (source, ROOT):
         for package in ("", *PACKAGES):
             compileall.compile_dir(side / "exdbsql" / package, quiet=1)
-    report(
-        f"Medians of alternating rounds on {machine()}. A ratio below 1 means that the working tree is slower. "
-        f"The spread is that of the ratios of {options.starts} starts.",
-        [header("Workload", options.base, "Working tree", "Ratio", "Spread", "Rounds")],
-        *(compare(SECTIONS[name], source, options.starts, options.seconds) for name in options.sections or SECTIONS),
-    )
+    names = options.sections or NAMES
+    if timed := [SECTIONS[name] for name in names if name in SECTIONS]:
+        report(
+            f"Medians of alternating rounds on {machine()}. A ratio below 1 means that the working tree is slower. "
+            f"The spread is that of the ratios of {options.starts} starts.",
+            [header("Workload", options.base, "Working tree", "Ratio", "Spread", "Rounds")],
+            *(compare(section, source, options.starts, options.seconds) for section in timed),
+        )
+    if "counts" in names:
+        method = "Counts of all nodes for one operation. A ratio below 1 means that the working tree needs more."
+        report("\n" * bool(timed) + method, calls.comparison(options.base, source))
 
 
 if __name__ == "__main__":

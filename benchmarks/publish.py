@@ -273,7 +273,7 @@ def run_section(name: str, root: Path, is_trial: bool) -> int:
 
 def further_programs() -> Iterator[str]:
     """Yield the name and the purpose of each benchmark that has no section."""
-    omitted = {"publish.py", "cluster_node.py", "counting_node.py"}
+    omitted = {"publish.py", "cluster_node.py"}
     omitted |= {section.command.split()[0] for section in SECTIONS.values()}
     for path in sorted(ROOT.glob("benchmarks/*.py")):
         source = path.read_text(encoding="utf-8")

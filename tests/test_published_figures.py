@@ -96,4 +96,4 @@ def test_each_benchmark_program_is_a_section_or_states_its_purpose(publish):
     listed = set(re.findall(r"^  (\w+\.py): \w", "\n".join(publish.further_programs()), re.MULTILINE))
     sections = {section.command.split()[0] for section in publish.SECTIONS.values()}
     programs = {path.name for path in ROOT.glob("benchmarks/*.py") if '"__main__"' in path.read_text(encoding="utf-8")}
-    assert listed | sections == programs - {"publish.py", "cluster_node.py", "counting_node.py"}
+    assert listed | sections == programs - {"publish.py", "cluster_node.py"}
