@@ -34,6 +34,7 @@ from exdbsql.schema.isolation.lock_modes import TableLocks
 from exdbsql.schema.lexer.statements import first_keywords, first_word, split_statements
 from exdbsql.schema.lexer.tokens import scan
 from exdbsql.schema.model.objects.row_types import row_type
+from exdbsql.schema.model.objects.text_search import SEARCH_TYPES
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.registry import TYPES
@@ -295,11 +296,18 @@ def _declared_type(oid: int, session: Session) -> SqlType:
     raise ProgrammingError(f"type with OID {oid} does not exist", sqlstate=states.UNDEFINED_OBJECT)
 
 
+def _has_names(kind: SqlType) -> bool:
+    """Whether the input of a type looks up objects, including those of text search."""
+    kind = base_and_domain(kind)[0]
+    parts = [kind.element] if kind.element else [part for _, part in kind.attributes or ()]
+    return kind.is_oid_alias or kind.name in SEARCH_TYPES or any(map(_has_names, parts))
+
+
 def _decoder(kind: SqlType, is_binary: bool, encoding: str) -> Decoder:
     element, parse = kind.element or kind, kind.parse
     # A float would make its parameter double precision, and the labels of an enum or the names
     # of objects may change after Parse.
-    stays_text = element == REAL or element.is_enum or kind.names_objects
+    stays_text = element == REAL or element.is_enum or _has_names(kind)
     if (kind.is_text and kind != CHAR) or kind.is_enum or (stays_text and not is_binary):
         return lambda data: decode_text(data, encoding)
     if not is_binary and kind.is_integer:

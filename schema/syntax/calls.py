@@ -81,7 +81,7 @@ def read_sql_form(reader: Reader) -> Expression | None:
     read = _FORMS.get(word)
     if read is None:
         if word.startswith("xml") and word in RESERVED_WORDS:
-            raise reader.unsupported("XML")
+            raise reader.unsupported(word.upper())
         return None
     reader.move_to(reader.at + 2)
     return read(reader, start, word)

@@ -227,6 +227,8 @@ def _test(reader: Reader, operand: Expression) -> Expression:
         if unique or reader.accept("without", "unique"):
             reader.accept("keys")
         return nodes.IsJson(start, operand, kind, unique, negated)
+    if reader.key == "document":
+        raise reader.unsupported("IS DOCUMENT", hint="Use xml_is_well_formed_document.")
     args = [operand]
     if reader.key in NORMAL_FORMS:
         args.append(nodes.String(reader.start, reader.take().value.upper()))

@@ -63,3 +63,11 @@ def test_deep_elements(con):
 def test_what_is_missing_is_named(con, call):
     with pytest.raises(exdbsql.NotSupportedError, match=call.partition("(")[0]):
         con.execute(f"SELECT {call}")
+
+
+@pytest.mark.parametrize(
+    ("sql", "name"), [("xmlelement(name a)", "XMLELEMENT"), ("'<a/>'::xml IS NOT DOCUMENT", "IS DOCUMENT")]
+)
+def test_missing_syntax_is_named(con, sql, name):
+    with pytest.raises(exdbsql.NotSupportedError, match=name):
+        con.execute(f"SELECT {sql}")

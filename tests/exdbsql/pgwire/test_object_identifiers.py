@@ -46,3 +46,20 @@ def test_a_renamed_type_keeps_its_oid_on_the_wire(pg):
     before = sent("w")
     pg.execute("ALTER TABLE w RENAME TO renamed")
     assert sent("renamed") == before
+
+
+def test_parameters_name_the_text_search_objects_of_users(pg):
+    with pg.transaction(force_rollback=True):
+        pg.execute("CREATE TEXT SEARCH CONFIGURATION mine (COPY = english)")
+        pg.execute("CREATE TEXT SEARCH DICTIONARY plain (TEMPLATE = simple)")
+        pg.execute("CREATE DOMAIN language AS regconfig; CREATE TYPE pair AS (c regconfig, n int)")
+        pg.execute("CREATE TABLE k (c regconfig, a regconfig[], d language, p pair)")
+        query = "SELECT to_tsvector(%s, %s)::text, ts_lexize(%s, 'A')"
+        assert pg.execute(query, ["public.mine", "cats", "plain"]).fetchone() == ("'cat':1", ["a"])
+        values = ("mine", "{mine,english}", "mine", "(mine,1)")
+        insert = "INSERT INTO k VALUES (%s, %s, %s, %s) RETURNING c::text, a::text, d::text, p::text"
+        assert pg.execute(insert, values).fetchone() == values
+        (oid,) = pg.execute("SELECT oid FROM pg_ts_config WHERE cfgname = 'mine'").fetchone()
+        pg.pgconn.send_query_params(b"SELECT $1::regconfig::text", [struct.pack("!I", oid)], None, [1])
+        (result,) = pg.wait(generators.execute(pg.pgconn))
+        assert result.get_value(0, 0) == b"mine"
