@@ -2,7 +2,8 @@
 
 A batch costs each node a sync and a round of messages, whatever its size. The next batch also carries the commit
 index, which would need a message of its own. The leader's own save waits too, and it counts itself only afterwards.
-A wait can add a round trip to a commit, so the host enables batching only while all followers are near.
+A wait can add a round trip to a commit, so it lasts at most two ticks. The host enables batching only while all
+followers, except sites, have answered a ping within 1 ms on their current connection.
 
 Safety does not depend on the wait. A follower that lacks anything else gets the waiting entries with it, and any save
 includes them.

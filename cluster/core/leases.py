@@ -11,6 +11,12 @@ clocks whose rates differ by 12%. A node asks for leases only while its readers 
 
 The leader chooses each duration, because only it knows the round trips of a renewal: to the holder, and to the quorum.
 A *long* lease exceeds the `lease_ms` of the settings. It delays a failover, so near nodes get none.
+
+A holder renews a short lease every 66 ms. A follower uses ReadIndex instead of a lease in these cases:
+
+- Its round trip to the leader exceeds that of the leader's nearest quorum by more than 25 ms plus an eighth.
+- Its acknowledgements are more than 50 to 100 ms behind those of a quorum.
+- Commits had to wait until its grant expired, within the last 2 s.
 """
 
 from __future__ import annotations

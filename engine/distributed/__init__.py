@@ -11,7 +11,8 @@ that it has received. R10 in docs/internals/consensus.md defines both, also for 
 
 The rules:
 
-1. A sender ships the changes that the receiver's knowledge lacks, from one snapshot (:mod:`.shipments`).
+1. A sender ships the changes that the receiver's knowledge lacks, from one snapshot (:mod:`.shipments`). It adds the
+   evicted rows that they reference (:mod:`.returned_parents`).
 2. A version replaces one that its node had seen (:mod:`.causality`). :mod:`.row_merge` decides this for each row, and
    is the module to read first.
 3. Concurrent versions that differ are a conflict. It fails the exchange, unless the statement or the table's policy

@@ -1,6 +1,8 @@
 """Verifies that a store has a node's *chain*: its last backup, and all objects of commits since then.
 
 The node remembers the number and the total size of these objects, so the check reads none and needs no secret key.
+
+A check of its end takes one request. A whole check takes about ten, and a listing for each series and each hour with commits.
 """
 
 from dataclasses import dataclass

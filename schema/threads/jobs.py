@@ -17,6 +17,16 @@ Jobs have no queue and no common thread, so a slow step delays no other job. Ste
 - `Job.run` takes them in the calling thread. Work that is no generator calls `Job.pause` between its steps.
 - `Job.start` gives them a thread.
 - `Job.turn` takes one slice for a caller that cannot rest, such as the event loop. The next is due in `rest_s`.
+
+To add a job, write its steps as a generator. Each takes a few milliseconds, and yields the units that it has done, or
+`BLOCKED` if it waits for other work. It neither sleeps nor reads a clock. A cancellation closes the generator::
+
+    job = engine.jobs.job("row count", is_cancellable=True)
+    job.report("counting", total=len(engine.stores()))
+    job.start(count_rows(engine))
+
+Work that nobody awaits takes the priority `LOW` or `IDLE`. To start a job from SQL, add a method with a check of
+privileges to exdbsql/session/system/job_views.py, and list it in engine/query/functions/monitoring_functions.py.
 """
 
 from collections.abc import Callable, Iterator

@@ -2,6 +2,7 @@
 
 Only a read by key releases the GIL, and the Bloom filters stop it unless the key exists. The keys must therefore be
 predicted. That works for the consecutive integers of sequences and row IDs. The cursor reads the blocks that were missed.
+These include its first block in each further file, and blocks with only replaced or deleted rows.
 """
 
 from typing import Final
