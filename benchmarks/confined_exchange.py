@@ -165,7 +165,7 @@ def policy_costs(chain: Chain, sizes: list[int], rounds: int) -> Iterator[str]:
 
 def column_rates(chain: Chain, rows: int, rounds: int) -> Iterator[str]:
     titles = (f"{site} {command}" for site, command in product(("Trusted", "Confined"), COMMANDS))
-    yield header(f"Rate of `newest_column` over that of `newest`, {rows:,} rows (target: 0.7)", *titles)
+    yield header(f"Rate of `newest_column` over that of `newest`, {rows:,} rows", *titles)
     columns = []
     for site, command in product(NODES[1:], COMMANDS):
         pairs = ([[*chain.exchanges_ms(site, command, rule, rows)] for rule in RULES] for _ in range(rounds))

@@ -47,8 +47,8 @@ def compared(line: work.Work, ours: Any, theirs: Any, beside: list[others.Other]
         mine, other = measure(line, ours, theirs)
     except exdbsql.NotSupportedError as error:
         ours.rollback()
-        return f"| {line.name} | {error.message} | | | {line.wanted:.2g} |" + " |" * len(beside)
-    figures = [duration(mine), duration(other), f"{other / mine:.2f}", f"{line.wanted:.2g}"]
+        return f"| {line.name} | {error.message} | | |" + " |" * len(beside)
+    figures = [duration(mine), duration(other), f"{other / mine:.2f}"]
     for one in beside:
         seconds = others.elapsed(line, one)
         figures.append("" if seconds is None else duration(seconds))
@@ -67,8 +67,8 @@ def head(rows: int, beside: list[others.Other]) -> list[str]:
     return [
         written,
         "",
-        f"| work, through DB-API | exdbsql | sqlite3 | ratio | wanted |{names}",
-        "|---|---|---|---|---|" + "---|" * len(beside),
+        f"| work, through DB-API | exdbsql | sqlite3 | ratio |{names}",
+        "|---|---|---|---|" + "---|" * len(beside),
     ]
 
 

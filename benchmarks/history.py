@@ -112,13 +112,13 @@ def measure(nodes: int, folder: Path, options: argparse.Namespace) -> dict[str, 
     return {
         f"Transactions per second at `{options.base}`": f"{base:,.0f}",
         "Transactions per second without readers": f"{unused:,.0f}",
-        "Relative to that commit (target: 1)": ratio(unused / base),
+        "Relative to that commit": ratio(unused / base),
         "Transactions per second with an archive and a consumer": f"{used:,.0f}",
-        "Relative to no readers (target: 0.85)": ratio(used / unused),
-        "Longest lag of the archive, s (target: 5)": f"{lag_s:.1f}",
+        "Relative to no readers": ratio(used / unused),
+        "Longest lag of the archive, s": f"{lag_s:.1f}",
         "Restore of the loaded tables, s": f"{loaded_s:.1f}",
         "Restore with all transactions, s": f"{all_s:.1f}",
-        "Rate of replay, relative to pgbench (target: 5)": replay,
+        "Rate of replay, relative to pgbench": replay,
     }
 
 

@@ -77,13 +77,12 @@ SECTIONS = {
     "startup": Section("startup.py", "--rounds 1"),
 }
 ABRIDGED = {
-    "calls": "Locks|Total",
     "sysbench": "^Transactions|write_only`, 12",
     "django": "^Median.*Checkout",
     "import": "CSV",
     "sites": "^Sites|^SCATTER|: [15]00,000",
     "confined": "SCATTER of 20|^Rate|^After",
-    "history": "target|without readers|second at",
+    "history": "Relative|Longest|replay|without readers|second at",
     "search": "jsonb",
     "routines": "trigger",
     "embedded": "two updates|upsert|point read|^Processor.*TPC-C",
@@ -224,6 +223,12 @@ def readme_table(page: Path) -> Iterator[str]:
         if headline.readme_title:
             means = (ratio(spread.mean) if spread else "" for spread in spreads)
             yield row(headline.readme_title, f"Speed relative to {headline.peer}", *means)
+    trips = {one[0]: dict(zip(titles, one, strict=True)) for titles, one in table_rows(read_block(page, "round-trips"))}
+    for work in ("20 reads", "TPC-B"):
+        cells = trips[work]
+        measure = f"Round trips; {cells['PostgreSQL, far client']} to PostgreSQL's primary"
+        ours = f"{cells['Follower, idle']} ({cells['Follower, all write']})"
+        yield row(f"{work}, far from the leader (while all nodes do the same)", measure, "", ours)
     gaps = {cells[0]: cells[1] for titles, cells in table_rows(read_block(page, "faults")) if titles[0] == "Fault"}
     worst = max(gaps.values(), key=lambda gap: float(gap.removeprefix("over ")))
     times = f"{gaps['Kill, leader']} s ({worst} s)"

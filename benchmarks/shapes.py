@@ -7,7 +7,7 @@ import work
 
 SMALL = "SELECT name, grp AS grp_{} FROM item WHERE id = 7 AND grp < 500"
 FIVE_WAY = work.FIVE_WAY.replace("k.name FROM", "k.name AS kind_{} FROM") + " WHERE s.id = 77"
-SHAPES = (("new shape, small", SMALL, 1.0), ("new shape, five-way join", FIVE_WAY, 10.0))
+SHAPES = (("new shape, small", SMALL), ("new shape, five-way join", FIVE_WAY))
 TIMES = 30
 
 
@@ -27,8 +27,8 @@ def median_ms(connection: Any, form: str) -> float:
 
 def table(ours: Any, theirs: Any) -> list[str]:
     """The lines of the table."""
-    lines = ["| a statement of a new shape | exdbsql, median | sqlite3, median | wanted |", "|---|---|---|---|"]
-    for name, form, wanted in SHAPES:
+    lines = ["| a statement of a new shape | exdbsql, median | sqlite3, median |", "|---|---|---|"]
+    for name, form in SHAPES:
         mine, other = median_ms(ours, form), median_ms(theirs, form)
-        lines.append(f"| {name} | {mine:.2f} ms | {other:.3f} ms | under {wanted:g} ms |")
+        lines.append(f"| {name} | {mine:.2f} ms | {other:.3f} ms |")
     return lines

@@ -179,7 +179,7 @@ def idle_costs(star: Star, seconds: float) -> Iterator[str]:
 
 
 def daily_traffic(hubs: list[int], interval_s: float) -> Iterator[str]:
-    title = f"Idle confined site with {len(SCHEDULED_TABLES)} tables and schedules of {interval_s:g} s, MB a day (target: 10)"
+    title = f"Idle confined site with {len(SCHEDULED_TABLES)} tables and schedules of {interval_s:g} s, MB a day"
     yield header("Voters", title)
     for voters in hubs:
         with ExitStack() as stack:

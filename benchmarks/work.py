@@ -39,7 +39,6 @@ class Work:
         name: as the table shows it.
         run: gives the function that does it, a number of times.
         repeats: times per round.
-        wanted: the ratio that the project is after.
         rounds: how often it is measured; the best counts.
         is_bulk: it loads many rows by executemany.
     """
@@ -47,7 +46,6 @@ class Work:
     name: str
     run: Timed
     repeats: int
-    wanted: float
     rounds: int = 7
     is_bulk: bool = False
 
@@ -237,34 +235,34 @@ def lines(rows: int) -> list[Work]:
         return lambda i: (start := some[i % 2000] % (rows - width), start + width - 1)
 
     return [
-        Work("point select by primary key", query("SELECT name FROM item WHERE id = ?", lambda i: (some[i],)), 2000, 1.5),
-        Work("select by secondary index", query("SELECT id FROM item WHERE name = ?", lambda i: (f"item{some[i]:08d}",)), 2000, 1.5),
-        Work("autocommit insert", alone(insert, lambda i: item(next(fresh), "new")), 1000, 1.0),
-        Work("autocommit update", alone(update, lambda i: (i / 7, some[i])), 1000, 1.0),
-        Work("autocommit delete", alone("DELETE FROM item WHERE id = ?", lambda i: (next(going),)), 1000, 1.0),
-        Work("insert, commit()", committed(insert, lambda i: item(next(fresh), "new")), 1000, 1.0),
-        Work("update, commit()", committed(update, lambda i: (i / 7, some[i])), 1000, 1.0),
-        Work("range of 10 by key", query(between, span(10)), 1000, 1.5),
-        Work("range of 1,000 by key", query(between, span(1000)), 50, 1.5),
-        Work("filter and aggregate", query(total), 1, 2.0),
-        Work("GROUP BY 1,000 groups", query(groups), 1, 2.0, 5),
-        Work("ORDER BY", query("SELECT * FROM item ORDER BY price, id"), 1, 2.0, 3),
-        Work("top 10", query(first), 1, 2.0, 5),
-        Work("filter and aggregate right after an update", after(update, price, total), 1, 1.0, 3),
-        Work("GROUP BY right after an update", after(update, price, groups), 1, 1.0, 3),
-        Work("top 10 right after an update", after(update, price, first), 1, 1.0, 3),
-        Work("top 10 right after an insert", after(insert, lambda: item(next(fresh), "new"), first), 1, 1.0, 3),
-        Work("join of two tables", query("SELECT g.label, i.price FROM item i JOIN grp g ON g.id = i.grp"), 1, 2.0, 3),
-        Work("join of five tables", query(FIVE_WAY), 1, 2.0, 5),
-        Work("fetchall of the table", query("SELECT * FROM item"), 1, 10.0, 3),
-        Work("DISTINCT", query("SELECT DISTINCT grp FROM item"), 1, 1.0, 5),
-        Work("window function", over("row_number()", "PARTITION BY grp ORDER BY price, id"), 1, 1.0, 3),
-        Work("window: rank", over("rank()", "PARTITION BY grp ORDER BY price"), 1, 1.0, 2),
-        Work("window: lag", over("lag(price)", "PARTITION BY grp ORDER BY id"), 1, 1.0, 2),
-        Work("window: running sum", over("sum(price)", "PARTITION BY grp ORDER BY id"), 1, 1.0, 2),
-        Work("window: sum of the partition", over("sum(price)", "PARTITION BY grp"), 1, 1.0, 2),
-        Work("window: mean of 5 rows", over("avg(price)", "ORDER BY id ROWS BETWEEN 4 PRECEDING AND CURRENT ROW"), 1, 1.0, 2),
-        Work("text never seen, of a known shape", NewTexts("SELECT name FROM item WHERE id = {}"), 500, 1 / 3),
-        Work(f"executemany insert of {rows:,}, one index", bulk_insert(rows, 1), 1, 1.0, 3, is_bulk=True),
-        Work(f"executemany insert of {rows:,}, three indexes", bulk_insert(rows, 3), 1, 1.0, 3, is_bulk=True),
+        Work("point select by primary key", query("SELECT name FROM item WHERE id = ?", lambda i: (some[i],)), 2000),
+        Work("select by secondary index", query("SELECT id FROM item WHERE name = ?", lambda i: (f"item{some[i]:08d}",)), 2000),
+        Work("autocommit insert", alone(insert, lambda i: item(next(fresh), "new")), 1000),
+        Work("autocommit update", alone(update, lambda i: (i / 7, some[i])), 1000),
+        Work("autocommit delete", alone("DELETE FROM item WHERE id = ?", lambda i: (next(going),)), 1000),
+        Work("insert, commit()", committed(insert, lambda i: item(next(fresh), "new")), 1000),
+        Work("update, commit()", committed(update, lambda i: (i / 7, some[i])), 1000),
+        Work("range of 10 by key", query(between, span(10)), 1000),
+        Work("range of 1,000 by key", query(between, span(1000)), 50),
+        Work("filter and aggregate", query(total), 1),
+        Work("GROUP BY 1,000 groups", query(groups), 1, 5),
+        Work("ORDER BY", query("SELECT * FROM item ORDER BY price, id"), 1, 3),
+        Work("top 10", query(first), 1, 5),
+        Work("filter and aggregate right after an update", after(update, price, total), 1, 3),
+        Work("GROUP BY right after an update", after(update, price, groups), 1, 3),
+        Work("top 10 right after an update", after(update, price, first), 1, 3),
+        Work("top 10 right after an insert", after(insert, lambda: item(next(fresh), "new"), first), 1, 3),
+        Work("join of two tables", query("SELECT g.label, i.price FROM item i JOIN grp g ON g.id = i.grp"), 1, 3),
+        Work("join of five tables", query(FIVE_WAY), 1, 5),
+        Work("fetchall of the table", query("SELECT * FROM item"), 1, 3),
+        Work("DISTINCT", query("SELECT DISTINCT grp FROM item"), 1, 5),
+        Work("window function", over("row_number()", "PARTITION BY grp ORDER BY price, id"), 1, 3),
+        Work("window: rank", over("rank()", "PARTITION BY grp ORDER BY price"), 1, 2),
+        Work("window: lag", over("lag(price)", "PARTITION BY grp ORDER BY id"), 1, 2),
+        Work("window: running sum", over("sum(price)", "PARTITION BY grp ORDER BY id"), 1, 2),
+        Work("window: sum of the partition", over("sum(price)", "PARTITION BY grp"), 1, 2),
+        Work("window: mean of 5 rows", over("avg(price)", "ORDER BY id ROWS BETWEEN 4 PRECEDING AND CURRENT ROW"), 1, 2),
+        Work("text never seen, of a known shape", NewTexts("SELECT name FROM item WHERE id = {}"), 500),
+        Work(f"executemany insert of {rows:,}, one index", bulk_insert(rows, 1), 1, 3, is_bulk=True),
+        Work(f"executemany insert of {rows:,}, three indexes", bulk_insert(rows, 3), 1, 3, is_bulk=True),
     ]  # fmt: skip

@@ -44,12 +44,15 @@ def test_the_summary_has_the_mean_and_the_range_of_each_cluster(publish, copy):
     assert {"pgbench, TPC-B", "0.10", "0.20"} <= set(ElementTree.parse(copy / publish.CHART).getroot().itertext())
 
 
-def test_the_readme_has_six_figures_with_the_worst_recovery(publish, copy):
+def test_the_readme_has_the_round_trips_and_the_worst_recovery(publish, copy):
     gaps = "| Fault | Gap |\n|---|---|\n| Kill, leader | 0.50 |\n| Pause | over 15.0 |\n| Cut | 3.00 |"
     publish.write_block(copy / publish.PAGE, "faults", f"{gaps}\n\n| Rate | Ours |\n|---|---|\n| Pause | 99 |")
+    trips = "| Work | Follower, idle | Follower, all write | PostgreSQL, far client |\n|---|---|---|---|\n"
+    publish.write_block(copy / publish.PAGE, "round-trips", f"{trips}| 20 reads | 1 | 2 | 3 |\n| TPC-B | 4 | 5 | 6 |")
     publish.write_summary(copy)
     rows = [cells for _, cells in publish.table_rows(publish.read_block(copy / publish.README, "summary"))]
-    assert len(rows) == 6
+    assert len(rows) == 8
+    assert rows[-2][1:] == ["Round trips; 6 to PostgreSQL's primary", "", "4 (5)"]
     assert rows[-1][-1] == "0.50 s (over 15.0 s)"
 
 
