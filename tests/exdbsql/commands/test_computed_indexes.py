@@ -81,8 +81,14 @@ def test_an_index_that_comes_first_in_the_log_refuses_rows_that_it_cannot_hold(
     with pytest.raises(DataError, match="division by zero"):
         one.commit()
     two.execute("INSERT INTO person VALUES (8, 'eight@x')")
-    with pytest.raises(Error):
-        two.execute("INSERT INTO person VALUES (7, 'seven@x')")
+    for node in nodes:
+        con = node.connect()
+        con.autocommit = True
+        with con, pytest.raises(DataError, match="division by zero") as caught:
+            con.execute("INSERT INTO person VALUES (7, 'seven@x')")
+        assert caught.value.sqlstate == "22012"
+        node.engine.tables["person"].check()
+    assert rows_everywhere(nodes, query, "SELECT id FROM person") == [(8,)]
     assert rows_everywhere(nodes, query, "SELECT id FROM person WHERE 100 / (id - 7) = 100") == [(8,)]
 
 

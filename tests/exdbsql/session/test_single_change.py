@@ -124,9 +124,15 @@ def test_a_key_that_another_takes(one: Connection, other: Connection) -> None:
     change(one, INSERT, 50, 1, 1)
     other.execute(INSERT, (50, 2, 2))
     other.commit()
-    with pytest.raises((ConflictError, IntegrityError)):
+    with pytest.raises(ConflictError) as caught:
         one.commit()
+    assert (caught.value.sqlstate, caught.value.table, caught.value.key) == ("40001", "t", "(id)=(50)")
+    assert one.transaction_state == "idle"
     assert rows(one, "id = 50") == [(50, 2, 2)]
+    assert rows(one, "grp = 1 AND id > 9") == []
+    with pytest.raises(IntegrityError, match="t_pkey"):
+        one.execute(INSERT, (50, 1, 1))
+    one.rollback()
 
 
 def test_constraints_and_failed_transactions(one: Connection) -> None:

@@ -7,7 +7,7 @@ from typing import Any
 from uuid import UUID
 
 import pytest
-from hypothesis import given
+from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from exdbsql.schema.errors import DataError, Error, InternalError, ProgrammingError
@@ -18,12 +18,43 @@ from exdbsql.schema.values.enum_value import EnumValue
 from exdbsql.schema.values.interval import Interval
 from exdbsql.schema.values.jsonb import Jsonb
 
-ALL_TYPES = [
-    t.BOOLEAN, t.SMALLINT, t.INTEGER, t.BIGINT, t.NUMERIC, t.REAL, t.DOUBLE, t.TEXT, t.VARCHAR, t.BYTEA, t.DATE, t.TIME,
-    t.TIMESTAMP, t.TIMESTAMPTZ, t.UUID, t.varchar(4), t.char(4), t.numeric(6, 2), SqlType("time without time zone", precision=2),
-    SqlType("timestamp with time zone", precision=0), t.INTERVAL, SqlType("interval", precision=1), t.JSON, t.JSONB,
-    t.array_of(t.INTEGER), t.array_of(t.TEXT), t.array_of(t.JSONB), t.enum_type("mood", ("sad", "ok")),
-]  # fmt: skip
+TEXTS = st.text('aB ,"\\{\né\U0001f600', max_size=4)
+MOMENTS = st.datetimes(datetime(2, 1, 1), datetime(9998, 1, 1))
+ZONED_MOMENTS = st.builds(datetime.replace, MOMENTS, tzinfo=st.sampled_from([UTC, timezone(timedelta(hours=2))]))
+INTERVALS = st.builds(Interval, st.integers(-30, 30), st.integers(-99, 99), st.integers(-(10**12), 10**12))
+DOCUMENTS = st.dictionaries(TEXTS, st.none() | st.integers() | TEXTS, max_size=2)
+ACCEPTED = {
+    t.BOOLEAN: st.booleans(),
+    t.SMALLINT: st.integers(-(2**15), 2**15 - 1),
+    t.INTEGER: st.integers(-(2**31), 2**31 - 1),
+    t.BIGINT: st.integers(-(2**63), 2**63 - 1),
+    t.NUMERIC: st.decimals(),
+    t.REAL: st.floats(width=32),
+    t.DOUBLE: st.floats(),
+    t.TEXT: TEXTS,
+    t.VARCHAR: TEXTS,
+    t.BYTEA: st.binary(max_size=6),
+    t.DATE: st.dates(),
+    t.TIME: st.times(),
+    t.TIMESTAMP: MOMENTS,
+    t.TIMESTAMPTZ: ZONED_MOMENTS,
+    t.UUID: st.uuids(),
+    t.varchar(4): TEXTS,
+    t.char(4): TEXTS,
+    t.numeric(6, 2): st.decimals(-9999, 9999, places=4),
+    SqlType("time without time zone", precision=2): st.times(max_value=time(23, 59)),
+    SqlType("timestamp with time zone", precision=0): ZONED_MOMENTS,
+    t.INTERVAL: INTERVALS,
+    SqlType("interval", precision=1): INTERVALS,
+    t.JSON: DOCUMENTS,
+    t.JSONB: DOCUMENTS,
+    t.array_of(t.INTEGER): st.lists(st.none() | st.integers(-9, 9), max_size=3),
+    t.array_of(t.TEXT): st.lists(st.none() | TEXTS | st.just("NULL"), max_size=3),
+    t.array_of(t.JSONB): st.lists(st.none() | DOCUMENTS.map(Jsonb), max_size=3),
+    t.enum_type("mood", ("sad", "ok")): st.sampled_from(["sad", "ok"]),
+}
+"""Values that each type must accept."""
+ALL_TYPES = list(ACCEPTED)
 MOMENT = datetime(2024, 2, 29, 13, 14, 15, 678901)
 CANDIDATES = st.one_of(
     st.none(),
@@ -40,7 +71,7 @@ CANDIDATES = st.one_of(
     st.datetimes(timezones=st.sampled_from([UTC, timezone(timedelta(hours=2))])),
     st.uuids(),
     st.timedeltas(),
-    st.builds(Interval, st.integers(-30, 30), st.integers(-99, 99), st.integers(-(10**12), 10**12)),
+    INTERVALS,
     st.lists(st.none() | st.integers(0, 9) | st.text(max_size=2), max_size=3),
     st.lists(st.none() | st.integers(0, 9) | st.booleans(), max_size=3).map(Array),
     st.dictionaries(st.text(max_size=2), st.none() | st.integers(), max_size=2),
@@ -168,18 +199,32 @@ def test_nan_is_one_object_so_that_python_finds_it() -> None:
     assert t.NUMERIC.coerce(Decimal("sNaN")) is t.NUMERIC.coerce("nan")
 
 
+def assert_survives(sql_type: SqlType, stored: Any) -> None:
+    """A stored value stays the same when it is coerced again, and when it is printed and parsed."""
+    for again in (sql_type.coerce(stored), sql_type.parse(sql_type.format(stored))):
+        assert type(again) is type(stored)
+        assert again == stored or again is stored
+
+
+@pytest.mark.parametrize("sql_type", ALL_TYPES, ids=str)
+@settings(max_examples=20)
+@given(st.data())
+def test_the_stored_form_is_a_fixed_point_and_survives_text(sql_type: SqlType, data: st.DataObject) -> None:
+    stored = sql_type.coerce(data.draw(ACCEPTED[sql_type]))
+    assert stored is not None
+    assert_survives(sql_type, stored)
+
+
 @given(st.sampled_from(ALL_TYPES), CANDIDATES)
-def test_the_stored_form_is_a_fixed_point_and_survives_text(sql_type: SqlType, value: Any) -> None:
-    """What coerce gives, coerce keeps; what format writes, parse reads; nothing but our errors escapes."""
+def test_any_value_is_stored_or_refused_as_bad_data(sql_type: SqlType, value: Any) -> None:
     try:
         stored = sql_type.coerce(value)
-    except Error:
+    except Error as error:
+        assert error.sqlstate.startswith("22") or error.sqlstate == "42804"
         return
-    again = sql_type.coerce(stored)
-    assert again == stored or again is stored
+    assert (stored is None) == (value is None)
     if stored is not None:
-        read = sql_type.parse(sql_type.format(stored))
-        assert read == stored or read is stored
+        assert_survives(sql_type, stored)
 
 
 @given(st.sampled_from(ALL_TYPES), CANDIDATES)
