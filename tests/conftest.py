@@ -9,7 +9,6 @@ import socket
 import sys
 import tempfile
 import tracemalloc
-from collections import Counter
 from pathlib import Path
 
 import pytest
@@ -29,6 +28,7 @@ HERE = Path(__file__).parent
 sys.path += [str(HERE), str(HERE.parent / "examples")]
 
 import advisory_failures
+import sampling
 import tiny_batches
 
 import hang_watchdog
@@ -67,8 +67,6 @@ QUICK_SYSTEM_TESTS = (
     "tests/shell/render/",
     "tests/shell/test_cli.py",
 )
-SAMPLE_STEP = 5
-_sampled_cases = Counter()
 
 # A shell has its background jobs ignore Ctrl-C, and the programs that they start inherit that; the tests press it.
 signal.signal(signal.SIGINT, signal.default_int_handler)
@@ -115,6 +113,7 @@ def pytest_runtest_makereport(call: pytest.CallInfo):
 
 def pytest_configure(config: pytest.Config) -> None:
     config.pluginmanager.register(hang_watchdog.Watchdog())
+    config.pluginmanager.register(sampling)
     descriptor, path = tempfile.mkstemp(prefix="exdbsql-advisory-")
     os.close(descriptor)
     config.add_cleanup(Path(path).unlink)
@@ -147,11 +146,6 @@ def _frozen_survivors() -> None:
 def pytest_itemcollected(item: pytest.Item) -> None:
     if item.nodeid.startswith(SYSTEM_TESTS) and not item.nodeid.startswith(QUICK_SYSTEM_TESTS):
         item.add_marker(pytest.mark.system)
-    if item.get_closest_marker("sampled"):
-        function = item.nodeid.partition("[")[0]
-        _sampled_cases[function] += 1
-        if _sampled_cases[function] % SAMPLE_STEP:
-            item.add_marker(pytest.mark.deferred)
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:

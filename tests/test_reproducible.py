@@ -55,7 +55,7 @@ for options in ([], [], ["--hypothesis-profile=soak"], ["--hypothesis-profile=so
 
 @pytest.mark.slow
 def test_two_runs_draw_the_same_and_two_of_a_soak_do_not(tmp_path: Path) -> None:
-    for name in ("conftest.py", "advisory_failures.py", "hang_watchdog.py", "tiny_batches.py"):
+    for name in ("conftest.py", "advisory_failures.py", "hang_watchdog.py", "sampling.py", "tiny_batches.py"):
         (tmp_path / name).write_text(Path(__file__).with_name(name).read_text())
     (tmp_path / "test_draws.py").write_text(DRAWS)
     plugins = ["-p", "no:cacheprovider", "-p", "_hypothesis_pytestplugin"]
