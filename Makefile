@@ -6,16 +6,19 @@ INSTALLED := $(VENV)/.installed
 # The cluster tests often wait for timers, so two cores can serve three test processes.
 WORKERS ?= 3
 # The tests run earlier releases, which need these versions (tests/released.py).
-RELEASED_LIBRARIES := 'sqlglot>=30.29,<30.32' snowballstemmer==2.2.0
+RELEASED_LIBRARIES := sqlglot==30.31.0 snowballstemmer==2.2.0
 # setuptools warns that a local folder can hide an editable install. Here both are the same folder.
-PIP_INSTALL := $(BIN)/python -W 'ignore:Editable installation' -m pip install --quiet --no-compile --disable-pip-version-check
+UNLOCKED_INSTALL := $(BIN)/python -W 'ignore:Editable installation' -m pip install --quiet --no-compile --disable-pip-version-check
+# With an empty LOCK, a new environment gets the newest versions.
+LOCK := constraints.txt
+PIP_INSTALL := $(UNLOCKED_INSTALL) $(LOCK:%=--constraint %) $(LOCK:%=--build-constraint %)
 
 # The demo and the tests start hundreds of processes. Cache their bytecode outside the source tree, even if the
 # environment disables the cache.
 export PYTHONDONTWRITEBYTECODE :=
 export PYTHONPYCACHEPREFIX := $(abspath $(VENV))/pycache
 
-.PHONY: demo docs check test lint types layers unit test-slow test-simulator test-disk test-matrix test-threads install-clients test-clients test-postgresql-18 test-object-store test-debezium test-containers test-applications test-integrations conformance compiled test-compiled soak bench bench-compare bench-cluster clean help
+.PHONY: demo docs check test lint types layers unit test-slow test-simulator test-disk test-matrix test-threads install-clients test-clients test-postgresql-18 test-object-store test-debezium test-containers test-applications test-integrations conformance compiled test-compiled soak bench bench-compare bench-cluster lock release clean help
 
 help:
 	@echo "make demo           start three nodes and show SQL, replication, SCATTER and GATHER"
@@ -38,16 +41,18 @@ help:
 	@echo "make bench          compare with PostgreSQL, Galera and sqlite3, and rewrite docs/reference/performance.md; SECTIONS selects some"
 	@echo "make bench-compare  print the speed relative to the latest release, or to the commit BASE; SECTIONS selects some"
 	@echo "make bench-cluster  compare the commit rate of three nodes with other stores"
+	@echo "make lock           update constraints.txt after a change of pyproject.toml; UPGRADE=--upgrade takes the newest versions"
+	@echo "make release        build the source package and the wheel of HEAD, install and use them, and put a release into dist"
 	@echo "make clean          remove .venv, builds and caches"
 
-$(INSTALLED): pyproject.toml
+$(INSTALLED): pyproject.toml $(LOCK)
 	@$(PYTHON) -c 'import sys; sys.exit(0 if sys.version_info >= (3, 11) else "exdbsql needs Python 3.11 or later; %s is %s. Set PYTHON=/path/to/python3.11" % (sys.executable, sys.version.split()[0]))'
 	@$(PYTHON) -c 'import venv, ensurepip' || { echo "this Python has no venv module; on Debian: apt-get install python3-venv"; exit 1; }
 	@echo "installing into $(VENV) (once)"
 	@test -x $(BIN)/python -a -x $(BIN)/pip || $(PYTHON) -m venv $(VENV)
-	@$(PIP_INSTALL) --upgrade pip setuptools
+	@$(UNLOCKED_INSTALL) $(LOCK:%=--constraint %) --upgrade pip setuptools
 	@$(PIP_INSTALL) --editable '.[dev]'
-	@$(PIP_INSTALL) --upgrade --no-warn-conflicts --target $(VENV)/released $(RELEASED_LIBRARIES)
+	@$(UNLOCKED_INSTALL) --upgrade --no-warn-conflicts --target $(VENV)/released $(RELEASED_LIBRARIES)
 	@$(PIP_INSTALL) --only-binary :all: 'mpi4py>=4.0' mpich || echo "MPI has no wheels for this system; the MPI tests are skipped"
 	@touch $@
 
@@ -115,7 +120,7 @@ CLIENTS := $(abspath $(VENV))/clients
 
 $(CLIENTS)/.installed: $(INSTALLED)
 	@$(PIP_INSTALL) --editable '.[clients]'
-	@npm install --silent --ignore-scripts --prefix $(CLIENTS) pg@8 pg-logical-replication@2
+	@npm install --silent --ignore-scripts --prefix $(CLIENTS) pg@8.23.1 pg-logical-replication@2.7.0
 	@touch $@
 
 install-clients: $(CLIENTS)/.installed
@@ -178,5 +183,18 @@ bench-cluster: $(INSTALLED)
 	@$(PIP_INSTALL) --editable '.[bench]'
 	$(BIN)/python benchmarks/cluster.py
 
+# One file serves all platforms and Python versions. The extra `fast` is left out, because it holds sqlglot back.
+LOCKED_EXTRAS := arrow bench clients dask dev docs mpi test-integrations
+
+# uv has its own environment, because .venv cannot be installed from an outdated lock.
+lock:
+	@$(PYTHON) -m venv $(VENV)/uv
+	@$(VENV)/uv/bin/python -m pip install --quiet --disable-pip-version-check --constraint constraints.txt uv
+	$(VENV)/uv/bin/uv pip compile --quiet --universal --python-version 3.11 --no-annotate --custom-compile-command 'make lock' \
+		$(LOCKED_EXTRAS:%=--extra %) --group tools $(UPGRADE) --output-file constraints.txt pyproject.toml
+
+release:
+	$(PYTHON) -P tests/release_check.py
+
 clean:
-	rm -rf $(VENV) .mypy_cache .ruff_cache .pytest_cache .hypothesis build *.egg-info
+	rm -rf $(VENV) .mypy_cache .ruff_cache .pytest_cache .hypothesis build dist *.egg-info
