@@ -1,4 +1,4 @@
-"""Knowledge of earlier releases stays in engine/compat and in docs/reference/upgrading.md."""
+"""Knowledge of earlier releases stays in engine/compat, docs/reference/upgrading.md and the changelog."""
 
 import re
 from dataclasses import MISSING, fields

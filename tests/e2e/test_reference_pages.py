@@ -94,7 +94,7 @@ def test_every_run_time_dependency_is_documented():
     assert not undocumented([re.match(r"[\w-]+", line)[0] for line in required], "../internals/dependencies.md")
 
 
-@pytest.mark.parametrize("document", DOCUMENTS, ids=lambda path: path.name)
+@pytest.mark.parametrize("document", sorted({*DOCUMENTS, *ROOT.glob("*.md")}), ids=lambda path: path.name)
 def test_relative_links_resolve(document):
     assert [link for link in links_of(document) if not resolves(link, document)] == []
 
