@@ -71,7 +71,10 @@ jobs:
       - name: Start a server and query it
         run: |
           docker run --detach --name server --env POSTGRES_PASSWORD=test exdbsql
-          timeout 120 sh -c 'until [ "$(docker inspect --format "{{.State.Health.Status}}" server)" = healthy ]; do sleep 2; done'
+          for _ in {1..60}; do
+            [ "$(docker inspect --format '{{.State.Health.Status}}' server)" != healthy ] || break
+            sleep 2
+          done
           [ "$(docker exec --env PGPASSWORD=test server psql -U postgres -Atc 'SELECT 6 * 7')" = 42 ]
       - if: failure()
         run: docker logs server
