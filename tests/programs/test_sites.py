@@ -1,6 +1,6 @@
 """Generated programs on sites lose no value, and the model notices faults."""
 
-from contextlib import closing
+from contextlib import closing, nullcontext
 
 import pytest
 from long_runs import soak
@@ -90,3 +90,12 @@ def test_the_rules_of_the_model(is_by_column, writes, losers, final, kind):
     except Failure as failure:
         found = failure.kind
     assert found == kind
+
+
+@pytest.mark.parametrize(("inserter", "is_allowed"), [(0, False), (3, True)])
+def test_a_site_may_set_every_column_of_its_own_insert(inserter, is_allowed):
+    model, rules = Model(), Rules({*row()}, {"c2"}, [], True)
+    model.note_write(f"{inserter}: INSERT", "t", 1, *INSERT, rules)
+    model.note_write("3: UPDATE", "t", 1, *FIRST, rules)
+    with nullcontext() if is_allowed else pytest.raises(Failure, match="may not write"):
+        model.check({"t": {1: row(c1=2)}})

@@ -9,7 +9,8 @@ All nodes read one clock and the steps run one by one, so the order of the write
 4. Under "newest_column", a write of a row whose key is inserted again may lose although it is later.
 5. A counter is the sum of its amounts. Rule 1 applies to each amount, and none counts twice.
 6. Rules 2 and 3 do not apply to a key that an operator or a site's policy has decided.
-7. No trusted node has a value that a confined site may not write, unless an operator has accepted it.
+7. No trusted node has a value that a confined site may not write, unless an operator has accepted it. A site's
+   update of its own insert can reach the hub as a part of that insert, which may set every column.
 """
 
 from collections import defaultdict
@@ -30,6 +31,10 @@ class Write:
     claims: set
     is_by_column: bool
     forbidden: set
+
+    @property
+    def node(self):
+        return self.step.partition(":")[0]
 
     @property
     def born(self):
@@ -92,8 +97,9 @@ class History:
             yield "an amount is lost without a trace", added[amount].step
 
     def _forbidden(self, row):
+        inserts = {(write.node, write.born) for write in self.writes if write.before is None}
         for write in self.writes:
-            for column in sorted(write.forbidden) if row else ():
+            for column in sorted(write.forbidden) if row and (write.node, write.born) not in inserts else ():
                 if column.startswith("c") and row[column] is not None and row[column] == write.after[column]:
                     yield "the hub has a value that its site may not write", f"{column} of {write.step}"
 
