@@ -243,9 +243,10 @@ class RowMerge:
         return dot not in ours.knowledge.due.get(WITHDRAWN, ()) and ours.has_seen(dot, row)
 
     def _check_overlap(self, brought: DotSet) -> None:
-        """No other exchange may bring an earlier version of a row whose key stays unreserved.
+        """Record a conflict if another exchange shares new dots with the `brought` ones, and one of the two omits rows.
 
-        That applies to the rows that a filter excludes, and to those whose tombstones the source has forgotten.
+        No key is reserved for a row that a filter excludes, or whose tombstone the source has forgotten. The other
+        exchange could thus store an earlier version of it.
         """
         omits_rows = self._filter is not None or self._incoming.floor
         for other in self._exchanges.incoming_to(self._store):
@@ -286,7 +287,7 @@ class RowMerge:
         ours, left, contested, withdrawn, unseen = self._ours(), {}, [], [], []
         for change, mine in zip(rowless, self._target.dots_of([change[0] for change in rowless]), strict=True):
             key, dot = change[0], change[2:]
-            if self._newest_wins and self._store.reserved.key_taken(key, self._pending):
+            if (self._newest_wins or not is_site_filter(text)) and self._store.reserved.key_taken(key, self._pending):
                 contested.append(dot)  # another exchange may be bringing an older version
             if mine is None:
                 continue
@@ -371,14 +372,23 @@ class RowMerge:
             _check_dots(min(*origins, *counters))
             keys = self._merge_each(changes, ours)
         self._target.reserve(keys)
-        if keys and self._newest_wins:
-            others = [other for other in self._exchanges.incoming_to(store) if other is not incoming]
-            if others or ours.knowledge.is_partial:
-                seen = self._theirs.knowledge.received
-                due_changes.request_newer(incoming, others, self._filter, ours.knowledge, seen, min(counters))
+        if keys:
+            self._request_dropped(changes, keys, ours.knowledge)
         cost = cost_of(rows)
         self._pending.note_size(incoming, len(rows), cost)
         return cost
+
+    def _request_dropped(self, changes: ChangeColumns, taken: Sequence[Key], own: Knowledge) -> None:
+        """Ask again for the changes that this node has dropped, and that may win against the rows just taken."""
+        incoming = self._incoming
+        others = [other for other in self._exchanges.incoming_to(self._store) if other is not incoming]
+        if self._newest_wins and (others or own.is_partial):
+            seen = self._theirs.knowledge.received
+            due_changes.request_newer(incoming, others, self._filter, own, seen, min(changes.counters))
+        elif (own.filtered or any(other.gained.filtered for other in others)) and not is_site_filter(self._filter):
+            keys, sent = set(taken), zip(changes.keys, changes.rows, changes.dots(), strict=True)
+            versions = [Version(row, dot) for key, row, dot in sent if key in keys]
+            due_changes.request_successors(incoming, others, own, self._theirs, versions)
 
     def _overrule(self, changes: Sequence[Change], rule: str) -> int:
         """Apply rule 9, and return the cost."""

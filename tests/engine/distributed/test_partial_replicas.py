@@ -246,3 +246,31 @@ def test_a_partial_replica_cannot_bring_a_row_while_its_forgotten_delete_is_prep
     run_steps(target.engine.exchange.finish("delete", True))
     ship(relay, target)
     assert ids(target) == [2]
+
+
+@pytest.mark.parametrize("order", ["successor first", "overlapping", "through a relay"])
+def test_a_row_does_not_stay_because_a_filter_has_dropped_its_successor(start, order):
+    hub, lagging, current, relay, target = map(start, range(5))
+    fill(hub, 2)
+    ship(hub, lagging, "v = 1")
+    ship(hub, current, "id = 2")
+    for node in (relay, target):
+        ship(current, node, "v < 5")
+    hub.run("UPDATE t SET v = 9 WHERE id = 1")
+    ship(hub, current, "id = 1")
+    if order == "overlapping":
+        filters = ExchangeTables(hub.session, ["t"], "v < 5").filters()
+        run_steps(
+            target.engine.exchange.prepare("old", [(1, lagging.engine.exchange.read_changes({"t": {}}, filters))])
+        )
+    ship(current, target, "v < 5")
+    if order == "overlapping":
+        run_steps(target.engine.exchange.finish("old", True))
+    elif order == "through a relay":
+        for source in (current, lagging):
+            ship(source, relay, "v < 5")
+        ship(relay, target, "v < 5")
+    else:
+        ship(lagging, target, "v < 5")
+    ship(hub, target, "v < 5")
+    assert ids(target) == [2]

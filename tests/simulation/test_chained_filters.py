@@ -1,0 +1,25 @@
+"""A replaced row does not stay on a node that fetches from several partial replicas."""
+
+import pytest
+
+from exdbsim.chained_filters import ChainedFilters
+from exdbsim.checks import Violation
+from exdbsql.engine.distributed import due_changes
+
+STEPS = 20
+
+
+@pytest.mark.parametrize(
+    "seeds", [pytest.param(range(40), marks=pytest.mark.slow), pytest.param(range(40, 800), marks=pytest.mark.soak)]
+)
+def test_each_node_ends_with_the_rows_of_its_filter(seeds):
+    for seed in seeds:
+        ChainedFilters(seed).run(STEPS)
+
+
+@pytest.mark.parametrize("seed", [1, 20])
+def test_a_dropped_successor_must_come_again(seed, monkeypatch):
+    ChainedFilters(seed).run(STEPS)
+    monkeypatch.setattr(due_changes, "request_successors", lambda *arguments: None)
+    with pytest.raises(Violation, match="instead of"):
+        ChainedFilters(seed).run(STEPS)
