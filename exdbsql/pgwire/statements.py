@@ -296,18 +296,17 @@ def _declared_type(oid: int, session: Session) -> SqlType:
     raise ProgrammingError(f"type with OID {oid} does not exist", sqlstate=states.UNDEFINED_OBJECT)
 
 
-def _has_names(kind: SqlType) -> bool:
-    """Whether the input of a type looks up objects, including those of text search."""
+def _reads_definitions(kind: SqlType) -> bool:
+    """Whether the input of a type looks up the name of an object or the label of an enum."""
     kind = base_and_domain(kind)[0]
     parts = [kind.element] if kind.element else [part for _, part in kind.attributes or ()]
-    return kind.is_oid_alias or kind.name in SEARCH_TYPES or any(map(_has_names, parts))
+    return kind.is_enum or kind.is_oid_alias or kind.name in SEARCH_TYPES or any(map(_reads_definitions, parts))
 
 
 def _decoder(kind: SqlType, is_binary: bool, encoding: str) -> Decoder:
     element, parse = kind.element or kind, kind.parse
-    # A float would make its parameter double precision, and the labels of an enum or the names
-    # of objects may change after Parse.
-    stays_text = element == REAL or element.is_enum or _has_names(kind)
+    # A float would make its parameter double precision. Only the execution has the session's current definitions.
+    stays_text = element == REAL or _reads_definitions(kind)
     if (kind.is_text and kind != CHAR) or kind.is_enum or (stays_text and not is_binary):
         return lambda data: decode_text(data, encoding)
     if not is_binary and kind.is_integer:

@@ -63,3 +63,13 @@ def test_parameters_name_the_text_search_objects_of_users(pg):
         pg.pgconn.send_query_params(b"SELECT $1::regconfig::text", [struct.pack("!I", oid)], None, [1])
         (result,) = pg.wait(generators.execute(pg.pgconn))
         assert result.get_value(0, 0) == b"mine"
+
+
+def test_a_composite_parameter_takes_a_label_that_is_newer_than_its_statement(pg):
+    pg.execute("CREATE TYPE temper AS ENUM ('calm'); CREATE TYPE tempered AS (t temper, n int)")
+    pg.pgconn.send_prepare(b"p", b"SELECT $1::tempered::text")
+    pg.wait(generators.execute(pg.pgconn))
+    pg.execute("ALTER TYPE temper ADD VALUE 'hot'")
+    pg.pgconn.send_query_prepared(b"p", [b"(hot,1)"])
+    (result,) = pg.wait(generators.execute(pg.pgconn))
+    assert result.get_value(0, 0) == b"(hot,1)"
