@@ -3,7 +3,8 @@
 The counts show changes that are too small for a clock. Operations run one at a time, and the nodes' clocks almost stand
 still, so the counts omit periodic work. The counts of one node repeat exactly. Those of a cluster vary by about 2 %,
 unless the machine is so busy that the follower seems far and borrows locks. A resumed generator counts as a call, and
-a function written in C does not. System calls need strace.
+a function written in C does not. Each function's figure is a median, which omits work that most operations lack.
+System calls need strace.
 """
 
 import argparse
@@ -192,7 +193,7 @@ def main() -> None:
     versions = [measure(source, operation, options.unit, options.transactions) for source in sources.values()]
     report(
         f"{operation.title} with prepared statements. Medians of {options.transactions} runs.",
-        [header("Layer", *sources), *by_layer(versions, options.functions)],
+        [header("Layer", *sources), *by_layer(versions, options.functions or options.unit == SYSTEM_CALLS)],
     )
 
 

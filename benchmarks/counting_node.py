@@ -20,7 +20,7 @@ SLOWDOWN = 1000
 
 
 class SlowTime:
-    """Replaces the monotonic clocks, and the waits of event loops and threads. Create it before exdbsql is imported."""
+    """Replaces the monotonic clocks, and the waits of event loops and conditions. Create it before importing exdbsql."""
 
     def __init__(self) -> None:
         self._since: dict[Callable[[], float], float] = {}
