@@ -1,21 +1,23 @@
 """Dataclasses whose methods are compiled on their first call.
 
 `dataclasses.dataclass` compiles up to six methods for each class. The engine has hundreds of such classes, and a program
-calls few of their methods. Here each method starts as a placeholder. Its first call has `dataclasses` generate the method
-for a class with the same fields, and installs the result. Later calls cost the same as in any dataclass.
+calls few of their methods. Here each method starts as a placeholder. Its first call generates the method, and installs
+the result. `dataclasses` generates it for a class with the same fields, except `__init__`: a first statement needs about
+a hundred constructors, and `_constructor` makes one in a third of the time.
 
 Generating a method twice is harmless, so threads need no lock and an interrupted call leaves nothing to repair.
 """
 
 from collections.abc import Callable
 from copy import copy
-from dataclasses import FrozenInstanceError, dataclass, field, fields
+from dataclasses import MISSING, FrozenInstanceError, dataclass, field, fields
 from functools import cache
 from typing import Any, Final, NoReturn, TypeVar, dataclass_transform
 
 T = TypeVar("T")
 
 _NO_METHODS: Final = {"init": False, "repr": False, "eq": False}
+_OMITTED: Final = object()
 
 
 @dataclass_transform(field_specifiers=(field,))
@@ -29,14 +31,15 @@ def lazy_dataclass(
     """
 
     def decorate(declared: type[T]) -> type[T]:
+        declared.__doc__ = declared.__doc__ or declared.__name__  # or `dataclass` would derive one, which is slow
         cls = dataclass(slots=True, kw_only=kw_only, **_NO_METHODS)(declared)
-        methods: dict[str, object] = {"__init__": _placeholder(cls, "__init__", init=True, frozen=frozen)}
+        methods: dict[str, object] = {"__init__": _placeholder(cls, "__init__", _constructor, frozen=frozen)}
         if repr:
-            methods["__repr__"] = _placeholder(cls, "__repr__", repr=True)
+            methods["__repr__"] = _placeholder(cls, "__repr__", _generate, repr=True)
         if eq:
-            methods |= {"__eq__": _placeholder(cls, "__eq__", eq=True), "__hash__": None}
+            methods |= {"__eq__": _placeholder(cls, "__eq__", _generate, eq=True), "__hash__": None}
         if unsafe_hash or (eq and frozen):
-            methods["__hash__"] = _placeholder(cls, "__hash__", unsafe_hash=True)
+            methods["__hash__"] = _placeholder(cls, "__hash__", _generate, unsafe_hash=True)
         if frozen:
             methods |= _FROZEN_METHODS
         for name, method in methods.items():
@@ -47,9 +50,9 @@ def lazy_dataclass(
     return decorate
 
 
-def _placeholder(cls: type, name: str, **options: bool) -> Callable[..., Any]:
+def _placeholder(cls: type, name: str, generate: Callable[..., Any], **options: bool) -> Callable[..., Any]:
     def first_call(self: object, /, *arguments: object, **keywords: object) -> Any:
-        method = _generate(cls, name, **options)
+        method = generate(cls, name, **options)
         if vars(cls).get(name) is first_call:
             setattr(cls, name, method)
         return method(self, *arguments, **keywords)
@@ -58,12 +61,36 @@ def _placeholder(cls: type, name: str, **options: bool) -> Callable[..., Any]:
 
 
 @cache
+def _constructor(cls: Any, name: str, frozen: bool) -> Any:
+    """Return a method that behaves like the `__init__` of a dataclass. The names of fields cannot start with "__"."""
+    namespace: dict[str, Any] = {"__name__": cls.__module__, "__omitted": _OMITTED}
+    positional, keywords, lines = ["__self"], ["*"], []
+    for at, one in enumerate(fields(cls)):
+        parameter = value = one.name
+        if one.default_factory is not MISSING:
+            namespace[f"__make{at}"], parameter = one.default_factory, f"{one.name}=__omitted"
+            value = f"__make{at}() if {one.name} is __omitted else {one.name}" if one.init else f"__make{at}()"
+        elif one.default is not MISSING:
+            namespace[f"__default{at}"], parameter = one.default, f"{one.name}=__default{at}"
+            value = one.name if one.init else f"__default{at}"
+        elif not one.init:
+            continue
+        if one.init:
+            (keywords if one.kw_only else positional).append(parameter)
+        namespace[f"__set{at}"] = getattr(cls, one.name).__set__
+        lines.append(f"__set{at}(__self, {value})" if frozen else f"__self.{one.name} = {value}")
+    lines.append("__self.__post_init__()" if hasattr(cls, "__post_init__") else "pass")
+    parameters = ", ".join(positional + keywords if keywords[1:] else positional)
+    exec(f"def {name}({parameters}): {'; '.join(lines)}", namespace)  # noqa: S102 - it consists of the names of fields
+    namespace[name].__qualname__ = f"{cls.__qualname__}.{name}"
+    return namespace[name]
+
+
+@cache
 def _generate(cls: Any, name: str, **options: bool) -> Any:
     """Return the method that `dataclass` generates with these options for the fields of `cls`."""
     namespace: dict[str, object] = {one.name: copy(one) for one in fields(cls)}
     namespace |= {"__annotations__": dict.fromkeys(namespace, object), "__doc__": cls.__doc__}
-    if hasattr(cls, "__post_init__"):
-        namespace["__post_init__"] = cls.__post_init__
     model: type = type(cls.__name__, (), namespace)
     return getattr(dataclass(slots=True, **_NO_METHODS | options)(model), name)
 

@@ -55,6 +55,22 @@ def test_it_agrees_with_a_dataclass(flags):
     assert [outcome(use, lazy) for use in USES * 2] == [outcome(use, standard) for use in USES * 2]
 
 
+@pytest.mark.parametrize("frozen", [False, True])
+@pytest.mark.parametrize("default", [{}, {"default": 5}, {"default_factory": list}])
+@pytest.mark.parametrize("options", [{}, {"init": False}, {"kw_only": True}])
+def test_the_constructor_agrees_for_each_kind_of_field(frozen, default, options):
+    def outcomes(decorator):
+        @decorator
+        class Pair:
+            self: int
+            other: object = field(**default, **options)
+
+        calls = [((), {}), ((1,), {}), ((1, 2), {}), ((1,), {"other": None}), ((), {"self": 1}), ((1, 2, 3), {})]
+        return [outcome(lambda cls, a=a, k=k: getattr(cls(*a, **k), "other", "unset"), Pair) for a, k in calls]
+
+    assert outcomes(lazy_dataclass(frozen=frozen)) == outcomes(dataclass(slots=True, frozen=frozen))
+
+
 def test_the_first_call_installs_the_generated_method():
     cls = declare(lazy_dataclass())
     assert "number" not in inspect.signature(cls).parameters
