@@ -3,6 +3,7 @@
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Callable, Iterator
+from itertools import compress
 from typing import Any, Final, TypeVar
 from weakref import ref
 
@@ -38,9 +39,9 @@ def _sampled(contents: Contents, size: int) -> Iterator[tuple[bytes, Row]]:
     keys = sorted(contents.sample.keys.copy())
     if len(keys) < min(_FEW_SAMPLED, contents.versions.count):  # The table has shrunk, or its keys are long.
         keys = contents.rows.read_cached(b"", END, False, contents.batch_rows)[0]
-    for at in positions(len(keys), min(size, 2 * contents.batch_rows)):
-        if (data := contents.rows.get(keys[at])) is not None:
-            yield keys[at], contents.layouts.decode(data)[1]
+    keys = [keys[at] for at in positions(len(keys), min(size, 2 * contents.batch_rows))]
+    values = contents.rows.get_many(keys)
+    return zip(compress(keys, values), contents.layouts.decode_many(list(filter(None, values)))[1], strict=True)
 
 
 def sample(store: DiskRows, size: int) -> list[Row]:
