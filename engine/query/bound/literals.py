@@ -38,6 +38,8 @@ from exdbsql.schema.values.input_clock import is_relative
 from exdbsql.schema.versioning.overrides import in_startup_schema, overridable
 
 _ELEMENT: Final = re.compile(r'[^\[\](){},"\\]+')
+_DATE_PART: Final = re.compile(r"\d|epoch|allballs|infinity", re.IGNORECASE)
+"""Every fixed date or time has one. Parsing another word would read the time zone database to look it up."""
 
 
 def may_depend_on_session(new: StoredText, author: Names) -> bool:
@@ -129,6 +131,8 @@ def _may_be_date(value: str, style: date_style.DateStyle) -> bool:
         return True
     if value.lstrip().startswith(("{", "[", "(")):
         return any(_may_be_date(one, style) for one in _ELEMENT.findall(value))
+    if not _DATE_PART.search(value):
+        return False
     spellings: dict[str, str] = {}
     for order in {"MDY", style.order}:
         for kind in (TIMESTAMPTZ, TIME):
