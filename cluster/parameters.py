@@ -12,7 +12,6 @@ from dataclasses import dataclass, field, fields
 from enum import IntFlag
 from typing import Any
 
-from exdbsql.cluster.core.messages import MAX_MEMBERS
 from exdbsql.cluster.information import NodeInfo
 from exdbsql.schema.errors import InvalidParameterError
 from exdbsql.schema.files.local_paths import refuse_url
@@ -386,6 +385,8 @@ class ClusterParams:
         self._check_addresses()
 
     def _check_addresses(self) -> None:
+        from exdbsql.cluster.core.messages import MAX_MEMBERS  # Only a node needs that module.
+
         known = sum(bool(node.addr) for node in self.nodes)
         if known > MAX_MEMBERS:
             raise wrong("nodes", f"names {known} nodes", f"a cluster has at most {MAX_MEMBERS} members")

@@ -54,11 +54,14 @@ def _connect(target: str | Path | None, archive: ArchiveParams | None) -> Connec
         from exdbsql.client.remote_session import connect_remote
 
         return Connection(connect_remote(target))
-    _load("exdbsql.database.folders")
-    from exdbsql.database.folders import TARGETS, connect_folder, connect_private
-
     if target is None or target == "":
+        _load("exdbsql.database.private")
+        from exdbsql.database.private import connect_private
+
         return connect_private(archive)
+    _load("exdbsql.database.folders")
+    from exdbsql.database.folders import TARGETS, connect_folder
+
     if not isinstance(target, str | Path):
         raise InterfaceError(f"target: expected text or a path, got {type(target).__name__} {target!r}", hint=TARGETS)
     return connect_folder(target, archive)

@@ -6,13 +6,17 @@ the two cluster IDs. The other node may exit at once, so the nodes pass their fi
 A finding ends when the member has joined, or is no member any more. It is not stored.
 """
 
+from __future__ import annotations
+
 import logging
 from collections.abc import Collection, Iterable, Mapping
 from time import monotonic
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from exdbsql.cluster.core.configuration import Configuration, Member
-from exdbsql.cluster.transport.handshake import Hello, Refusal
+
+if TYPE_CHECKING:
+    from exdbsql.cluster.transport.handshake import Hello, Refusal
 
 log = logging.getLogger("exdbsql.cluster")
 

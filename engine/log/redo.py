@@ -29,12 +29,13 @@ change is SPILLED. A provenance may follow either counter.
 Temporary tables are not logged. On a cluster node, replicated tables are stored by the replicated log instead.
 """
 
+from __future__ import annotations
+
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from typing import TYPE_CHECKING, Any, Final, Protocol, TypeAlias
 
 from exdbsql.engine.log.features import Features
-from exdbsql.engine.log.wal import WriteAheadLog
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
 from exdbsql.engine.mvcc.dots.version_vectors import DotRun, Dots
@@ -49,6 +50,7 @@ from exdbsql.schema.types.column_batches import BY_COLUMN, pack_batches, suits_c
 from exdbsql.schema.types.long_arrays import unpack_changes
 
 if TYPE_CHECKING:
+    from exdbsql.engine.log.wal import WriteAheadLog
     from exdbsql.engine.mvcc.tables.table import StoredTable
 
 SPILLED: Final = 3
@@ -90,7 +92,7 @@ class Redo:
         """The log offset after all records, also the parts of large commits. It needs no lock."""
         return self._log.end
 
-    def keeps(self, store: "StoredTable") -> bool:
+    def keeps(self, store: StoredTable) -> bool:
         """Whether changes of this table are written here."""
         is_in_cluster_log = store.kind is TableKind.REPLICATED and self._database.in_cluster
         return not (is_in_cluster_log or store.definition.is_temporary)
@@ -198,7 +200,7 @@ class Redo:
         """Wait until the records are on disk. This needs no lock."""
         self._log.sync(self.written)
 
-    def tombstones(self, store: "StoredTable", known_to_all: Vector) -> None:
+    def tombstones(self, store: StoredTable, known_to_all: Vector) -> None:
         """Log the removal of the tombstones that this vector covers."""
         self._write(["tombstones", self._database.head[1], store.definition.id, _pairs(known_to_all)])
 

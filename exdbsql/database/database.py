@@ -27,7 +27,6 @@ from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.bulk.costs import spill_for_commit
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.violations import ViolationScans
-from exdbsql.engine.durability.storage import Storage
 from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.engine.txn.integrity.constraints import unique_conflict, was_looked_for
 from exdbsql.engine.txn.transaction import Transaction
@@ -53,6 +52,7 @@ if TYPE_CHECKING:
     from exdbsql.archive.archiver import Archiver
     from exdbsql.backup.information import ArchiveParams
     from exdbsql.dbapi.async_connection import AsyncConnection
+    from exdbsql.engine.durability.storage import Storage
     from exdbsql.replication.durability.node_storage import NodeStorage
     from exdbsql.replication.replicator import Replication
     from exdbsql.streaming.slots import SessionSlots
@@ -104,7 +104,7 @@ class Database:
         self.watch = Watchdog(engine.supervisor)
         self.replication = replication
         self.storage = storage
-        self.group_commit = GroupCommit(storage) if isinstance(storage, Storage) else None
+        self.group_commit = GroupCommit(cast("Storage", storage)) if storage and not replication else None
         self.backups = BackupSource(engine, replication)
         self._archiver: Archiver | None = None
         self.system_keeper = SystemKeeper(engine, replication)

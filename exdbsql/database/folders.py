@@ -1,4 +1,4 @@
-"""Opens the databases that close with their last connection: ``connect()`` and ``connect("path/to/folder")``.
+"""Opens the durable database of ``connect("path/to/folder")``.
 
 Only one process can open a directory at a time. Its connections share one database, which closes with its last session.
 A missing directory is created. A directory with unrelated contents is rejected, because the path is probably mistyped.
@@ -11,32 +11,14 @@ from exdbsql.backup.information import ArchiveParams
 from exdbsql.common.address import parse_address
 from exdbsql.database.database import Database
 from exdbsql.dbapi.connection import Connection
-from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.storage import Storage
 from exdbsql.engine.log.wal import is_free
-from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import InterfaceError, OperationalError
 from exdbsql.schema.files.local_paths import local_path
 from exdbsql.schema.threads.locks import new_reentrant_lock
 
 TARGETS: Final = "connect() opens a database in memory, connect('path/to/folder') a durable one, connect('exdb://host:port/') a node over the network"
-
-
-class _PrivateDatabase(Database):
-    """The database of `connect()`: it goes with its last session."""
-
-    def forget(self, session: Any) -> None:
-        super().forget(session)
-        if not self.n_sessions:
-            self.close()
-
-
-def connect_private(archive: ArchiveParams | None = None) -> Connection:
-    """A connection to a new in-memory database."""
-    database = _PrivateDatabase("memory", Engine(Dictionary()))
-    database.start_archive(archive)
-    return database.connect()
 
 
 class _FolderDatabase(Database):

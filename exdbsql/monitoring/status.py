@@ -18,7 +18,6 @@ from exdbsql.cluster.threads import fibers
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.errors import DiskError
-from exdbsql.engine.durability.storage import Storage
 from exdbsql.engine.mvcc.base.row_sizes import KEY_ENTRY_BYTES, row_size_function
 from exdbsql.engine.mvcc.places import row_cache_counts
 from exdbsql.engine.mvcc.tables.table import StoredTable
@@ -48,6 +47,7 @@ from exdbsql.schema.threads.supervisor import PROCESS
 if TYPE_CHECKING:
     from exdbsql.cluster.host.node import ClusterNode
     from exdbsql.cluster.replica.status import ReplicaStatus
+    from exdbsql.engine.durability.storage import Storage
     from exdbsql.engine.txn.transaction import Transaction
     from exdbsql.replication.durability.node_storage import NodeStorage
     from exdbsql.replication.replicator import Replication

@@ -4,13 +4,18 @@ A thread flushes the log itself. A fiber parks, and one background thread flushe
 then. A flush counts for a commit only if it begins after the commit's record was written.
 """
 
+from __future__ import annotations
+
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
+from typing import TYPE_CHECKING
 
 from exdbsql.cluster.threads import fibers
 from exdbsql.cluster.threads.request_queue import Call
-from exdbsql.engine.durability.storage import Storage
 from exdbsql.schema.threads.locks import new_lock
+
+if TYPE_CHECKING:
+    from exdbsql.engine.durability.storage import Storage
 
 
 class GroupCommit:

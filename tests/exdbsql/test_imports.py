@@ -46,6 +46,28 @@ NOT_EMBEDDED = (
     *("sqlglot", "pydantic", "cryptography", "numpy", "asyncio", "ssl", "importlib.metadata"),
     *("exdbsql.cluster.host.node", "exdbsql.cluster.core.raft", "exdbsql.client", "exdbsql.pgwire", "exdbsql.server"),
 )
+IN_MEMORY = EMBEDDED.replace("(None, FOLDER)", "[None]")
+NOT_IN_MEMORY = (
+    *("exdbsql.engine.compat", "exdbsql.engine.durability.storage", "exdbsql.engine.log.wal"),
+    *("exdbsql.cluster.core.messages", "exdbsql.cluster.transport.handshake"),
+)
+MOST_MODULES_IN_MEMORY = 1360
+"""Each module adds about 0.03 % to the CPU time of the first connection (benchmarks/startup.py)."""
+WITHOUT_DESCRIPTORS = """
+import exdbsql, resource
+con = exdbsql.connect()
+loaded = set(sys.modules)
+resource.setrlimit(resource.RLIMIT_NOFILE, (3, resource.getrlimit(resource.RLIMIT_NOFILE)[1]))
+for text in (
+    *("CREATE TABLE t (a int PRIMARY KEY, b text DEFAULT 'b')", "INSERT INTO t VALUES (1)", "SHOW TABLES"),
+    *("ALTER TABLE t ADD c int DEFAULT 2", "CREATE INDEX ON t (lower(b))", "EXPLAIN SELECT * FROM t"),
+):
+    con.execute(text)
+    con.commit()
+print(con.execute("SELECT * FROM t").fetchall())
+con.close()
+print(set(sys.modules) - loaded)
+"""
 COMMAND = "from exdbsql.shell.cli import main\nmain({!r})"
 
 
@@ -71,6 +93,24 @@ def test_an_embedded_database_loads_no_node_and_no_server(tmp_path):
     loaded = output_of(f"FOLDER = {str(tmp_path)!r}\n{EMBEDDED}")
     assert "exdbsql.engine.database" in loaded
     assert [name for name in loaded if name.startswith(NOT_EMBEDDED)] == []
+
+
+def test_a_database_in_memory_loads_no_recovery_and_no_consensus():
+    loaded = [name for name in output_of(IN_MEMORY) if name.startswith("exdbsql")]
+    assert "exdbsql.engine.database" in loaded
+    assert [name for name in loaded if name.startswith(NOT_IN_MEMORY)] == []
+    assert len(loaded) <= MOST_MODULES_IN_MEMORY
+
+
+def test_the_first_statements_import_nothing_and_need_no_descriptor():
+    assert output_of(WITHOUT_DESCRIPTORS)[:2] == ["[(1, 'b', 2)]", "set()"]
+
+
+@pytest.mark.sampled
+@pytest.mark.parametrize("entry", ["exdbsql.api", "exdbsql.daemon.serve"])
+def test_nodes_and_servers_load_recovery_and_consensus_before_they_start(entry):
+    loaded = output_of(f"import {entry}\nprint(*sys.modules, sep='\\n')")
+    assert set(NOT_IN_MEMORY) <= set(loaded)
 
 
 @pytest.mark.sampled

@@ -1,4 +1,4 @@
-"""Compiles generated Python source. This module contains the only `exec`."""
+"""Compiles generated Python source. This module contains the only `exec` whose source depends on SQL."""
 
 import itertools
 from collections.abc import Callable, Sequence
