@@ -63,7 +63,8 @@ def _without_zones(packed: Any) -> Any:
 def _for_level_1(dictionary: Dictionary) -> dict[str, Any]:
     """The oldest clients get simpler types, tables and indexes. Later ones prefer those under the keys "declared_"."""
     indexes = {name: one.with_padding(is_ignored=False) for name, one in sorted(dictionary.indexes.items())}
-    packed = visible_parts_to_wire(replace(dictionary, indexes=persistent(indexes), common_settings=persistent({})))
+    hidden: dict[str, Any] = dict.fromkeys(("common_settings", "database_flags"), persistent({}))
+    packed = visible_parts_to_wire(replace(dictionary, indexes=persistent(indexes), **hidden))
     if set(dictionary.databases) != {""}:
         packed["databases"] = {name: {} for name in sorted(dictionary.databases)}
     types = [one for _, one in sorted(dictionary.types.items())]

@@ -141,7 +141,9 @@ def _empty(session: Session) -> None:
     session.execute(f"ALTER DATABASE {_names(session, 'SELECT current_database()')[0]} RESET ALL")
     for role in (SUPERUSER, "ALL"):
         session.execute(f"ALTER ROLE {role} RESET ALL")
-    for name in _names(session, "SELECT datname FROM pg_database WHERE datallowconn AND datname <> current_database()"):
+    for name in _names(session, "SELECT datname FROM pg_database WHERE oid >= 16384 AND datistemplate"):
+        session.execute(f"ALTER DATABASE {name} IS_TEMPLATE false")
+    for name in _names(session, "SELECT datname FROM pg_database WHERE oid >= 16384 AND datname <> current_database()"):
         session.execute(f"DROP DATABASE {name} WITH (FORCE)")
     for name in _names(session, "SELECT nspname FROM pg_namespace WHERE nspname !~ '^(pg_|information_schema$)'"):
         session.execute(f"DROP SCHEMA {name} CASCADE")

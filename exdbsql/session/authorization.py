@@ -71,6 +71,9 @@ class Authorization:
         role = access.roles.get(name)
         if role is None or not role.login:
             raise OperationalError(f'role "{name}" is not permitted to log in', sqlstate=states.INVALID_AUTHORIZATION)
+        if not dictionary.flags_of(database).allow_connections:
+            message = f'database "{database}" is not currently accepting connections'
+            raise OperationalError(message, sqlstate=states.OBJECT_NOT_IN_PREREQUISITE_STATE)
         if not access.allows(name, ObjectKey("database", database), "CONNECT"):
             raise OperationalError(
                 f'permission denied for database "{database or self._engine.name}"',

@@ -6,7 +6,7 @@ from typing import Final
 
 from exdbsql.commands.context import CommandSession
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.errors import OperationalError, invalid_option
 from exdbsql.schema.model.statements.ddl_statements import AlterDatabase, CreateDatabase, DropDatabase, command_tag
 from exdbsql.session.owner import SessionOwner
 
@@ -29,6 +29,8 @@ def chosen_database(owner: SessionOwner, name: str | None) -> str:
 def check_database_statement(session: CommandSession, statement: CreateDatabase | AlterDatabase | DropDatabase) -> bool:
     """Raise unless the session can run the statement now. Return whether it needs a database without sessions."""
     if isinstance(statement, AlterDatabase):
+        if statement.name == session.names.path.database and ("allow_connections", False) in (statement.flags or ()):
+            raise invalid_option("cannot disallow connections for current database")
         if statement.new_name is None:
             return False
     elif not session.block.autocommitting:

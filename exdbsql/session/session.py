@@ -184,7 +184,7 @@ class Session:
 
         Raises:
             OperationalError: the role cannot log in (28000) or lacks the CONNECT privilege (42501), or the database
-                does not exist (3D000).
+                does not exist (3D000) or accepts no connections (55000).
         """
         chosen = chosen_database(self._database, database)
         self.plans.authorization.log_in(name, chosen)

@@ -26,6 +26,7 @@ from exdbsql.schema.lexer.stored_names import (
 )
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entries.oids import RESERVED_DATABASES
+from exdbsql.schema.model.entries.optional_parts import DatabaseFlags
 from exdbsql.schema.model.entries.parts import changed_entries, parts_of, with_entries
 from exdbsql.schema.model.entries.refs import Changes, Ref, routine_ref
 from exdbsql.schema.model.objects.access import (
@@ -218,13 +219,21 @@ def create_database(dictionary: Dictionary, statement: ddl.CreateDatabase) -> Di
     else:
         dictionary = _with_copy(dictionary, statement, statement.template)
     access = _with_owner(dictionary.access, statement.role, statement.owner, *keys)
+    dictionary = _with_flags(dictionary, name, DatabaseFlags(**dict(statement.flags)))
     return dictionary.changed(databases=dictionary.databases.set(name, {}), access=access)
+
+
+def _with_flags(dictionary: Dictionary, name: str, flags: DatabaseFlags) -> Dictionary:
+    if not (name or flags.allow_connections):
+        raise NotSupportedError("ALLOW_CONNECTIONS false for the default database is not supported")
+    entry = None if flags == DatabaseFlags() else flags
+    return replace(dictionary, **with_entries(dictionary, {("database_flags", name): entry}))
 
 
 def _with_copy(dictionary: Dictionary, statement: ddl.CreateDatabase, template: str) -> Dictionary:
     """Add the entries that a rename of the template would make. The database's own settings and rights are not copied."""
     name, access, source = statement.name, dictionary.access, _require_database(dictionary, template)
-    if not access.owns(statement.role, source):
+    if not (access.owns(statement.role, source) or dictionary.flags_of(template).is_template):
         raise denied("permission denied to copy the template database")
     moved, numbers = _renamed_database(dictionary, template, name), count(dictionary.next_table_id)
     own = ("objects", ObjectKey("database", name)), ("comments", CommentKey("DATABASE", name))
@@ -265,6 +274,8 @@ def alter_database(dictionary: Dictionary, statement: ddl.AlterDatabase) -> Dict
         if not name:
             raise NotSupportedError("cannot rename the default database")
         return _renamed_database(dictionary, name, new_name)
+    if statement.flags is not None:
+        return _with_flags(dictionary, name, dictionary.flags_of(name)._replace(**dict(statement.flags))).changed()
     values = changed_settings(dictionary.databases[name], statement)
     return dictionary.changed(databases=dictionary.databases.set(name, values))
 
@@ -277,8 +288,10 @@ def drop_database(dictionary: Dictionary, statement: ddl.DropDatabase) -> Dictio
     dictionary.access.require_owner(statement.role, gone)
     if not gone.name:
         raise NotSupportedError("cannot drop the default database")
+    if dictionary.flags_of(gone.name).is_template:
+        raise ProgrammingError("cannot drop a template database", sqlstate=sqlstate.WRONG_OBJECT_TYPE)
     schemas = [ObjectKey("schema", name) for name in _schemas_of(dictionary, gone.name)]
-    made = without_owned(dictionary, schemas, cascade=True)
+    made = without_owned(_with_flags(dictionary, gone.name, DatabaseFlags()), schemas, cascade=True)
     access, term = made.access, ("database", gone.name)
     roles = {name: access.roles[name].with_settings({}, gone.name) for name in made.structure.keys(term, "roles")}
     objects = access.objects.without(made.structure.keys(term, "objects"))

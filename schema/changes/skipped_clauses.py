@@ -1,6 +1,6 @@
 """Removes what release 0.3.0 accepted and did not store.
 
-These are REPLICA IDENTITY, a key's INCLUDE, a domain's COLLATE "C" and the comment on public.
+These are REPLICA IDENTITY, a key's INCLUDE, a domain's COLLATE "C", the comment on public and IS_TEMPLATE.
 """
 
 from exdbsql.schema.model.objects.table import UniqueKey
@@ -14,6 +14,7 @@ from exdbsql.schema.model.statements.ddl_actions import (
 from exdbsql.schema.model.statements.ddl_statements import (
     AlterTable,
     CommentOn,
+    CreateDatabase,
     CreateDomain,
     CreatePartition,
     CreateTable,
@@ -34,6 +35,8 @@ def without_skipped_clauses(statement: DdlStatement) -> DdlStatement:
             return replace(statement, table=without_includes(table))
         case CreateDomain(Domain() as domain):
             return replace(statement, type=domain.without_code_point_collation())
+        case CreateDatabase(flags=flags):
+            return replace(statement, flags=tuple(one for one in flags if one[0] != "is_template"))
         case CommentOn(key) if key.is_public_schema:
             return NoEffect("COMMENT", role=statement.role)
     return statement

@@ -5,6 +5,8 @@ from typing import Final
 from exdbsql.schema.ddl.names import read_dropped, read_if_exists, read_if_not_exists, read_table_name
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import sibling_name
+from exdbsql.schema.lexer.tokens import Token
+from exdbsql.schema.model.entries.optional_parts import DatabaseFlags
 from exdbsql.schema.model.statements import ddl_statements as ddl
 from exdbsql.schema.syntax.reader import END
 from exdbsql.schema.types.utility_reader import UtilityReader
@@ -43,35 +45,57 @@ def read_namespace_statement(reader: UtilityReader) -> ddl.DdlStatement | None:
     return _read_set_schema(reader)
 
 
-def _read_create_database(reader: UtilityReader) -> ddl.CreateDatabase:
-    name, owner, template = reader.database_name(new=True), None, None
-    ignored: list[str] = []
+def _read_options(reader: UtilityReader, *others: str) -> tuple[tuple[tuple[str, bool], ...], dict[str, Token]]:
+    """The Boolean options of a database, and the values of `others`."""
+    flags: dict[str, bool] = {}
+    values: dict[str, Token] = {}
     reader.accept("with")
     while reader.key != END:
         if reader.accept("connection", "limit"):
             reader.accept("=")
-            if reader.integer("a number") != -1:
+            if not reader.accept("default") and reader.integer("a number") != -1:
                 raise reader.unsupported("a connection limit for a database")
             continue
-        option = reader.expect_one_of(
-            "owner", "template", "is_template", *_IGNORED_OPTIONS, expected="a database option"
-        )
+        option = reader.expect_one_of(*DatabaseFlags._fields, *others, expected="a database option")
         reader.accept("=")
         value = reader.take()
+        if option in others:
+            values[option] = value
+        elif option in flags:
+            raise reader.invalid("conflicting or redundant options", value)
+        elif value.is_word("default"):
+            flags[option] = DatabaseFlags._field_defaults[option]
+        elif value.value.lower() in ("true", "on", "1", "false", "off", "0"):
+            flags[option] = value.value.lower() in ("true", "on", "1")
+        else:
+            raise reader.invalid(f"{option} requires a Boolean value", value)
+    return tuple(flags.items()), values
+
+
+def _read_create_database(reader: UtilityReader) -> ddl.CreateDatabase:
+    name, owner, template = reader.database_name(new=True), None, None
+    ignored: list[str] = []
+    flags, values = _read_options(reader, "owner", "template", *_IGNORED_OPTIONS)
+    for option, value in values.items():
         if option == "owner" and not value.is_word("default"):
             owner = value.value
         elif option == "template" and value.value not in ("template0", "template1", "default"):
             template = value.value
         elif option in _TEXT_OPTIONS and value.value.lower().replace("-", "") not in _OWN_TEXT_RULES:
             ignored.append(f'{option.upper()} "{value.value}"')
-    return ddl.CreateDatabase(name, owner, tuple(ignored), template)
+    return ddl.CreateDatabase(name, owner, tuple(ignored), template, flags)
 
 
 def _read_alter_database(reader: UtilityReader) -> ddl.AlterDatabase:
     name = reader.database_name()
     if reader.accept("rename", "to"):
         return ddl.AlterDatabase(name, new_name=reader.database_name(new=True))
-    verb = reader.expect_one_of("set", "reset", expected="RENAME TO, OWNER TO, SET or RESET")
+    if reader.accept("refresh", "collation", "version"):  # The collation of a database is C, which has no version.
+        return ddl.AlterDatabase(name, flags=())
+    if reader.next_is("set", "tablespace"):
+        raise reader.unsupported("SET TABLESPACE for a database")
+    if (verb := reader.accept_one_of("set", "reset")) is None:
+        return ddl.AlterDatabase(name, flags=_read_options(reader)[0])
     setting, value, from_current = read_setting(reader, resets=verb == "reset")
     return ddl.AlterDatabase(name, setting, value, from_current=from_current)
 

@@ -25,7 +25,7 @@ from exdbsql.schema.model.entries.dependencies import structural_terms, textual_
 from exdbsql.schema.model.entries.layouts import NO_LAYOUTS, Layouts
 from exdbsql.schema.model.entries.lookups import Lookup, Term
 from exdbsql.schema.model.entries.oids import Oids, SeedKey
-from exdbsql.schema.model.entries.optional_parts import OPTIONAL_PARTS, described_entry
+from exdbsql.schema.model.entries.optional_parts import OPTIONAL_PARTS, DatabaseFlags, described_entry
 from exdbsql.schema.model.entries.parts import Entry, changed_entries, changed_optional_entries, parts_of
 from exdbsql.schema.model.objects.access import INITIAL_ACCESS, Access
 from exdbsql.schema.model.objects.event_triggers import EventTrigger
@@ -87,6 +87,7 @@ class Dictionary(ABC):
             `difference` only beside a publication.
         event_triggers, search_configurations, search_dictionaries: by name.
         common_settings: the values of ALTER ROLE ALL SET.
+        database_flags: by database, except the defaults.
         layouts: the permanent IDs of columns and labels. Only a commit updates them; `with_ddl` does not.
         column_ids: see `column_ids_of`. Only a commit updates them. They are neither stored nor sent.
         shared_column_ids: like `column_ids`, but equal on all nodes. They cover the same DDL as `layouts`.
@@ -121,6 +122,7 @@ class Dictionary(ABC):
     search_configurations: PersistentMap[str, SearchConfiguration] = field(default_factory=PersistentMap, kw_only=True)
     search_dictionaries: PersistentMap[str, SearchDictionary] = field(default_factory=PersistentMap, kw_only=True)
     common_settings: PersistentMap[str, str] = field(default_factory=PersistentMap, kw_only=True)
+    database_flags: PersistentMap[str, DatabaseFlags] = field(default_factory=PersistentMap, kw_only=True)
     layouts: Layouts = field(default=NO_LAYOUTS, compare=False, repr=False)
     column_ids: PersistentMap[int, Mapping[str, object]] = field(
         default_factory=PersistentMap, compare=False, repr=False, kw_only=True
@@ -354,6 +356,10 @@ class Dictionary(ABC):
             "VIEW": self.views,
         }
         return key.name in holders[key.kind]
+
+    def flags_of(self, database: str) -> DatabaseFlags:
+        """IS_TEMPLATE and ALLOW_CONNECTIONS of a database."""
+        return self.database_flags.get(database, DatabaseFlags())
 
     def changed(self, **parts: Any) -> Self:
         """A copy with `parts` replaced and the next version. Comments on dropped objects are removed."""

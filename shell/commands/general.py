@@ -45,7 +45,7 @@ def connection_info(context: Context, argument: str) -> None:
 
 def databases(context: Context, argument: str) -> None:
     """``\\l``"""
-    query = "SELECT datname FROM pg_catalog.pg_database WHERE datallowconn ORDER BY 1"
+    query = "SELECT datname FROM pg_catalog.pg_database WHERE datallowconn OR oid >= 16384 ORDER BY 1"
     names = context.link.execute(query).rows or ()
     node = context.link.description[1]
     executor.show_rows(

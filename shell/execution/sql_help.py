@@ -120,8 +120,14 @@ ALTER TEXT SEARCH CONFIGURATION name {ADD | ALTER} MAPPING FOR token_type, ... W
     "CREATE SCHEMA": ("create a schema", "CREATE SCHEMA [IF NOT EXISTS] [name] [AUTHORIZATION role]"),
     "ALTER SCHEMA": ("change a schema", "ALTER SCHEMA name {RENAME TO name | OWNER TO role}"),
     "DROP SCHEMA": ("remove schemas", "DROP SCHEMA [IF EXISTS] name, ... [CASCADE]"),
-    "CREATE DATABASE": ("create a database", "CREATE DATABASE name [OWNER role] [TEMPLATE database]"),
-    "ALTER DATABASE": ("change a database", "ALTER DATABASE name {RENAME TO name | OWNER TO role | SET name = value}"),
+    "CREATE DATABASE": (
+        "create a database",
+        "CREATE DATABASE name [OWNER role] [TEMPLATE database] [IS_TEMPLATE bool]",
+    ),
+    "ALTER DATABASE": (
+        "change a database",
+        "ALTER DATABASE name {RENAME TO name | OWNER TO role | SET name = value | {IS_TEMPLATE | ALLOW_CONNECTIONS} bool}",
+    ),
     "DROP DATABASE": ("remove a database", "DROP DATABASE [IF EXISTS] name [WITH (FORCE)]"),
     "CREATE SEQUENCE": (
         "create a sequence, whose values are unique across all nodes; see nextval('name')",

@@ -10,6 +10,7 @@ from exdbsql.engine.compat.inventories.inventory import OF_LEVEL_4
 
 LEVEL_4 = [
     "CREATE DATABASE other",
+    *("CREATE DATABASE model IS_TEMPLATE true", "ALTER DATABASE model IS_TEMPLATE false ALLOW_CONNECTIONS true"),
     "CREATE TABLE shapes (id int PRIMARY KEY, b box, p point, data bytea)",
     "CREATE VIEW typed_array AS SELECT j ? ANY (ARRAY['a']) a, j @> ANY ('{1}') b FROM t",
     "CREATE VIEW ruled AS SELECT pg_relation_is_publishable('t'), hours('1:00', '2:00') @> time '1:30' a",
@@ -23,6 +24,7 @@ LEVEL_5 = [
     "CREATE VIEW areas AS SELECT b < ALL (SELECT b FROM shapes) a FROM shapes",
     "ALTER ROLE exdb IN DATABASE other SET work_mem = '8MB'",
     "ALTER ROLE ALL SET work_mem = '8MB'",
+    *("ALTER DATABASE other IS_TEMPLATE true", "CREATE DATABASE closed ALLOW_CONNECTIONS false"),
     "CREATE VIEW same_areas AS SELECT b IN (SELECT b FROM shapes) a FROM shapes",
     *(f"CREATE TABLE of_{kind} (a {kind})" for kind in ("macaddr", "money", "xml", "polygon")),
     "CREATE TYPE ports AS (a macaddr8[])",

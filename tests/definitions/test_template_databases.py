@@ -54,11 +54,7 @@ def test_a_copy_has_the_dump_of_its_template(path):
                     con.execute(statement)
         with connect(database, template) as con:
             before = dump(con)
-            try:
-                admin.execute(f"CREATE DATABASE copy TEMPLATE {template}")
-            except exdbsql.NotSupportedError as error:
-                assert "which has type reg" in error.message
-                return
+            admin.execute(f"CREATE DATABASE copy TEMPLATE {template}")
             with connect(database, "copy") as copy:
                 assert dump(copy) == before
             admin.execute("DROP DATABASE copy")
@@ -125,14 +121,44 @@ def test_only_the_owner_copies_a_database_and_privileges_stay():
                 assert state_of(copy, "TABLE secret") == "42501"
 
 
-def test_rows_with_the_oids_of_copied_objects_are_refused():
+OBJECTS = """
+CREATE SCHEMA first; ALTER SCHEMA first RENAME TO app;
+CREATE TABLE app.t (a int); CREATE VIEW app.v AS TABLE app.t; CREATE TYPE app.e AS ENUM ('a');
+CREATE FUNCTION app.f(int) RETURNS int RETURN 1; CREATE FUNCTION app.f(app.e) RETURNS int RETURN 2;
+CREATE FUNCTION app.g(app.e) RETURNS int RETURN 3; CREATE OPERATOR app.!!! (RIGHTARG = app.e, FUNCTION = app.g);
+CREATE COLLATION app.c FROM "C";
+CREATE TEXT SEARCH CONFIGURATION app.own (COPY = french); CREATE TEXT SEARCH DICTIONARY app.own (TEMPLATE = simple)
+"""
+NAMES = {
+    "regclass": ["app.t", "app.v", "pg_class", "99999"],
+    "regtype": ["app.e", "app.e[]", "app.t", "app.v[]", "integer"],
+    "regproc": ["app.g"],
+    "regprocedure": ["app.f(integer)", "app.f(app.e)"],
+    "regoper": ["app.!!!"],
+    "regoperator": ["app.!!!(NONE,app.e)"],
+    "regcollation": ["app.c", '"C"'],
+    "regnamespace": ["app", "public"],
+    "regrole": ["exdb"],
+    "regconfig": ["app.own", "french"],
+    "regdictionary": ["app.own", "simple"],
+}
+
+
+@pytest.mark.parametrize("template", ["main", "other"])
+@pytest.mark.parametrize("kind", NAMES)
+def test_values_of_oid_alias_types_name_the_copies(kind, template):
     with Database("main", Engine(exdbsql.Dictionary())) as database, connect(database, None) as admin:
-        admin.execute("CREATE TABLE page AS SELECT 'french'::regconfig AS language, 'exdb'::regrole AS author")
-        admin.execute("CREATE DATABASE built_in TEMPLATE main")
-        admin.execute("CREATE TEXT SEARCH CONFIGURATION own (COPY = french)")
-        assert state_of(admin, "CREATE DATABASE copy TEMPLATE main") == "0A000"
-        run(admin, "DROP TABLE page; CREATE TABLE link (target regtype); INSERT INTO link VALUES ('link')")
-        assert state_of(admin, "CREATE DATABASE copy TEMPLATE main") == "0A000"
+        admin.execute("CREATE DATABASE other")
+        with connect(database, template) as con:
+            run(con, f"{OBJECTS}; CREATE DOMAIN d AS {kind}; CREATE TYPE pair AS (n int, many {kind}[])")
+            con.execute(f"CREATE TABLE link (one d PRIMARY KEY, pairs pair[], absent {kind})")
+            for name in NAMES[kind]:
+                con.execute(f"INSERT INTO link VALUES ('{name}', ARRAY[(1, ARRAY['{name}'::{kind}])::pair, NULL])")
+        admin.execute("CREATE DATABASE copy TEMPLATE " + template)
+        with connect(database, "copy") as copy:
+            for name in NAMES[kind]:
+                query = f"SELECT one::text, (pairs[1]).many[1] = one FROM link WHERE one = '{name}'::{kind}"
+                assert copy.execute(query).fetchall() == [(name, True)]
 
 
 def test_values_of_regclass_name_the_copies():
@@ -151,8 +177,82 @@ def test_values_of_regclass_name_the_copies():
             assert copy.execute(query).fetchall() == [("link", "{{old_pkey,NULL},{old_id_seq,pg_class}}", 7)]
 
 
-@pytest.mark.parametrize("more", ["o oid GENERATED ALWAYS AS (target::oid) STORED", "CHECK (target::oid > 0)"])
-def test_values_of_regclass_that_an_expression_reads_are_refused(more):
+def test_expressions_agree_with_the_new_oids():
+    script = """
+        CREATE TABLE link (
+            target regclass CHECK (target::oid > 0) CHECK (target::text LIKE 'l%') CHECK (target = 'link'::regclass),
+            n int, o oid GENERATED ALWAYS AS (target::oid) STORED
+        ) PARTITION BY LIST (n);
+        CREATE TABLE part PARTITION OF link FOR VALUES IN (1);
+        INSERT INTO link VALUES ('link', 1);
+        ALTER TABLE link ADD CHECK (target IS NULL) NOT VALID"""
     with Database("main", Engine(exdbsql.Dictionary())) as database, connect(database, None) as admin:
-        run(admin, f"CREATE TABLE link (target regclass, {more}); INSERT INTO link VALUES ('link')")
-        assert state_of(admin, "CREATE DATABASE copy TEMPLATE main") == "0A000"
+        run(admin, f"{script}; CREATE DATABASE copy TEMPLATE main")
+        with connect(database, "copy") as copy:
+            assert copy.execute("SELECT target::text, o = 'link'::regclass FROM link").fetchall() == [("link", True)]
+
+
+@pytest.mark.parametrize(
+    "definition",
+    [
+        "CREATE TABLE link (target regclass CHECK (target::oid = {0}))",
+        "CREATE TABLE link (r regclass) PARTITION BY LIST (r); CREATE TABLE p PARTITION OF link FOR VALUES IN ('{0}')",
+    ],
+)
+def test_a_constraint_on_the_number_of_an_oid_prevents_the_copy(definition):
+    with Database("main", Engine(exdbsql.Dictionary())) as database, connect(database, None) as admin:
+        admin.execute("CREATE TABLE t (a int)")
+        run(admin, definition.format(*admin.execute("SELECT 't'::regclass::oid").fetchone()))
+        admin.execute("INSERT INTO link VALUES ('t')")
+        assert state_of(admin, "CREATE DATABASE copy TEMPLATE main") == "23514"
+        assert state_of(admin, "DROP DATABASE copy") == "3D000"
+
+
+FLAGS = "SELECT datname, datistemplate, datallowconn FROM pg_database WHERE oid > 16384 ORDER BY 1"
+
+
+def test_the_options_of_a_database():
+    with Database("main", Engine(exdbsql.Dictionary())) as database, connect(database, None) as admin:
+        admin.execute("CREATE DATABASE model IS_TEMPLATE = 'ON' ALLOW_CONNECTIONS 0 CONNECTION LIMIT -1")
+        run(admin, "CREATE ROLE ann CREATEDB; CREATE TEMPORARY TABLE scratch (a int); DISCARD TEMP")
+        refused = {
+            "DROP DATABASE model WITH (FORCE)": "42809",
+            "ALTER DATABASE model IS_TEMPLATE 'yes'": "42601",
+            "ALTER DATABASE model IS_TEMPLATE true IS_TEMPLATE false": "42601",
+            "ALTER DATABASE model ENCODING utf8": "42601",
+            "ALTER DATABASE model CONNECTION LIMIT 50": "0A000",
+            "ALTER DATABASE model SET TABLESPACE pg_default": "0A000",
+            "ALTER DATABASE main ALLOW_CONNECTIONS false": "22023",
+            "ALTER DATABASE absent REFRESH COLLATION VERSION": "3D000",
+        }
+        assert {one: state_of(admin, one) for one in refused} == refused
+        run(admin, "SET ROLE ann; CREATE DATABASE copy TEMPLATE model")
+        assert state_of(admin, "ALTER DATABASE model IS_TEMPLATE false") == "42501"
+        run(admin, "RESET ROLE; BEGIN; ALTER DATABASE model IS_TEMPLATE false; ROLLBACK")
+        run(admin, "ALTER DATABASE model RENAME TO old; ALTER DATABASE old RESET ALL; ALTER DATABASE copy SET a.b = 1")
+        run(admin, "ALTER DATABASE copy REFRESH COLLATION VERSION; ALTER DATABASE old CONNECTION LIMIT DEFAULT")
+        assert admin.execute(FLAGS).fetchall() == [("copy", False, True), ("old", True, False)]
+        with connect(database, "copy") as copy:
+            admin.execute("ALTER DATABASE copy WITH ALLOW_CONNECTIONS false")
+            assert copy.execute("SHOW a.b").fetchall() == [("1",)]
+            assert state_of(copy, "ALTER DATABASE main ALLOW_CONNECTIONS false") == "0A000"
+        run(admin, "ALTER DATABASE old IS_TEMPLATE DEFAULT; DROP DATABASE old; CREATE DATABASE old")
+        assert admin.execute(FLAGS).fetchall() == [("copy", False, False), ("old", False, True)]
+
+
+@pytest.mark.parametrize("last", ["SELECT", "CHECKPOINT"])
+def test_the_options_reach_all_nodes_and_survive_a_crash(tmp_path, last):
+    with nodes(tmp_path, (1, 1, 1), is_disk=True) as cluster, cluster.connect(1) as admin:
+        run(admin, "SET synchronous_commit = all")
+        run(admin, "CREATE DATABASE model IS_TEMPLATE true; ALTER DATABASE model ALLOW_CONNECTIONS false")
+        with cluster.connect(2) as con:
+            con.execute(last)
+        cluster.crash(2)
+        cluster.start(2)
+        cluster.ready()
+        for node in range(3):
+            with connect(cluster.databases[node], None) as con:
+                assert con.execute(FLAGS).fetchall() == [("model", True, False)]
+            with pytest.raises(exdbsql.OperationalError, match="not currently accepting") as caught:
+                cluster.databases[node].connect("model")
+            assert caught.value.sqlstate == "55000"

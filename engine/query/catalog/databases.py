@@ -15,12 +15,13 @@ def pg_database(source: CatalogSource) -> Rows:
     common = row(encoding=6, datlocprovider="c", datconnlimit=-1, datcollate="C", datctype="C")
     common |= row(dattablespace=oids.TABLESPACE, datfrozenxid=frozen_id, datminmxid=1)
     for name in sorted({"", *source.dictionary.databases}):
-        key = ObjectKey("database", name)
+        key, flags = ObjectKey("database", name), source.dictionary.flags_of(name)
         yield common | row(
             oid=source.oid_of.database(name),
             datname=source.database_name(name),
             datdba=roles.owner_id(source.access, key),
-            datallowconn=True,
+            datistemplate=flags.is_template,
+            datallowconn=flags.allow_connections,
             datacl=roles.acl_items(source.access, key),
         )
     for name, oid in RESERVED_DATABASES.items():

@@ -3,12 +3,15 @@
 The rows come from one snapshot, so other sessions can go on using the template. No trigger fires, and no policy applies.
 """
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from functools import partial
 from typing import Any
 
 from exdbsql.engine.mvcc.base.row_sizes import rows_size_function
 from exdbsql.engine.mvcc.base.versions import Row
+from exdbsql.engine.mvcc.tables.definition_compiler import compiler
 from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.engine.partitions.bounds import admits
 from exdbsql.engine.txn.integrity import constraints
 from exdbsql.engine.txn.large.pending_rows import PendingRows, sized_batches
 from exdbsql.engine.txn.large.spilling import spill_table
@@ -16,14 +19,17 @@ from exdbsql.engine.txn.system.large_objects import LargeObjects
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.writes.references import waive_orphans
 from exdbsql.engine.txn.writes.rows import check_keys, insert_rows
-from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.lexer.stored_names import bare_name, split_name, stored_name
 from exdbsql.schema.model.changed_objects import changed_sequences, changed_tables
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entries.oids import relations_of
-from exdbsql.schema.model.entries.parts import changed_entries, parts_of
+from exdbsql.schema.model.entries.parts import changed_entries, parts_of, value_of
+from exdbsql.schema.model.objects.domains import expanded
+from exdbsql.schema.model.objects.schema_objects import PARTS
+from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.objects.text_search import SEARCH_TYPES
+from exdbsql.schema.model.text.expressions import referenced_columns
 from exdbsql.schema.types.sql_types import SqlType
-from exdbsql.schema.values.array import Array
 
 
 def copy_contents(txn: Transaction, before: Dictionary, template: str, name: str) -> None:
@@ -34,8 +40,12 @@ def copy_contents(txn: Transaction, before: Dictionary, template: str, name: str
 
     copies = [txn.table(new.name) for _, new in changed_tables(before, txn.below) if new and new.partition_key is None]
     entries = changed_entries(parts_of(before), parts_of(txn.below))
-    relations = (one for part, key, _, new in entries if new is not None for one in relations_of(part, key, new))
-    oids = {before.oid_of.relation(original(one)): txn.below.oid_of.relation(one) for one in relations}
+    oids = {
+        old: new
+        for part, key, *_ in entries
+        if part in ("tables", "views", "sequences", "indexes", "types", "routines", "schemas", *PARTS.values())
+        for old, new in zip(_oids(before, part, original(key)), _oids(txn.below, part, key), strict=True)
+    }
     for store in copies:
         _copy_rows(txn, txn.table(original(store.name)), store, oids)
     for store in filter(txn.links.outgoing.get, copies):
@@ -54,41 +64,69 @@ def _batches(txn: Transaction, store: StoredTable) -> Iterator[tuple[list[Row], 
     return sized_batches(txn.scan_in_batches(store), rows_size_function(store.definition))
 
 
-def _may_name_copies(dictionary: Dictionary, table: str, kind: SqlType) -> bool:
-    """Whether a type has the OIDs of objects that a user can make. Roles and built-in search objects keep theirs."""
-    parts: dict[str, Iterable[str]] = {
-        "regconfig": dictionary.search_configurations,
-        "regdictionary": dictionary.search_dictionaries,
-    }
-    names = (name for one in kind.scalar_types for name in parts.get(one.name, ()))
-    has_oids = any(one.is_oid_alias and one.name != "regrole" for one in kind.scalar_types)
-    return has_oids or any(split_name(name)[0] == split_name(table)[0] for name in names)
+def _oids(known: Dictionary, part: str, key: str) -> Iterator[int]:
+    """The OIDs of an entry that a value of a type such as ``regclass`` can have."""
+    oid_of, value = known.oid_of, value_of(known, part, key)
+    yield from map(oid_of.relation, relations_of(part, key, value))
+    match part:
+        case "tables" | "views":
+            yield from oid_of.row_types(key)
+        case "types":
+            yield from oid_of.user_types(key)
+        case "routines":
+            yield from map(oid_of.routine, value)
+        case "schemas":
+            yield oid_of.schema(split_name(key)[0], bare_name(key))
+    yield from (oid_of.named(kind, key) for kind, own in PARTS.items() if own == part)
 
 
-def _with_oids(value: Any, oids: Mapping[int, int]) -> Any:
-    return value.map(lambda one: oids.get(one, one)) if isinstance(value, Array) else oids.get(value, value)
+def _has_oids(kind: SqlType) -> bool:
+    return any(one.is_oid_alias or one.name in SEARCH_TYPES for one in kind.scalar_types)
+
+
+def _mapped(oids: Mapping[int, int], kind: SqlType, value: Any) -> Any:
+    if value is None or not _has_oids(kind):
+        return value
+    if kind.element is not None:
+        return value.map(partial(_mapped, oids, kind.element))
+    if kind.attributes is not None:
+        return value.shape(*(_mapped(oids, own, one) for (_, own), one in zip(kind.attributes, value, strict=True)))
+    return oids.get(value, value) if kind.is_oid_alias else value.stored(oids.get(value.oid, value.oid))
+
+
+def _row_mapper(txn: Transaction, table: Table, oids: Mapping[int, int]) -> Callable[[Row], Row]:
+    """The function that makes a row name the copies. Expressions that read such a value are evaluated again."""
+    known, names = txn.below, {one.name for one in table.columns if _has_oids(one.type)}
+    whole, code = expanded(table), compiler()
+    checks = [
+        one
+        for one in whole.checks
+        if one.is_valid and names & {*referenced_columns(one.expression)}
+        if code.check_is_immutable(known, whole, one) and not code.check_is_volatile(known, whole, one)
+    ]
+    is_read = checks or any(one.generated and names & {*referenced_columns(one.generated)} for one in table.columns)
+    accepted = code.accepted_function(table, txn.definitions, checks) if is_read else tuple
+    is_in_bounds = admits(known, table.name)
+
+    def copy(row: Row) -> Row:
+        pairs = zip(table.columns, row, strict=True)
+        made = accepted(tuple([_mapped(oids, one.type, value) if one.name in names else value for one, value in pairs]))
+        if not is_in_bounds(made):
+            constraints.partition_violation(table.name)
+        return made
+
+    return copy
 
 
 def _copy_rows(txn: Transaction, source: StoredTable, target: StoredTable, oids: Mapping[int, int]) -> None:
-    """`oids` maps the relations of the template to their copies."""
+    """`oids` maps the objects of the template to their copies."""
     if not txn.can_read(source):
         raise constraints.altered_table_conflict(source.name)
     table = target.definition
     pending = PendingRows(txn._database, table)
-    # A mapped value could leave its partition, break a check, or differ from the input of a generated column.
-    may_map = not (table.partition_of or table.checks or any(one.generated for one in table.columns))
-    kinds = (one.type.element or one.type for one in table.columns)
-    mapped = {at for at, kind in enumerate(kinds) if may_map and kind == SqlType("regclass")}
+    copy = _row_mapper(txn, table, oids) if any(_has_oids(one.type) for one in table.columns) else None
     for batch, size in _batches(txn, source):
-        copies = (tuple(_with_oids(one, oids) if at in mapped else one for at, one in enumerate(row)) for row in batch)
-        pending.add(list(copies) if mapped else batch, size)
-    for at, column in enumerate(table.columns if pending else ()):
-        # The objects of the copy have other OIDs.
-        if at not in mapped and _may_name_copies(txn.below, table.name, column.type):
-            raise NotSupportedError(
-                f'cannot copy column "{column.name}" of table "{bare_name(table.name)}", which has type {column.type}',
-                hint="Copy the database with a dump.",
-            )
+        pending.add(list(map(copy, batch)) if copy else batch, size)
     if pending.is_spilled:
         spill_table(txn, target)
     for rows, _ in pending.batches():

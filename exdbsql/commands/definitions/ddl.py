@@ -150,7 +150,11 @@ def _warn_of_node_local_tables(session: CommandSession, name: str) -> None:
 
 
 def _for_feature_level(session: CommandSession, statement: DdlStatement) -> DdlStatement:
-    """Earlier releases accept and ignore some clauses, so these must neither fail nor activate level 4."""
+    """Earlier releases accept and ignore some clauses, so these must neither fail nor activate a level."""
+    if isinstance(statement, CreateDatabase) and not session.engine.features.has_level_5():
+        if ("is_template", True) in statement.flags:
+            session.notice("WARNING: IS_TEMPLATE of CREATE DATABASE has no effect below feature level 5")
+        return without_skipped_clauses(statement)
     if session.engine.features.has_level_4() or session.dictionary.publications:
         return statement
     if (reduced := without_skipped_clauses(statement)) != statement:

@@ -54,6 +54,13 @@ class OptionalPart(NamedTuple):
     is_borrowed: bool = False
 
 
+class DatabaseFlags(NamedTuple):
+    """The Boolean options of a database, under their names in SQL."""
+
+    is_template: bool = False
+    allow_connections: bool = True
+
+
 def _member_guards(kind: str, name: str) -> Iterable[ObjectKey]:
     return schema_key(name), ObjectKey(kind, name)
 
@@ -64,6 +71,14 @@ _table_guards: Final = partial(_member_guards, "table")
 OPTIONAL_PARTS: Final[dict[str, OptionalPart]] = {
     "oids": OptionalPart("the OID of", str, lambda key, seed: [seed_term(key, seed)], SeedKey, is_definition=False),
     "common_settings": OptionalPart("the value for all roles of", str, lambda name, value: (), is_definition=False),
+    "database_flags": OptionalPart(
+        "IS_TEMPLATE or ALLOW_CONNECTIONS of database",
+        DatabaseFlags,
+        lambda name, flags: [("database", name)],
+        guards=lambda name: [ObjectKey("database", name)],
+        moved=lambda name, flags, new_name: (new_name(name, "database"), flags),
+        is_definition=False,
+    ),
     "collations": OptionalPart(
         "collation",
         Collation,

@@ -424,17 +424,19 @@ class CreateDatabase(DdlStatement):
     owner: str | None = None
     ignored: tuple[str, ...] = ()
     template: str | None = None
+    flags: tuple[tuple[str, bool], ...] = ()
 
 
 @lazy_dataclass(frozen=True)
 class AlterDatabase(DdlStatement):
-    """``ALTER DATABASE`` with RENAME TO, SET or RESET. None stands for all settings, or for the default value."""
+    """``ALTER DATABASE`` with RENAME TO, `flags`, SET or RESET. None stands for all settings, or for the default value."""
 
     name: str
     setting: str | None = None
     value: str | None = None
     new_name: str | None = None
     from_current: bool = False
+    flags: tuple[tuple[str, bool], ...] | None = None
 
 
 @lazy_dataclass(frozen=True)
