@@ -60,7 +60,8 @@ def old_snapshot_after_ddl(d):
         and has_ddl
         and d.actual.rows
         and not d.expected.rows
-        and d.expected.columns == d.actual.columns != d.earlier.columns
+        and d.expected.columns == d.actual.columns
+        and (d.actual.columns != d.earlier.columns or "to_jsonb(r)" in d.statement)
     ):
         return d.actual.tag == d.earlier.tag  # the same rows with other columns, of a table that PostgreSQL has emptied
     return d.earlier and has_ddl and (d.actual == d.earlier or d.actual.sqlstate == "40001")

@@ -12,6 +12,8 @@ A step is one line. It is a statement for the current session, or one of these c
     \restart N...   stop these nodes and start them again; all sessions end
     \kill N...      the same with SIGKILL
     \dump TOOL      continue on a restored dump of `exdbsql` or `pg_dump`; all sessions end
+    \template N     continue in a copy that node N makes with CREATE DATABASE ... TEMPLATE; all sessions end
+    \configure SQL  change stored settings, and compare them in new sessions; `Server.filled` replaces :own and :database
 
 Any subsequence of a program is a program. A command is skipped if it would wait for the open transaction.
 """
@@ -19,6 +21,7 @@ Any subsequence of a program is a program. A command is skipped if it would wait
 import re
 import time
 from collections import Counter
+from contextlib import closing
 
 import psycopg
 
@@ -26,10 +29,17 @@ from exdbsql.daemon.local_cluster import NodeError
 
 from .generator import Generator
 from .known import Difference, explain
+from .servers import OWN_SETTINGS
 from .sessions import Failure, Session
 
 STORED = """SELECT oid::regclass::text FROM pg_class
 WHERE oid >= 16384 AND relkind = ANY (%s::"char"[]) AND relpersistence <> 't' AND relispopulated ORDER BY oid"""
+SETTINGS = (*OWN_SETTINGS, "statement_timeout", "search_path", "DateStyle", "default_transaction_isolation")
+IN_FORCE = f"SELECT current_setting(name, true), n FROM unnest(ARRAY{list(SETTINGS)}) WITH ORDINALITY AS s (name, n)"
+CONFIGURED = """SELECT setrole = 0, setdatabase = 0, replace(setting, ':own', '')
+FROM pg_db_role_setting, unnest(setconfig) AS setting
+WHERE setrole = ':own'::regrole OR setting LIKE ':own.%'
+   OR setdatabase = (SELECT oid FROM pg_database WHERE datname = current_database())"""
 
 
 class Diverged(Exception):
@@ -43,7 +53,7 @@ class Runner:
         self._postgresql, self._target, self._counts = postgresql, target, counts
         self.steps = []
         self._sessions = {}
-        self._current = 0
+        self._current, self._is_configured = 0, False
         self._checked, self._named = {}, set()
         self._old_outcomes = {}
 
@@ -226,12 +236,39 @@ class Runner:
             self._statement("DROP TABLE IF EXISTS stock")
         self._disconnect()
         self._target.dump_and_restore(tool)
+        self._postgresql.reset_settings()  # The dump of a database has none.
         self._resume()
+
+    def _do_template(self, number):
+        self._disconnect()
+        for server in self._postgresql, self._target:
+            server.copy(int(number))
+        self._resume()
+
+    def _do_configure(self, script):
+        outcomes = []
+        for server in self._postgresql, self._target:
+            with closing(Session(server.url(self._current))) as session:
+                outcomes.append(session.run(server.filled(f"{server.configuring} {script}")))
+        if not self._agree(script, *outcomes):
+            raise Diverged
+        self._is_configured = True
+        self._compare_settings()
+
+    def _compare_settings(self):
+        for node in range(self._target.size) if self._is_configured else ():
+            outcomes = []
+            for server in self._postgresql, self._target:
+                with closing(Session(server.login(node))) as session:
+                    outcomes.append([session.run(server.filled(query)) for query in (IN_FORCE, CONFIGURED)])
+            for query, *pair in zip((IN_FORCE, CONFIGURED), *outcomes, strict=True):
+                self._agree(query, *pair, f" on node {node}")
 
     def _resume(self):
         """Compare all tables in new sessions. A sequence may have skipped values, which PostgreSQL then skips too."""
         self._disconnect()
         self._compare_tables()
+        self._compare_settings()
         pair = self._pair("check", 0)
         for sequence in self._stored("S"):
             expected, actual = (int(session.require(f"SELECT nextval('{sequence}')")[0][0]) for session in pair)

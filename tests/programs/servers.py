@@ -20,6 +20,8 @@ from .sessions import Failure, Session
 
 POSTGRESQL = os.environ.get("EXDBSQL_POSTGRESQL")
 ROLES = ("program_ann", "program_bob")
+OWN_SETTINGS = (":own.a", ":own.b")
+"""Only these may be set for all roles, because others use the same PostgreSQL."""
 PLACES = {"node": ["auto"], "disk": ["disk"], "cluster": ["memory", "disk", "auto"]}
 """The `storage` key of each node of a target. Under `auto`, the smallest budget moves large tables."""
 LOGGED_ERROR = re.compile(r"^.*(\bERROR\b|\bCRITICAL\b|Traceback)", re.MULTILINE)
@@ -30,26 +32,67 @@ def temporary_folder():
     return Path(tempfile.mkdtemp(prefix="exdbsql-programs-", dir="/dev/shm" if os.path.isdir("/dev/shm") else None))
 
 
-class PostgreSQL:
-    """A database of its own. Concurrent runs share the roles, and the last run drops them."""
+class Server:
+    """`own` names a role that can log in, and is the prefix of `OWN_SETTINGS`. Programs run in `database`."""
+
+    own = database = "program"
+
+    def filled(self, text):
+        return text.replace(":own", self.own).replace(":database", self.database)
+
+    def login(self, number):
+        return make_conninfo(self.url(number), user=self.own, password=self.own)
+
+    def copy(self, number):
+        """Continue in a copy under another name, and drop the template."""
+        old, new = self.database, f"{self.own}_copy" if self.database == self.own else self.own
+        with closing(self.admin(number)) as admin:
+            admin.require(f"ALTER DATABASE {old} IS_TEMPLATE true ALLOW_CONNECTIONS false")
+            try:
+                admin.require(f"CREATE DATABASE {new} TEMPLATE {old}")
+            finally:
+                admin.require(f"ALTER DATABASE {old} IS_TEMPLATE false")
+            self.database = new
+            admin.require(f"DROP DATABASE {old} WITH (FORCE)")
+
+
+class PostgreSQL(Server):
+    """A database, a role and settings of its own. Concurrent runs share `ROLES`, and the last run drops them."""
+
+    configuring = "SELECT pg_advisory_xact_lock(hashtext('settings of programs'));"
+    """The values for all roles are one row, and a concurrent update of it fails."""
 
     def __init__(self):
-        self._database = f"programs_{uuid.uuid4().hex[:12]}"
-        self._admin = Session(POSTGRESQL)
+        self.own = self.database = f"programs_{uuid.uuid4().hex[:12]}"
+        self._admin = self.admin(0)
         self._admin.require("SELECT pg_advisory_lock_shared(hashtext('programs'))")
+        self._admin.require(f"CREATE ROLE {self.own} LOGIN PASSWORD '{self.own}'")
         for role in ROLES:
             self._admin.run(f"CREATE ROLE {role}")
 
     def url(self, number):
-        return make_conninfo(POSTGRESQL, dbname=self._database)
+        return make_conninfo(POSTGRESQL, dbname=self.database, options="-c jit=off")
+
+    def admin(self, number):
+        return Session(POSTGRESQL)
 
     def empty(self):
-        self._admin.require(f"DROP DATABASE IF EXISTS {self._database} WITH (FORCE)")
-        self._admin.require(f"CREATE DATABASE {self._database}")
-        self._admin.require(f"ALTER DATABASE {self._database} SET jit = off")
+        self._drop()
+        self._admin.require(f"CREATE DATABASE {self.database}")
+
+    def reset_settings(self):
+        for scope in (":own", ":own IN DATABASE :database", "ALL IN DATABASE :database"):
+            self._admin.run(self.filled(f"ALTER ROLE {scope} RESET ALL"))  # The database may not exist yet.
+        for name in OWN_SETTINGS:
+            self._admin.require(self.filled(f"{self.configuring} ALTER ROLE ALL RESET {name}"))
+
+    def _drop(self):
+        self.reset_settings()
+        self._admin.require(f"DROP DATABASE IF EXISTS {self.database} WITH (FORCE)")
 
     def close(self):
-        self._admin.require(f"DROP DATABASE IF EXISTS {self._database} WITH (FORCE)")
+        self._drop()
+        self._admin.require(f"DROP ROLE {self.own}")
         if self._admin.require("SELECT 1 WHERE pg_try_advisory_lock(hashtext('programs'))"):
             self._admin.run(f"DROP ROLE {', '.join(ROLES)}")
         self._admin.close()
@@ -104,25 +147,34 @@ class Nodes(LocalCluster):
         shutil.rmtree(self.folder)
 
 
-class Target:
+class Target(Server):
     """The exdbsql under test. Its nodes serve one program after another, and start anew after `close`."""
+
+    configuring = "SET synchronous_commit = 'all';"
 
     def __init__(self, name, commit=None):
         self.name, self.size, self._commit = name, len(PLACES[name]), commit
         self.nodes = None
 
     def url(self, number):
-        return f"postgresql://exdb@{self._addresses[number % self.size]}/program"
+        return f"postgresql://exdb@{self._addresses[number % self.size]}/{self.database}"
+
+    def admin(self, number):
+        session = Session(self.nodes.url(number % self.size))
+        session.require(self.configuring)
+        return session
 
     def empty(self):
-        setup = ["DROP DATABASE program WITH (FORCE)"]
+        setup = [f"DROP DATABASE {self.database} WITH (FORCE)", f"DROP ROLE {self.own}"]
         if self.nodes is None:
             self.nodes = Nodes.configure(PLACES[self.name], self._commit)
             self.nodes.__enter__()
             self._addresses = [self.nodes.address(node) for node in range(self.size)]
             setup = [f"CREATE ROLE {role}" for role in ROLES]
-        with closing(Session(self.nodes.url(0))) as admin:
-            for statement in ["SET synchronous_commit = 'all'", *setup, "CREATE DATABASE program"]:
+        with closing(self.admin(0)) as admin:
+            admin.run("ALTER ROLE ALL RESET ALL")  # An earlier commit may lack the statement.
+            login = f"CREATE ROLE {self.own} LOGIN PASSWORD '{self.own}'"
+            for statement in [*setup, login, f"CREATE DATABASE {self.database}"]:
                 admin.require(statement)
 
     def restart(self, numbers, *, kill):
@@ -143,7 +195,7 @@ class Target:
         if tool == "pg_dump":
             dump, restore = ["pg_dump", self.url(1)], ["psql", "-Xq", "-v", "ON_ERROR_STOP=1", self.url(0)]
         else:
-            url = f"exdb://{self._addresses[-1]}/program"
+            url = f"exdb://{self._addresses[-1]}/{self.database}"
             dump, restore = self.nodes.cli("dump", url), self.nodes.cli("shell", url)
         _run_tool("the dump failed", [*dump, "-f", script])
         self.empty()

@@ -4,6 +4,7 @@ import select
 from dataclasses import dataclass, field
 
 import psycopg
+from psycopg.conninfo import conninfo_to_dict
 from psycopg.pq import DiagnosticField, ExecStatus, TransactionStatus
 
 TIMEOUT_S = 60
@@ -39,7 +40,8 @@ class Outcome:
 
 class Session:
     def __init__(self, address):
-        self.connection = psycopg.connect(address, autocommit=True, options="-c TimeZone=UTC -c lock_timeout=20s")
+        options = f"-c TimeZone=UTC -c lock_timeout=20s {conninfo_to_dict(address).get('options', '')}"
+        self.connection = psycopg.connect(address, autocommit=True, options=options.strip())
         self._libpq = self.connection.pgconn
 
     @property
