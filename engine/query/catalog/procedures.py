@@ -5,6 +5,7 @@ from functools import cache, cached_property
 from operator import eq
 from typing import Final, NamedTuple
 
+from exdbsql.engine.query.catalog.roles import SPELLINGS
 from exdbsql.engine.query.catalog.source import CatalogSource
 from exdbsql.engine.query.catalog.types import type_name
 from exdbsql.engine.query.functions.registry import Entries, RoutineKind, Signature
@@ -18,7 +19,6 @@ from exdbsql.schema.model.objects.access import ObjectKey
 from exdbsql.schema.model.objects.routines import Argument, Routine, Volatility
 
 _VOLATILITIES: Final[dict[str, Volatility]] = {"i": "immutable", "s": "stable", "v": "volatile"}
-_SPELLINGS: Final = {name.lower(): name for name in ("TimeZone", "DateStyle", "IntervalStyle")}
 _NAME_LISTS: Final = ("search_path", "temp_tablespaces")
 
 
@@ -50,7 +50,7 @@ class Procedure(NamedTuple):
     @property
     def settings(self) -> list[tuple[str, str]]:
         """The SET clauses, with PostgreSQL's spelling of the names."""
-        return [(_SPELLINGS.get(name, name), value) for name, value in self.routine.settings]
+        return [(SPELLINGS.get(name, name), value) for name, value in self.routine.settings]
 
 
 def _built_in(schema: str, oid: int, one: Signature) -> Procedure:

@@ -17,6 +17,7 @@ from exdbsql.schema.model.objects.access import ATTRIBUTES, PUBLIC, Access, Gran
 from exdbsql.schema.types.acl_items import AclItem, quoted_role
 from exdbsql.schema.values.array import Array
 
+SPELLINGS: Final = {name.lower(): name for name in ("TimeZone", "DateStyle", "IntervalStyle")}
 _KINDS: Final = {
     "r": "table",
     "s": "sequence",
@@ -95,7 +96,8 @@ def _options_first(privileges: Mapping[tuple[str, str], Mapping[str, bool]]) -> 
 
 
 def _config(settings: Mapping[str, str]) -> Array | None:
-    return Array.of_elements(tuple(map("=".join, sorted(settings.items())))) if settings else None
+    items = tuple(f"{SPELLINGS.get(name, name)}={value}" for name, value in sorted(settings.items()))
+    return Array.of_elements(items) if items else None
 
 
 def pg_roles(source: CatalogSource) -> Rows:
