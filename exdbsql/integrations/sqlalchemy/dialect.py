@@ -285,8 +285,8 @@ def _stored_settings(connection: Connection) -> set[str]:
     try:
         rows = connection.execute(
             "SELECT rolconfig FROM pg_catalog.pg_roles WHERE rolname = session_user UNION ALL "
-            "SELECT setconfig FROM pg_catalog.pg_db_role_setting JOIN pg_catalog.pg_database d ON d.oid = setdatabase "
-            "WHERE datname = current_database() "
+            "SELECT setconfig FROM pg_catalog.pg_db_role_setting LEFT JOIN pg_catalog.pg_database d ON d.oid = setdatabase "
+            "WHERE (setdatabase = 0 OR datname = current_database()) "
             "AND setrole IN (0, (SELECT oid FROM pg_catalog.pg_roles WHERE rolname = session_user))"
         )
     except (NotSupportedError, ProgrammingError) as error:

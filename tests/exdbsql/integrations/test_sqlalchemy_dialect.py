@@ -176,9 +176,11 @@ def test_only_its_own_database_overrides_the_defaults(tmp_path):
         con.execute("ALTER DATABASE db SET default_transaction_isolation = serializable")
         con.execute("CREATE DATABASE other")
         con.execute("ALTER DATABASE other SET row_locks = optimistic")
+        con.execute("ALTER ROLE ALL SET read_consistency = linearizable")
     engine = sa.create_engine(f"exdbsql:///{tmp_path}/db", poolclass=sa.NullPool)
     assert scalar(engine, "SHOW transaction_isolation") == "serializable"
     assert scalar(engine, "SHOW row_locks") == "wait"
+    assert scalar(engine, "SHOW read_consistency") == "linearizable"
 
 
 def test_a_long_values_list_stays_one_statement():
