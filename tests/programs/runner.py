@@ -22,6 +22,7 @@ import re
 import time
 from collections import Counter
 from contextlib import closing
+from itertools import chain
 
 import psycopg
 
@@ -284,11 +285,11 @@ class Comparison:
         self._postgresql, self._target = postgresql, target
         self.counts = Counter()
 
-    def generate(self, seed, length):
+    def generate(self, seed, length, ending=()):
         generator, runner = Generator(seed), Runner(self._postgresql, self._target, self.counts)
         if generator.is_disrupted:
             self._target.close()  # A restart would otherwise replay the earlier programs.
-        return runner.steps, runner.run(generator.steps(length, runner.reference))
+        return runner.steps, runner.run(chain(generator.steps(length, runner.reference), ending))
 
     def close(self):
         self._target.close()

@@ -10,14 +10,18 @@ from .runner import Comparison
 from .shrinking import shrink
 from .upgrades import WRITERS, Upgrade
 
+ENDING = (r"\configure ALTER ROLE ALL SET :own.a = 1", r"\template 1", r"\kill 0 1 2")
+"""Each new feature changes the program of a seed, which could leave it without these commands."""
+
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("target", "seeds"), [("node", [10]), soak("node", [11, 12]), ("cluster", [20])])
+@pytest.mark.parametrize(("target", "seeds"), [("node", [10]), soak("node", [12, 13]), ("cluster", [20])])
 def test_programs_agree_with_postgresql(postgresql, target, seeds):
     with closing(Comparison(postgresql, servers.Target(target))) as comparison:
         for seed in seeds:
-            _, failure = comparison.generate(seed, 250)
-            assert failure is None, f"python -m tests.programs {seed} --target {target}\n{failure}"
+            _, failure = comparison.generate(seed, 250, ENDING)
+            assert failure is None, f"python -m tests.programs {seed} --target {target}, then {ENDING}\n{failure}"
+    assert all(comparison.counts[step.split()[0]] for step in ENDING)
     assert comparison.counts["succeeded"] > 0.8 * comparison.counts["statements"]
 
 
