@@ -208,6 +208,12 @@ def test_a_constraint_on_the_number_of_an_oid_prevents_the_copy(definition):
         assert state_of(admin, "DROP DATABASE copy") == "3D000"
 
 
+def test_stored_settings_have_the_spelling_of_postgresql():
+    with Database("main", Engine(exdbsql.Dictionary())) as database, connect(database, None) as admin:
+        admin.execute("ALTER DATABASE main SET timezone = 'UTC'")
+        assert admin.execute("SELECT setconfig::text FROM pg_db_role_setting").fetchall() == [("{TimeZone=UTC}",)]
+
+
 FLAGS = "SELECT datname, datistemplate, datallowconn FROM pg_database WHERE oid > 16384 ORDER BY 1"
 
 
@@ -238,6 +244,25 @@ def test_the_options_of_a_database():
             assert state_of(copy, "ALTER DATABASE main ALLOW_CONNECTIONS false") == "0A000"
         run(admin, "ALTER DATABASE old IS_TEMPLATE DEFAULT; DROP DATABASE old; CREATE DATABASE old")
         assert admin.execute(FLAGS).fetchall() == [("copy", False, False), ("old", False, True)]
+
+
+@pytest.mark.parametrize("change", ["DROP DATABASE model", "ALTER DATABASE model RENAME TO other"])
+def test_an_option_does_not_outlive_its_database(change):
+    with Database("main", Engine(exdbsql.Dictionary())) as database, connect(database, None) as admin:
+        admin.execute("CREATE DATABASE model")
+        with connect(database, None) as con:
+            run(con, "SET row_locks = optimistic; BEGIN; ALTER DATABASE model IS_TEMPLATE true")
+            run(admin, f"SET row_locks = optimistic; {change}")
+            assert state_of(con, "COMMIT") == "3D000"
+
+
+def test_earlier_levels_skip_is_template():
+    engine = Engine(exdbsql.Dictionary())
+    with Database("main", engine) as database, connect(database, None) as con:
+        engine.features.has_level_5 = lambda: False
+        result = con.session.execute("CREATE DATABASE model IS_TEMPLATE true")
+        assert "no effect below feature level 5" in str(result.notices)
+        assert con.execute(FLAGS).fetchall() == [("model", False, True)]
 
 
 @pytest.mark.parametrize("last", ["SELECT", "CHECKPOINT"])
