@@ -15,7 +15,7 @@ ENDING = (r"\configure ALTER ROLE ALL SET :own.a = 1", r"\template 1", r"\kill 0
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("target", "seeds"), [("node", [10]), soak("node", [12, 13]), ("cluster", [20])])
+@pytest.mark.parametrize(("target", "seeds"), [("node", [10]), soak("node", [11, 12]), ("cluster", [20])])
 def test_programs_agree_with_postgresql(postgresql, target, seeds):
     with closing(Comparison(postgresql, servers.Target(target))) as comparison:
         for seed in seeds:

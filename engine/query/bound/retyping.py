@@ -31,7 +31,7 @@ from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.tree import children, find_all, walk
 from exdbsql.schema.syntax.unparse import unparse
 from exdbsql.schema.types.nested_types import is_user_defined, with_element
-from exdbsql.schema.types.sql_types import BIGINT, DATE, TEXT, TIMESTAMP, TIMESTAMPTZ, VARCHAR, SqlType
+from exdbsql.schema.types.sql_types import BIGINT, BPCHAR, DATE, TEXT, TIMESTAMP, TIMESTAMPTZ, VARCHAR, SqlType
 from exdbsql.schema.types.type_names import stored_type_sql
 from exdbsql.schema.values import date_style
 
@@ -140,7 +140,8 @@ def _with_typed_strings(bound: BoundDefinition, other: BoundDefinition) -> str:
     edits = {}
     for start, old in bound.log.constants.items():
         new, inner = other.log.constants.get(start, old), (old.element or old).unconstrained
-        if (other.error or new.name != old.name) and not (inner in (TEXT, VARCHAR) or is_user_defined(inner)):
+        is_free = inner in (TEXT, VARCHAR) and (new.element or new).name != BPCHAR.name  # That would lose its spaces.
+        if (other.error or new.name != old.name) and not (is_free or is_user_defined(inner)):
             edits[(end := bound.token(start).end), end] = f"::{stored_type_sql(old.unconstrained)}"
     for node in (one.operand for one in bound.all(syntax.Cast) if isinstance(one.operand, syntax.String)):
         edits.pop(((end := bound.token(node.start).end), end), None)
