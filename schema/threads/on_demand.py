@@ -1,6 +1,7 @@
 """Runs a job (:mod:`.jobs`) again whenever there is work for it."""
 
 import os
+import sys
 from collections.abc import Callable
 from contextlib import suppress
 
@@ -20,6 +21,8 @@ class OnDemand:
 
     def request(self) -> None:
         """Have the steps run once more. If no thread can start, the next request tries again."""
+        if sys.is_finalizing():
+            return
         self._is_requested = True
         job, process = self._scheduler.job(self._kind, self._priority), os.getpid()
         with suppress(RuntimeError):

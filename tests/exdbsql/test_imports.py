@@ -151,3 +151,14 @@ def test_public_names_are_those_that_type_checkers_see():
     assert set(exdbsql.__all__) <= set(dir(exdbsql))
     with pytest.raises(AttributeError, match="no attribute 'conect'"):
         exdbsql.conect()
+
+
+def test_a_statement_that_needs_a_descriptor_names_the_shortage():
+    program = WITHOUT_DESCRIPTORS.partition("for text")[0]
+    program += "try: con.execute(\"SELECT now() AT TIME ZONE 'Asia/Kathmandu'\")\nexcept exdbsql.Error as error: print(error.sqlstate)"
+    assert output_of(program)[0] == "53000"
+
+
+def test_large_contents_that_are_freed_at_the_exit_print_no_error():
+    program = "from exdbsql.schema.memory.lazy_free import *; kept = LazyFree(dict.fromkeys(range(LARGE)))"
+    assert subprocess.run([sys.executable, "-c", program], capture_output=True, check=True).stderr == b""

@@ -18,6 +18,7 @@ from exdbsql.engine.query.codegen.function import with_exact_numerics
 from exdbsql.engine.query.semantics.single_flight import is_cancellable
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, InterfaceError, InternalError, OperationalError
+from exdbsql.schema.files.faults import Fault, classify
 from exdbsql.schema.threads.cancellation import BUSY, Cancellation, StatementCancelled, executing
 from exdbsql.schema.threads.decimal_context import SessionContext
 from exdbsql.schema.values import array_bounds, input_clock, object_names
@@ -196,6 +197,8 @@ def as_error(problem: BaseException) -> Error:
             return numeric_overflow()
         case MemoryError():
             return OperationalError("out of memory", sqlstate=states.OUT_OF_MEMORY)
+        case OSError() if classify(problem) is Fault.NO_DESCRIPTOR:
+            return OperationalError(str(problem), sqlstate=states.INSUFFICIENT_RESOURCES)
         case ImportError():
             return OperationalError(str(problem))
         case RecursionError():
