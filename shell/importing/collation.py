@@ -20,6 +20,10 @@ _COSTS: Final = (
     "Sorting is slower, and each node needs libicu. Indexes serve equality, but not ranges or ORDER BY. "
     "Checks and indexes cannot compare such text with < or >. Equality stays case-sensitive."
 )
+_OTHER_TEXT: Final = (
+    "Text that does not come from a text column sorts by code point, unless the query adds COLLATE. Examples are "
+    "j->>'key', fields of composite types, constants, and the results of functions without such an argument."
+)
 
 
 def collated(plan: Plan, options: Options) -> Plan:
@@ -38,7 +42,7 @@ def collated(plan: Plan, options: Options) -> Plan:
     kept = keys.union(plan.binary if follows_source else ())
     before, script = ([_collated(step, collation, kept) for step in part] for part in (creates, plan.script))
     if (before, script) == (creates, list(plan.script)):
-        return plan
+        return replace(plan, remarks=[_OTHER_TEXT]) if options.collation else plan
     if options.collation is None:
         source = (
             f"The source has the locale {plan.locale}."
@@ -47,7 +51,7 @@ def collated(plan: Plan, options: Options) -> Plan:
         )
         remark = f'Text sorts by code point, so "Zebra" precedes "apple". {source} See --collation.'
         return replace(plan, remarks=[remark])
-    remarks = [f"Text columns have the collation {quote(collation)}. {_COSTS}"]
+    remarks = [f"Text columns have the collation {quote(collation)}. {_COSTS}", _OTHER_TEXT]
     if follows_source and not plan.locale:
         remarks.append("The source names no locale. --collation also takes one, such as sv-SE.")
     if keys:

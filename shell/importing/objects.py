@@ -45,6 +45,18 @@ def refreshed_view(definition: Definition) -> Name | None:
     return read_name(list(scan(definition.sql))[3:], definition.schema)[0] if is_refresh else None
 
 
+def written_tables(sql: str) -> Iterator[Name]:
+    """Yields the names that follow INTO, UPDATE, DELETE FROM, TRUNCATE and ALTER TABLE. Not all are tables."""
+    tokens = list(scan(sql))
+    for at, token in enumerate(tokens[:-1]):
+        if token.is_word("into", "update", "delete", "truncate", "alter"):
+            name, rest = read_name(tokens[at + 1 + tokens[at + 1].is_word("from", "table") :], None)
+            yield name
+            while token.is_word("truncate") and rest[1:] and rest[0].is_symbol(",", "*"):
+                name, rest = read_name(rest[1 + rest[1].is_symbol(",") :], None)
+                yield name
+
+
 def read_name(tokens: Sequence[Token], schema: str | None) -> tuple[Name, Sequence[Token]]:
     """Returns the first name after IF [NOT] EXISTS and ONLY, and the tokens that follow it."""
     for prefix in (("if", "not", "exists"), ("if", "exists"), ("only",)):

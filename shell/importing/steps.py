@@ -48,6 +48,8 @@ class Definition:
     required: bool = False
     fallback: "Definition | None" = None  # runs if the target refuses `sql`
     schema: str | None = None  # of unqualified names, if the source has changed the search path
+    is_confined: bool = False  # It may change or drop only what the script has created.
+    changes_rows: bool = False  # so the script cannot be loaded into existing tables
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,6 +108,8 @@ class Plan:
     omissions: list[Omission] = field(default_factory=list)  # `Table.read` can add more
     # A source in the target's own dialect keeps its order. Its definitions create its tables.
     script: Sequence[Step] = ()
+    has_counts: bool = True  # False if a script's statements change rows, so that only the target can count them
+    reads_rows: bool = False  # An INSERT has a query, so the tables must be filled in the script's order.
     # The arguments of setval(), by the name of the sequence as SQL. A script also has these calls among its steps.
     positions: Mapping[str, tuple[int, bool]] = field(default_factory=dict)
     large_objects: Sequence[int] = ()

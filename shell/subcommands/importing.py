@@ -238,7 +238,7 @@ def _print_report(report: "Report", remarks: "Sequence[str]") -> None:
     for name, count in report.rows.items():
         click.echo(f"{count:>{len(f'{total:,}')},}  {visible(qualified(name))}")
     amount = f"{total:,} row{'s' * (total != 1)} into {tables} table{'s' * (tables != 1)}"
-    click.echo(f"Imported {amount}. The row counts match the source.")
+    click.echo(f"Imported {amount}." + " The row counts match the source." * report.is_compared)
     for line in [*map(visible, remarks), *_omission_lines(report.omissions)]:
         click.echo(line)
 

@@ -103,16 +103,14 @@ def _where(reader: UtilityReader, *, is_from: bool) -> str:
 
 
 def _options(reader: UtilityReader) -> dict[str, Any]:
-    if reader.accept_one_of("delimiters") or reader.accept("using", "delimiters"):
-        return _older_options(reader, {"delimiter": _string(reader)})
-    reader.accept("with")
-    if reader.next_is("("):
-        return _option_list(reader)
-    return _older_options(reader, {})
-
-
-def _option_list(reader: UtilityReader) -> dict[str, Any]:
     given: dict[str, Any] = {}
+    if reader.accept_one_of("delimiters") or reader.accept("using", "delimiters"):
+        given["delimiter"] = _string(reader)
+    reader.accept("with")
+    return _option_list(reader, given) if reader.next_is("(") else _older_options(reader, given)
+
+
+def _option_list(reader: UtilityReader, given: dict[str, Any]) -> dict[str, Any]:
     for at in reader.items():
         name = reader.value()
         if name not in _NEWER:

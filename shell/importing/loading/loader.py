@@ -11,6 +11,7 @@ from exdbsql import Connection
 from exdbsql.schema.errors import DataError
 from exdbsql.shell.importing.loading import data_only, existing
 from exdbsql.shell.importing.loading.data_only import match_name, match_table
+from exdbsql.shell.importing.loading.ownership import Ownership
 from exdbsql.shell.importing.loading.target import Target
 from exdbsql.shell.importing.objects import created_object, refreshed_view
 from exdbsql.shell.importing.steps import Definition, Name, Omission, Plan, Step, Table, Writes
@@ -37,6 +38,7 @@ class Report(NamedTuple):
 
     rows: dict[Name, int]
     omissions: list[Omission]
+    is_compared: bool  # with the counts of the source
 
 
 def definitions(plan: Plan) -> Iterator[Definition]:
@@ -61,14 +63,16 @@ def load(connection: Connection, plan: Plan, *, if_exists: IfExists = "refuse", 
         for oid in plan.large_objects:
             target.query(f"SELECT lo_unlink(oid) FROM pg_largeobject_metadata WHERE oid = {oid}")
     rows = _fill(target, plan, if_exists) if only_data else _create(target, plan, if_exists)
-    return Report(rows, list(dict.fromkeys([*plan.omissions, *target.omissions])))
+    return Report(rows, list(dict.fromkeys([*plan.omissions, *target.omissions])), plan.has_counts)
 
 
 def _create(target: Target, plan: Plan, if_exists: IfExists) -> dict[Name, int]:
     steps = plan.steps()
     objects = [item for item in map(created_object, definitions(plan)) if item is not None]
     tables = [item.name for item in objects if item.kind == "table"]
-    if undefined := [name for name in _names(steps) if name not in tables]:
+    undefined = [name for name in _names(steps) if name not in tables]
+    # Without counts, a statement can have created or renamed a table.
+    if undefined := [name for name in undefined if plan.has_counts or target.oid(name)]:
         raise DataError(
             f"the source has rows for {qualified(undefined[0])}, but does not define that table",
             hint="Use --data-only to load into existing tables.",
@@ -77,7 +81,10 @@ def _create(target: Target, plan: Plan, if_exists: IfExists) -> dict[Name, int]:
     if not replaces:
         existing.refuse_existing(target, objects)
     with existing.replacing(target, objects) if replaces else nullcontext():
-        return dict.fromkeys(tables, 0) | _run(target, [*steps, *positions(plan)], {}, is_script=bool(plan.script))
+        is_confined = any(isinstance(step, Definition) and step.is_confined for step in steps)
+        ownership = Ownership(target) if is_confined or not plan.has_counts else None
+        rows = _run(target, [*steps, *positions(plan)], {}, plan, ownership)
+        return ownership.counts() if ownership and not plan.has_counts else dict.fromkeys(tables, 0) | rows
 
 
 def _fill(target: Target, plan: Plan, if_exists: IfExists) -> dict[Name, int]:
@@ -86,6 +93,8 @@ def _fill(target: Target, plan: Plan, if_exists: IfExists) -> dict[Name, int]:
     for step in plan.steps():
         if not isinstance(step, Definition):
             steps.append(data_only.match_columns(target, step) if isinstance(step, Table) else step)
+        elif step.changes_rows:
+            raise DataError(f"{step.subject}: --data-only and --append run only COPY and INSERT")
         elif _INPUT_SETTING.match(step.sql):
             target.require(step)
         elif (item := created_object(step)) and item.kind == "table" and target.oid(item.name):
@@ -98,10 +107,11 @@ def _fill(target: Target, plan: Plan, if_exists: IfExists) -> dict[Name, int]:
         if not appends:
             data_only.ensure_empty(target, names, truncate=if_exists == "replace")
         with data_only.in_key_order(target, steps) as ordered:
-            rows = _run(target, ordered, {name: target.count(name) for name in names})
+            before = {name: target.count(name) for name in names}
+            rows = _run(target, steps if plan.reads_rows else ordered, before, plan)
     _advance_sequences(target, plan, steps)
     views = [qualified(view) for view in map(refreshed_view, definitions(plan)) if view and target.oid(view)]
-    _run(target, [Definition(f"refresh of {view}", f"REFRESH MATERIALIZED VIEW {view}") for view in views], {})
+    _run(target, [Definition(f"refresh of {view}", f"REFRESH MATERIALIZED VIEW {view}") for view in views], {}, plan)
     return rows
 
 
@@ -110,21 +120,25 @@ def _names(steps: Sequence[Step]) -> list[Name]:
 
 
 def _run(
-    target: Target, steps: Sequence[Step], rows_before: dict[Name, int], *, is_script: bool = False
+    target: Target, steps: Sequence[Step], rows_before: dict[Name, int], plan: Plan, ownership: Ownership | None = None
 ) -> dict[Name, int]:
     rows: Counter[Name] = Counter()
     places: dict[Name, Name] = {}  # A script can change its search path after it has created a table.
     with progress_bar("import", unit=" steps") as report:
         for done, step in enumerate(steps, 1):
+            if ownership and not isinstance(step, Definition) and step.name:
+                ownership.require_own(step.name, "COPY" if isinstance(step, Table) else "INSERT")
             if isinstance(step, Definition) and refreshed_view(step):
                 zone = target.value("SHOW TimeZone")
                 target.query("RESET TimeZone")  # the view gets the rows that a later refresh would give it
                 target.define(step)
                 target.query(f"SET TimeZone = {literal(zone)}")
+            elif isinstance(step, Definition) and step.is_confined and ownership:
+                ownership.run(step)
             elif isinstance(step, Definition):
                 target.define(step)
                 if (
-                    is_script
+                    plan.script
                     and (item := created_object(replace(step, schema=None)))
                     and not item.name.schema
                     and item.kind == "table"
@@ -140,6 +154,8 @@ def _run(
                 if step.name is not None:
                     rows[step.name] += count
             report(done, len(steps))
+    if not plan.has_counts:
+        return {name: target.count(name) - count for name, count in rows_before.items()}
     for name, count in rows.items():
         if (found := target.count(places.get(name, name)) - rows_before.get(name, 0)) != count:
             raise DataError(f"the source has {count:,} rows for {qualified(name)}, but the table gained {found:,}")

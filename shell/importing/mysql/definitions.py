@@ -1,17 +1,24 @@
 """Tables as CREATE TABLE and ALTER TABLE define them in MySQL."""
 
+import re
 from collections import Counter
-from dataclasses import dataclass, field
+from collections.abc import Callable
+from dataclasses import dataclass, field, replace
 from typing import Final, NamedTuple
 
-from exdbsql.shell.importing.mysql.clauses import Clauses
-from exdbsql.shell.importing.mysql.script import DumpError
+from exdbsql.shell.importing.mysql.clauses import TOKEN, Clauses
+from exdbsql.shell.importing.mysql.script import DumpError, not_importable
 
 CASE_SENSITIVE: Final = ("_bin", "_cs", "_cs_ks", "binary")  # the endings of collations
 _KEY_KINDS: Final = ("PRIMARY", "UNIQUE", "FULLTEXT", "SPATIAL", "VECTOR KEY", "FOREIGN", "CHECK", "KEY", "INDEX")
 _STORAGE_OPTIONS: Final = (
     *("ENGINE", "ROW_FORMAT", "KEY_BLOCK_SIZE", "PAGE_CHECKSUM", "TRANSACTIONAL", "PACK_KEYS", "CHECKSUM"),
     *("STATS_PERSISTENT", "STATS_AUTO_RECALC", "DELAY_KEY_WRITE", "MAX_ROWS", "MIN_ROWS", "AVG_ROW_LENGTH"),
+)
+_FIRST: Final = "FIRST"
+_OTHER_PARTS: Final = (*_KEY_KINDS, "CONSTRAINT", "PERIOD FOR", "SYSTEM VERSIONING", "PARTITION")
+_MOVING_ROWS: Final = re.compile(
+    r"(?i)RENAME\s+(?!(?:INDEX|KEY)\b)|(?:DROP|CONVERT)\s+(?:PARTITION|TABLE)\b|TRUNCATE|EXCHANGE|DISCARD|IMPORT"
 )
 _SYNONYMS: Final = {
     **dict.fromkeys(["NVARCHAR", "CHARACTER VARYING", "CHAR VARYING", "NCHAR VARYING"], "varchar"),
@@ -70,6 +77,7 @@ class SourceTable:
     collation: str = ""
     comment: str = ""
     next_value: int = 1
+    merging: str = ""  # names an INSERT IGNORE or a REPLACE, whose rows depend on the unique keys
     unknown: list[str] = field(default_factory=list)
     # For each column, the number of values that its usual type in the target cannot hold.
     misfits: Counter[str] = field(default_factory=Counter)
@@ -82,13 +90,79 @@ class SourceTable:
             raise DumpError(f'CREATE TABLE "{self.name}" has no list of columns')
         self._set_options(clauses)
 
-    def alter(self, clauses: Clauses) -> None:
-        """Reads what follows the name in ALTER TABLE, where phpMyAdmin puts keys and AUTO_INCREMENT."""
+    def alter(self, clauses: Clauses, convert: Callable[[SourceColumn | None, SourceColumn | None], None]) -> None:
+        """Reads what follows the name in ALTER TABLE. `convert` gets each column before and after its change."""
         for action in clauses.split():
-            if action.accept("ADD COLUMN", "ADD", "MODIFY COLUMN", "MODIFY"):
+            text = action.rest()
+            action, ahead = Clauses(text), Clauses(text)
+            verb = ahead.accept("ADD", "MODIFY", "CHANGE", "DROP", "ALTER", "RENAME COLUMN")
+            if verb and not ahead.accept(*_OTHER_PARTS):
+                ahead.accept("COLUMN")
+                is_optional = bool(ahead.accept("IF EXISTS", "IF NOT EXISTS"))
+                for each in Clauses(ahead.group()).split() or [ahead]:
+                    self._alter_column(verb, each, convert, is_optional=is_optional)
+            elif _MOVING_ROWS.match(text):
+                raise not_importable(f"ALTER TABLE {self.name} {text}")
+            elif action.accept("ADD"):
                 self._add(action)
             elif not action.accept("DISABLE KEYS", "ENABLE KEYS"):
                 self._set_options(action)
+
+    def _alter_column(
+        self,
+        verb: str,
+        clauses: Clauses,
+        convert: Callable[[SourceColumn | None, SourceColumn | None], None],
+        *,
+        is_optional: bool,
+    ) -> None:
+        """Replaces the column, and leaves the old object unchanged."""
+        text = clauses.rest()
+        clauses = Clauses(text)
+        name, order = clauses.value(), list(self.columns)
+        old = self.columns.get(name.lower())
+        if (old is None) != (verb == "ADD"):
+            if is_optional:
+                return
+            raise DumpError(f'ALTER TABLE: table "{self.name}" has {"already a" if old else "no"} column "{name}"')
+        new, place = None, ""
+        if verb in ("ADD", "MODIFY", "CHANGE"):
+            new, place = self._column(clauses.value() if verb == "CHANGE" else name, clauses)
+        elif old and clauses.accept("TO"):
+            new = replace(old, name=clauses.value())
+        elif old and verb == "ALTER":
+            new = replace(old, unknown=list(old.unknown))
+            if clauses.accept("DROP DEFAULT"):
+                new.default = ""
+            elif not (clauses.accept("SET") and _read_attribute(new, clauses)):
+                new.unknown.append(clauses.rest())
+        at = order.index(name.lower()) if old else len(order)
+        del order[at : at + 1]
+        if old and (new is None or new.name.lower() != name.lower()):
+            del self.columns[name.lower()]
+            self._rename_in_keys(old.name, new and new.name)
+        if new is not None:
+            if new.name.lower() in order or place not in (*order, "", _FIRST):
+                raise not_importable(f"ALTER TABLE {self.name} {verb} {text}")
+            order.insert([_FIRST, *order].index(place) if place else at, new.name.lower())
+            self.columns = {key: new if key == new.name.lower() else self.columns[key] for key in order}
+        convert(old, new)
+
+    def _rename_in_keys(self, old: str, new: str | None) -> None:
+        """Without a new name, the column leaves its indexes, and its constraints are dropped."""
+
+        def renamed(sql: str) -> str:
+            return TOKEN.sub(lambda word: _quoted(new or "") if _is_name(word[0], old) else word[0], sql)
+
+        keys = []
+        for key in self.keys:
+            parts = [part.rest() for part in Clauses(key.body).split()]
+            kept = [renamed(part) for part in parts if new or renamed(part) == part]
+            if kept and (kept == parts or new or key.kind != "FOREIGN"):
+                keys.append(key if kept == parts else key._replace(body=", ".join(kept)))
+        self.keys = keys
+        for column in self.columns.values():
+            column.generated = renamed(column.generated)
 
     def collations(self) -> dict[str, str]:
         """Returns the collation or character set of each text column. It is "" if the dump names none."""
@@ -98,6 +172,8 @@ class SourceTable:
     def _set_options(self, clauses: Clauses) -> None:
         unknown = []
         while clauses:
+            if clauses.accept("SELECT") or re.match(r"\(\s*SELECT\b", clauses.peek()):
+                raise not_importable(f"CREATE TABLE {self.name} ... SELECT")
             if clauses.accept("AUTO_INCREMENT"):
                 self.next_value = max(self.next_value, clauses.integer())
             elif clauses.accept("COMMENT"):
@@ -119,22 +195,28 @@ class SourceTable:
                 if not clauses.accept("USING BTREE", "USING HASH"):
                     name = clauses.value()
             self.keys.append(Key(kind, name, clauses.group(), clauses.rest()))
-        elif clauses.accept("PERIOD FOR"):
-            self.unknown.append(f"PERIOD FOR {clauses.rest()}")
+        elif part := clauses.accept("PERIOD FOR", "SYSTEM VERSIONING", "PARTITION"):
+            self.unknown.append(f"{part} {clauses.rest()}")
         else:
-            name = clauses.value()
-            if clauses.accept("SERIAL"):
-                clauses = Clauses(f"bigint UNSIGNED NOT NULL AUTO_INCREMENT UNIQUE {clauses.rest()}")
-            clauses.accept("NATIONAL")
-            kind = _SYNONYMS.get(clauses.accept(*_SYNONYMS)) or clauses.take().lower()
-            column = SourceColumn(name, kind, clauses.values() or ["10"] * (kind == "decimal"))
+            column, _ = self._column(clauses.value(), clauses)
             self.columns[column.name.lower()] = column
-            while clauses:
-                if not (_read_attribute(column, clauses) or self._read_constraint(column, clauses)):
-                    column.unknown.append(clauses.take())
+
+    def _column(self, name: str, clauses: Clauses) -> tuple[SourceColumn, str]:
+        """Also returns the column that this one follows, `_FIRST` or ""."""
+        if clauses.accept("SERIAL"):
+            clauses = Clauses(f"bigint UNSIGNED NOT NULL AUTO_INCREMENT UNIQUE {clauses.rest()}")
+        clauses.accept("NATIONAL")
+        kind = _SYNONYMS.get(clauses.accept(*_SYNONYMS)) or clauses.take().lower()
+        column, place = SourceColumn(name, kind, clauses.values() or ["10"] * (kind == "decimal")), ""
+        while clauses:
+            if word := clauses.accept(_FIRST, "AFTER"):
+                place = word if word == _FIRST else clauses.value().lower()
+            elif not (_read_attribute(column, clauses) or self._read_constraint(column, clauses)):
+                column.unknown.append(clauses.take())
+        return column, place
 
     def _read_constraint(self, column: SourceColumn, clauses: Clauses) -> bool:
-        quoted = "`" + column.name.replace("`", "``") + "`"
+        quoted = _quoted(column.name)
         kind = clauses.accept("PRIMARY", "UNIQUE", "CHECK")
         if kind:
             clauses.accept("KEY")
@@ -144,6 +226,14 @@ class SourceTable:
             else:
                 self.keys.append(Key(kind, "", body))
         return bool(kind)
+
+
+def _quoted(name: str) -> str:
+    return "`" + name.replace("`", "``") + "`"
+
+
+def _is_name(token: str, name: str) -> bool:
+    return token.lower() in (name.lower(), _quoted(name).lower())
 
 
 def _read_attribute(column: SourceColumn, clauses: Clauses) -> bool:

@@ -1,6 +1,7 @@
 """Collects the objects and rows that the statements of a dump create."""
 
 import re
+from collections import Counter
 from dataclasses import dataclass
 from textwrap import shorten
 from typing import IO, Final, NamedTuple, TypeAlias
@@ -10,7 +11,7 @@ from exdbsql.shell.importing.mysql.constants import CODECS, decode
 from exdbsql.shell.importing.mysql.definitions import Key, SourceTable
 from exdbsql.shell.importing.mysql.evaluation import Evaluator
 from exdbsql.shell.importing.mysql.rows import Reading, Rows
-from exdbsql.shell.importing.mysql.script import DumpError, Script
+from exdbsql.shell.importing.mysql.script import DumpError, Script, not_importable
 from exdbsql.shell.importing.steps import Omission
 
 SourceName: TypeAlias = tuple[str, str]  # the database and the object
@@ -20,8 +21,14 @@ _INDEXES: Final = ("UNIQUE INDEX", "FULLTEXT INDEX", "SPATIAL INDEX", "INDEX")
 _OBJECTS: Final = ("TABLE", "VIEW", "SEQUENCE", "DATABASE", "SCHEMA", *_INDEXES, *_PROGRAMS)
 _WITHOUT_EFFECT: Final = (
     *("FLUSH", "ALTER DATABASE"),
-    *(f"DROP {kind}" for kind in ("SEQUENCE", "DATABASE", "SCHEMA", *_PROGRAMS)),
+    *(f"DROP {kind}" for kind in ("SEQUENCE", *_PROGRAMS)),
 )
+_CHANGING_ROWS: Final = (
+    *("UPDATE", "DELETE", "LOAD", "ROLLBACK", "CALL", "WITH", "RENAME TABLE", "RENAME TABLES", "SOURCE", "\\ ."),
+    *("ALTER IGNORE", "ALTER SEQUENCE", "SET STATEMENT", "XA", "BEGIN NOT ATOMIC"),
+    *("IF", "CASE", "FOR", "WHILE", "REPEAT", "LOOP"),
+)
+_KEY_SETTINGS: Final = ("insert_id", "auto_increment_increment", "auto_increment_offset")
 _CLOSED_BY: Final = {"LOCK": "UNLOCK", "START TRANSACTION": "COMMIT", "BEGIN": "COMMIT"}
 _PLACEHOLDER: Final = re.compile(r"SELECT\s+(?:1|NULL) AS ")  # A real definition has "select" in lower case.
 _UNCHECKED: Final = Omission(
@@ -68,7 +75,8 @@ class Dump:
         self._database = ""
         self._awaited: set[str] = set()  # the statements that must still follow
         self._placeholders: set[SourceName] = set()  # the views whose definitions must still follow
-        self._insert_triggers: dict[SourceName, list[str]] = {}  # by table, until its next INSERT
+        self._insert_triggers: dict[SourceName, SourceName] = {}  # the table of each
+        self._functions = {"NEXTVAL", "NEXT", "SETVAL"}  # the words with which an expression can write
         self._has_end_marker = False  # whether closing SET statements must follow the last CREATE or INSERT
         # The last statement if it was an INSERT. Most statements repeat it with other rows.
         self._insert: tuple[bytes, Rows, Reading] | None = None
@@ -102,7 +110,9 @@ class Dump:
         clauses = Clauses(text)
         if clauses.peek() in {"CREATE", "INSERT", "REPLACE"}:
             self._has_end_marker = bool(self._variables.unrestored & SAVED_FOR_DUMP)
-        if clauses.accept("INSERT", "REPLACE"):
+        if self._changes_rows(Clauses(text), text):
+            raise not_importable(text.partition("'")[0])
+        if clauses.peek() in {"INSERT", "REPLACE"}:
             self._start_insert(statement, clauses)
         elif clauses.accept("SET"):
             self._variables.assign(clauses)
@@ -112,10 +122,15 @@ class Dump:
             self._awaited.add(_CLOSED_BY[opening])
         elif closing := clauses.accept(*_CLOSED_BY.values()):
             self._awaited.discard(closing)
-        elif clauses.accept("UPDATE", "DELETE", "LOAD", "ROLLBACK"):
-            raise DumpError(f"{text.split()[0]} cannot be imported; run the script in MySQL and dump the result")
         elif not (self._define(clauses) or Clauses(text).accept(*_WITHOUT_EFFECT)):
             self.omissions.append(Omission(f"line {self._script.line}", f"not run: {shorten(text, 40)}"))
+
+    def _changes_rows(self, clauses: Clauses, text: str) -> bool:
+        if clauses.accept("EXECUTE"):  # In Percona's dumps, it only changes settings.
+            return not self._variables.unrestored & SAVED_FOR_DUMP
+        if clauses.peek() in {"SELECT", "DO", "SET"} and clauses.peek(1) not in {"SETVAL", "STATEMENT"}:
+            return any(token.strip("`").upper() in self._functions for token in TOKEN.findall(text))
+        return bool(clauses.accept(*_CHANGING_ROWS))
 
     def _decode(self, statement: bytes) -> str:
         # Definitions are in UTF-8 even if the rows are not, and the default of a binary column is in no encoding.
@@ -135,9 +150,24 @@ class Dump:
     def _define(self, clauses: Clauses) -> bool:
         if clauses.accept("CREATE"):
             return self._create(clauses)
-        if clauses.accept("ALTER TABLE"):
-            self._table(clauses.path(self._database)).alter(clauses)
-        elif clauses.accept("DROP TABLE", "DROP VIEW"):
+        if clauses.accept("ALTER TABLE", "ALTER ONLINE TABLE"):
+            is_optional, name = clauses.accept("IF EXISTS"), clauses.path(self._database)
+            if name in self.tables or not is_optional:
+                self._table(name).alter(clauses, self.rows[name].alter if name in self.rows else lambda *_: None)
+        elif clauses.accept("TRUNCATE TABLE", "TRUNCATE"):
+            self.rows.pop(name := clauses.path(self._database), None)
+            if name not in self.tables or not (table := self.tables[name]).columns:
+                return False
+            table.next_value, table.misfits = 1, Counter()
+        elif clauses.accept("DROP DATABASE", "DROP SCHEMA"):
+            clauses.accept("IF EXISTS")
+            database = clauses.value()
+            for name in [each for each in [*self.tables, *self.views] if each[0] == database]:
+                self._drop(name)
+        elif clauses.accept("DROP TRIGGER"):
+            clauses.accept("IF EXISTS")
+            self._insert_triggers.pop(clauses.path(self._database), None)
+        elif clauses.accept("DROP TABLE", "DROP TEMPORARY TABLE", "DROP VIEW"):
             clauses.accept("IF EXISTS")
             for item in clauses.split():
                 self._drop(item.path(self._database))
@@ -153,10 +183,11 @@ class Dump:
             if not clauses:
                 return False
             modifiers.append(clauses.take().upper())
-        clauses.accept("IF NOT EXISTS")
-        name = clauses.path(self._database)
+        is_optional, name = clauses.accept("IF NOT EXISTS"), clauses.path(self._database)
         if kind == "TABLE":
-            if name in self.rows:
+            if is_optional and name in self.tables and self.tables[name].columns:
+                return True
+            if name in self.rows and "REPLACE" not in modifiers:
                 raise DumpError(f'table "{name[1]}" is created after its rows')
             self._drop(name)
             self._table(name).create(clauses)
@@ -172,7 +203,9 @@ class Dump:
         elif kind in _PROGRAMS and name[0] not in _SYSTEM_DATABASES:
             self.omissions.append(Omission(f'{kind.lower()} "{name[1]}"', "stored programs are not translated"))
             if clauses.accept("BEFORE INSERT ON", "AFTER INSERT ON"):
-                self._insert_triggers.setdefault(clauses.path(name[0]), []).append(name[1])
+                self._insert_triggers[name] = clauses.path(name[0])
+            elif kind == "FUNCTION":
+                self._functions.add(name[1].upper())
         return True
 
     def _create_view(self, name: SourceName, modifiers: list[str], clauses: Clauses) -> None:
@@ -193,10 +226,13 @@ class Dump:
         return sequence is not None
 
     def _start_insert(self, statement: bytes, clauses: Clauses) -> None:
-        while clauses.accept("IGNORE", "DELAYED", "LOW_PRIORITY", "INTO"):
-            pass
+        words = [clauses.take().upper()]
+        while word := clauses.accept("IGNORE", "DELAYED", "LOW_PRIORITY", "INTO"):
+            words.append(word)
         name = clauses.path(self._database)
         table = self._table(name)
+        if not {"REPLACE", "IGNORE"}.isdisjoint(words):
+            table.merging = f"{self.file_name}, line {self._script.line}: {' '.join(words)} {table.name} needs the "
         names = clauses.values() or [column.name for column in table.columns.values()]
         if not clauses.accept("VALUES", "VALUE"):
             raise DumpError("an INSERT may have only rows of constants and expressions")
@@ -213,9 +249,8 @@ class Dump:
             )
         elif self.rows[name].names != names and not table.columns:
             raise DumpError(f'the INSERT statements of table "{table.name}" name different columns')
-        for trigger in self._insert_triggers.pop(name, ()):
-            reason = f'trigger "{trigger}" did not run for its rows, so the rows or values that it writes are missing'
-            self.omissions.append(Omission(f'table "{table.name}"', reason))
+        for trigger in (trigger for trigger, each in self._insert_triggers.items() if each == name):
+            raise not_importable(f'an INSERT that fires trigger "{trigger[1]}"')
         self.lacks_zone |= not self._variables.zone
         encoding, zone = self._encoding or self._variables.encoding, self._variables.zone or "+00:00"
         reading = Reading(encoding, zone, tuple(names), self._variables.has_mode("NO_AUTO_VALUE_ON_ZERO"))
@@ -230,8 +265,9 @@ class Dump:
         return self.tables.setdefault(name, SourceTable(*name))
 
     def _drop(self, name: SourceName) -> None:
-        for objects in (self.tables, self.rows, self.views, self._insert_triggers):
+        for objects in (self.tables, self.rows, self.views):
             objects.pop(name, None)
+        self._insert_triggers = {trigger: table for trigger, table in self._insert_triggers.items() if table != name}
 
     def _drop_system_databases(self) -> None:
         for name in [*self.tables, *self.views]:
@@ -269,6 +305,8 @@ class Variables:
                 self._values[name] = self._values.get(source, "")
             else:
                 self._values[name] = value.value()
+            if name in _KEY_SETTINGS and self._values[name].upper() not in {"1", "DEFAULT", ""}:
+                raise not_importable(f"SET {name}")
             self.unrestored |= {*SAVED_FOR_DUMP, SAVED_FOR_DEFINITION} & {name}
 
     def has_mode(self, mode: str) -> bool:

@@ -40,7 +40,9 @@ def translate_key(
     differences = table.translator.collect_differences()
     try:
         if kind == "index":
-            yield from (Definition(subject, sql) for sql in _index(key, options, table, names))
+            merging = table.source.merging if key.kind == "UNIQUE" else ""
+            for sql in _index(key, options, table, names):
+                yield Definition(merging + subject, sql, required=bool(merging))
         else:
             clause = _check(key, options, table) if kind == "check" else _foreign_key(key, options, table, tables)
             label = f"CONSTRAINT {quote(constraints.add(key.name))} " if key.name else ""

@@ -6,6 +6,7 @@ created. The file saves parsing it twice.
 
 import marshal
 import os
+import re
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from itertools import product
@@ -14,15 +15,42 @@ from typing import IO, Final, NamedTuple
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError
 from exdbsql.shell.importing.copy_text import CHUNK_BYTES, NULL, escape
-from exdbsql.shell.importing.mysql.column_types import count_misfits, target_type
-from exdbsql.shell.importing.mysql.constants import CONSTANT, NUMBER_TYPES, ConstantError, content, converter, decode
+from exdbsql.shell.importing.mysql.column_types import DATES, TEXTS, count_misfits, target_type
+from exdbsql.shell.importing.mysql.constants import (
+    CONSTANT,
+    NUMBER_TYPES,
+    ZERO_DATE,
+    ConstantError,
+    content,
+    converter,
+    decode,
+)
 from exdbsql.shell.importing.mysql.definitions import SourceColumn, SourceTable
 from exdbsql.shell.importing.mysql.evaluation import Evaluator
-from exdbsql.shell.importing.mysql.script import DumpError, Script
+from exdbsql.shell.importing.mysql.script import DumpError, Script, not_importable
 from exdbsql.shell.importing.steps import Chunk
 
 _NULLS: Final = frozenset(map(bytes, product(b"Nn", b"Uu", b"Ll", b"Ll")))
 _DEFAULT: Final = b"DEFAULT"
+_INTEGERS: Final = frozenset({"bool", "boolean", "tinyint", "smallint", "mediumint", "int", "integer", "bigint"})
+_NUMBERS: Final = _INTEGERS | {"decimal", "double", "real", "float"}
+_STRINGS: Final = TEXTS | {"enum", "set"}
+_BLOBS: Final = frozenset({"varbinary", "tinyblob", "blob", "mediumblob", "longblob"})
+# Between these types, ALTER TABLE converts a value as INSERT would convert its text.
+_CONVERSIONS: Final = (
+    (TEXTS, _STRINGS | _NUMBERS | DATES | _BLOBS | {"time", "json"}),
+    (_STRINGS, _STRINGS),
+    (_INTEGERS, TEXTS),
+    (_NUMBERS - {"float"}, _NUMBERS),
+    (DATES, DATES),
+    ({"time"}, {"time"}),
+)
+# What ADD COLUMN gives the existing rows, if the column has NOT NULL and no default.
+_ZEROS: Final = {
+    **dict.fromkeys([*_NUMBERS, "bit", "year", "time"], b"0"),
+    **dict.fromkeys([*TEXTS, *_BLOBS, "binary", "set"], b"''"),
+    **dict.fromkeys(DATES, ZERO_DATE + b"'"),
+}
 
 
 class Reading(NamedTuple):
@@ -81,10 +109,56 @@ class Rows:
             if column.auto_increment:
                 columns[key] = self._numbered(column, columns.get(key) or [_DEFAULT] * len(self._lines))
             self._examine(column, columns.get(key, [_DEFAULT]))
-        start = self._spool.seek(0, os.SEEK_END)
-        self._batches.append((start, self._spool.write(marshal.dumps((self._lines, columns), 2)), self._reading))
+        self._batches.append(self._store(self._lines, columns, self._reading))
         self.count += len(self._lines)
         self._pending, self._lines, self._pending_bytes = [], [], 0
+
+    def alter(self, old: SourceColumn | None, new: SourceColumn | None) -> None:
+        """Gives the rows so far the values that they have after a column is added, changed or dropped."""
+        key = old.name.lower() if old else ""
+        self.names = [name for name in self.names if name.lower() != key]
+        self.include([new.name] if new else [])
+        self.omitted.discard(key)
+        self._table.misfits.pop(key, None)
+        self._reading, largest = Reading("utf-8", ""), self.largest.pop(key, 0)
+        if new and old and old.auto_increment:
+            self.largest[new.name.lower()] = largest
+        for at, (lines, columns, reading) in enumerate(self._load()):
+            before, constants = dict(columns), columns.pop(key, [_DEFAULT] * len(lines))
+            if new and new.generated:
+                self._examine(new, [_DEFAULT])
+            elif new:
+                try:
+                    columns[new.name.lower()] = constants = tuple(self._altered(old, new, constants, reading))
+                except (ConstantError, ValueError) as error:
+                    raise not_importable(f'ALTER TABLE of column "{self._table.name}.{new.name}" ({error})') from error
+                self._examine(new, constants)
+            if columns != before:
+                self._batches[at] = self._store(lines, columns, reading)
+
+    def _altered(
+        self, old: SourceColumn | None, new: SourceColumn, constants: Sequence[bytes], reading: Reading
+    ) -> Sequence[bytes]:
+        if old is None and new.auto_increment:
+            if sum(key.kind in ("PRIMARY", "UNIQUE") for key in self._table.keys) > 1:
+                raise ConstantError("another key orders the rows")
+            return self._numbered(new, constants)
+        if old and old.generated:
+            raise ConstantError("it is generated")
+        origin = old or new
+        zero = _ZEROS.get(new.type, b"NULL") if old is None and new.not_null else b"NULL"
+        constants = [
+            (self._default_constant(origin, reading.zone) or zero) if each[0] in b"dD" else each for each in constants
+        ]
+        lacking = (each in _NULLS or (content(each) == b"0" and not reading.keeps_zero) for each in constants)
+        if new.auto_increment and not origin.auto_increment and any(lacking):
+            raise ConstantError("rows lack a key")
+        return _retyped(origin, new, constants, reading)
+
+    def _store(
+        self, lines: list[int], columns: dict[str, Sequence[bytes]], reading: Reading
+    ) -> tuple[int, int, Reading]:
+        return self._spool.seek(0, os.SEEK_END), self._spool.write(marshal.dumps((lines, columns), 2)), reading
 
     def read(self, positions: Sequence[int], types: Sequence[str]) -> Iterator[Chunk]:
         """Yields the columns at `positions` as values of `types`."""
@@ -167,7 +241,8 @@ class Rows:
                 if constant in _NULLS:
                     text = None
                 elif constant[0] in b"dD":
-                    text = self._default(column, type_name, reading.zone)
+                    default = self._default_constant(column, reading.zone)
+                    text = None if default is None or default in _NULLS else convert(default)
                 else:
                     text = convert(constant)
                 fields.append(NULL if text is None else escape(text))
@@ -178,20 +253,42 @@ class Rows:
             raise self._error(lines[len(fields)], f', column "{name}": {error}') from error
         return fields
 
-    def _default(self, column: SourceColumn | None, type_name: str, zone: str) -> str | None:
+    def _default_constant(self, column: SourceColumn | None, zone: str) -> bytes | None:
         if column is None:
             raise ConstantError("the value is DEFAULT, but the dump does not define the table")
         if not column.default:
-            return column.arguments[0] if column.type == "enum" and column.not_null and column.arguments else None
-        constant = column.default.encode(errors="surrogateescape")
+            return b"1" if column.type == "enum" and column.not_null and column.arguments else None
         if not CONSTANT.fullmatch(column.default):
-            constant = self._evaluator.constant(column.default, _usual_type(column), zone)
-        return (
-            None if constant in _NULLS else converter(column.type, column.arguments, type_name, "utf-8", zone)(constant)
-        )
+            self._note(column.name, column.default, _usual_type(column))
+            return self._evaluator.constant(column.default, _usual_type(column), zone)
+        constant = column.default.encode(errors="surrogateescape")
+        return b"_utf8" * (constant[0] in b"'\"" and not constant.isascii()) + constant
 
     def _error(self, line: int, problem: str) -> DataError:
         return DataError(f"{self._file_name}, line {line}{problem}", sqlstate=sqlstate.BAD_COPY_FILE_FORMAT)
+
+
+def _retyped(old: SourceColumn, new: SourceColumn, constants: Sequence[bytes], reading: Reading) -> Sequence[bytes]:
+    """Returns constants that give the new column the values that the old one has stored."""
+    if (old.type, old.arguments) == (new.type, new.arguments) or {old.type, new.type} <= _BLOBS:
+        return constants
+    is_known = any(old.type in before and new.type in after for before, after in _CONVERSIONS)
+    convert = converter(old.type, old.arguments, _usual_type(old) or "text", reading.encoding, reading.zone)
+    places = old.arguments[old.type in _NUMBERS :] or ["99" if old.type in ("double", "real") else "0"]
+    # The target would round these values by the new type only.
+    rounded = (
+        "" if old.type in _STRINGS else r"\d[ T][0:.]*[1-9]" if old.type == "date" else rf"\.\d{{{places[0]}}}0*[1-9]"
+    )
+
+    def stored(constant: bytes) -> bytes:
+        if not is_known or (rounded and re.search(rounded, convert(constant) or "")):
+            raise ConstantError(f"{old.type} to {new.type}")
+        text = str(int(convert(constant) or "")) if old.type in _INTEGERS else convert(constant) or ""
+        escaped = text.replace("\\", "\\\\").replace("'", "''").replace("\0", "\\0")
+        return b"%b'%b'" % (b"_utf8" * (not text.isascii()), escaped.encode())
+
+    is_date = old.type in DATES
+    return [each if each in _NULLS or (is_date and each.startswith(ZERO_DATE)) else stored(each) for each in constants]
 
 
 def _usual_type(column: SourceColumn | None) -> str:

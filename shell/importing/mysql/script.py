@@ -8,6 +8,7 @@ import codecs
 import re
 from collections.abc import Callable, Iterator
 from functools import lru_cache, reduce
+from textwrap import shorten
 from typing import Final
 
 BLOCK_BYTES: Final = 256 * 1024
@@ -34,10 +35,17 @@ _STRING_OR_COMMENT: Final = re.compile(rb"(%b)|%b|/\*M?!(?:\d{5,6})?|\*/" % (_ST
 _BLANK: Final = re.compile(rb"(?>\s++|%b|%b)*+" % (_COMMENT, codecs.BOM_UTF8), re.DOTALL)
 _DELIMITER: Final = re.compile(rb"(?i)delimiter[ \t]+(\S+)")
 _INSERT: Final = re.compile(rb"""(?i)(?:INSERT|REPLACE)\b(?:%b|[\w\s.,()])*?\bVALUES?(?=\s*\()""" % _NAME)
+_INSERT_SET: Final = re.compile(rb"(?is)((?:INSERT|REPLACE)\b(?:%b|[\w\s.])*?)\bSET\b(.*)" % _NAME)
+_ASSIGNMENT: Final = re.compile(rb"(?s)\s*(%b|[^\s:=]+)\s*:?=(.*)" % _NAME)
 
 
 class DumpError(Exception):
     """The dump cannot be read. The catcher adds the file and line."""
+
+
+def not_importable(statement: str) -> DumpError:
+    """Returns the error for a statement whose rows only MySQL can compute."""
+    return DumpError(f"{shorten(statement, 80)} cannot be imported; run the script in MySQL and dump the result")
 
 
 class Script:
@@ -64,7 +72,7 @@ class Script:
                 self._advance(match.end())
                 yield match[0]
             elif statement := self._statement():
-                yield statement
+                yield self._with_values(*match.groups()) if (match := _INSERT_SET.match(statement)) else statement
 
     def rows(self, width: int, evaluate: Callable[[int, bytes], bytes]) -> Iterator[tuple[bytes, ...]]:
         """Yields the constants of each row of an INSERT. `evaluate` gives one for an expression at a position."""
@@ -90,6 +98,17 @@ class Script:
     def row_width(self) -> int:
         """Returns the number of values in the next row, which it reads into the buffer."""
         return len(self._next_row()[1])
+
+    def _with_values(self, head: bytes, assignments: bytes) -> bytes:
+        """Returns INSERT ... SET as INSERT ... VALUES, and puts its row back into the buffer."""
+        code = _STRING_OR_COMMENT.sub(b"", assignments)
+        pairs = [_ASSIGNMENT.match(item) for item in _ITEM.findall(b"(" + assignments)]
+        if not all(pairs) or re.search(rb"(?i)\bON\s+DUPLICATE\b", code):
+            raise DumpError("an INSERT may have only rows of constants and expressions")
+        names, values = (b",".join(pair[part] for pair in pairs if pair) for part in (1, 2))
+        self._buffer, self._position = b"(%b)%b%b" % (values, self._delimiter, self._buffer[self._position :]), 0
+        self._next_line -= values.count(b"\n")
+        return b"%b (%b) VALUES" % (head, names)
 
     def _next_row(self) -> tuple[re.Match[bytes], list[bytes], bytes]:
         """Finds the next row, its values, and the rest with one more byte. Only versioned comments keep their text."""

@@ -1,7 +1,8 @@
 """Turns a script, such as that of pg_dump, into a plan.
 
-Only the kinds of statement that build a database run. Transaction control and the drops of ``--clean`` are skipped,
-because the loader decides both. Backslash commands and all other statements become omissions.
+Statements run in their order. One that can change rows must succeed, and one that cannot may become an omission. The
+import is one transaction, so a savepoint stands for each transaction that the script rolls back. The drops of
+``--clean`` are skipped, because the loader decides what to replace.
 """
 
 import os
@@ -9,7 +10,7 @@ import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import islice, pairwise, takewhile
-from typing import IO, Any, Final
+from typing import IO, Any, Final, NamedTuple
 
 import msgpack
 
@@ -40,6 +41,41 @@ _TRIGGER_SWITCH: Final = re.compile(r'(?:CREATE TEMP TABLE|DROP TABLE) "tr"|INSE
 _DATABASE_LABEL: Final = re.compile(r'COMMENT ON DATABASE |ALTER DATABASE (?:\w+|(?:"[^"]*")+) OWNER TO ')
 _DATABASE_GRANT: Final = re.compile(r"(?:GRANT|REVOKE) [A-Z, ]+ ON DATABASE ")
 _PLPGSQL: Final = re.compile(r"CREATE (?:OR REPLACE |TRUSTED )*PROCEDURAL LANGUAGE '?plpgsql\b")
+# Among the drops of --clean, this removes the dependencies of a view.
+_EMPTIED_VIEW: Final = re.compile(r"CREATE OR REPLACE VIEW .* AS\nSELECT(?:\n    NULL::.*)+")
+_FLOW_COMMAND: Final = re.compile(
+    r"\s*\\(?:(?:ir?|include\w*|if|gexec)\b|copy\s+[^\s(]+\s*(?:\(.*?\)\s*)?from\b)", re.IGNORECASE
+)
+_INSERT_CLAUSE: Final = re.compile(r"(?i)\b(?:SELECT|TABLE|CONFLICT)\b")
+# These patterns match the result of `_words`.
+_WITHOUT_EFFECT: Final = re.compile(
+    r"(?:analy[sz]e|vacuum|cluster|reindex|checkpoint|listen|unlisten|notify|show|lock|load|security|reassign|table)\b"
+    r"|explain (?!.*analy)|update (?:pg_catalog \. )?pg_(?:class|database) |select \* from pg_catalog \. pg_restore_"
+    r"|select (?!(?:.* )?(?:into |(?!(?:count|sum|min|max|avg|now|version|in|from|exists) )\w+ \())"
+)
+_FILLS_TABLE: Final = re.compile(r"create (?:\w+ )?table .* as\b")
+_TEMPORARY: Final = re.compile(r"create (?:or replace |global |local )?temp(?:orary)? ")
+_ALTER: Final = r"(?:if exists )?+(?:only )?+\S+ (?:\. \S+ )*+"
+_MOVES: Final = re.compile(rf"alter (?:table|view|schema) {_ALTER}(?:rename to|set schema) ")
+_RESHAPES: Final = re.compile(
+    rf"alter sequence {_ALTER}(?!owne[rd] )|alter (?:table|type) {_ALTER}(?:.* , )?(?:rename (?!constraint )|detach "
+    r"|alter (?:column )?\S+ (?:(?:set data )?type|restart|set increment)\b"
+    r"|(?:add|drop) (?!(?:constraint|primary|unique|foreign|check|exclude|not)\b))"
+)
+# If the target refuses such a definition, later statements give other rows.
+_SHAPES_INSERTS: Final = re.compile(r"create [\w ]*?(?:trigger|rule) .* insert |alter table .*able (?:\w+ )?trigger ")
+_SHAPES_DEFAULTS: Final = re.compile(r"alter table .* (?:default|identity)\b")
+_SHAPES_CHANGES: Final = re.compile(
+    r"create [\w ]*?(?:trigger|rule|unique index) |alter table .* (?:unique|primary key|exclude|cascade|set null)\b"
+)
+
+
+class _Savepoint(NamedTuple):
+    """The start of a transaction, which has no name, or a savepoint."""
+
+    name: str | None
+    at: int  # the number of earlier steps
+    state: tuple[Any, ...]  # of the reader
 
 
 class _DumpLines(Lines):
@@ -106,7 +142,12 @@ class _Reader:
         self._lines, self._spool, self._encoding = lines, spool, encoding
         lines.encoding = encoding or lines.encoding
         self._place = lines.name
-        self._path, self._locale, self._in_transaction = SearchPath(), "", False
+        self._path, self._locale = SearchPath(), ""
+        self._savepoints: list[_Savepoint] = []
+        self._has_counts, self._has_objects, self._has_rows = True, False, False
+        self._knows_relations = True  # until a statement may have created or renamed one that `_relations` lacks
+        self._reads_rows = False
+        self._optional: dict[int, tuple[str, set[str]]] = {}  # the words and names of steps that later rows may need
         self._settings: dict[str, str] = {}  # the last statement for each setting, except SET LOCAL
         self._local: list[str] = []
         self._steps: list[Step] = []
@@ -121,11 +162,15 @@ class _Reader:
             self._place = f"{self._lines.name}, line {item.line}"
             if copy := _COPY_COMMAND.fullmatch(item.text):
                 self._copy(copy[1])
+            elif item.text.split() in (["\\q"], ["\\quit"]):
+                break
             elif item.text.lstrip().startswith("\\"):
                 self._command(item.text)
             else:
                 for sql in self._split(item.text):
                     self._statement(sql)
+        if self._savepoints:
+            raise DataError(f"{self._lines.name} is incomplete: its last transaction has no COMMIT")
         if self._lines.has_guessed:
             reason = "backslashes start escapes, as before PostgreSQL 8.2; SET standard_conforming_strings decides"
             self._omissions.append(Omission("strings", reason))
@@ -135,6 +180,8 @@ class _Reader:
             raise DataError(f"{self._lines.name} is incomplete: the closing comment of pg_dump is missing")
         return Plan(
             script=self._steps,
+            has_counts=self._has_counts,
+            reads_rows=self._reads_rows,
             positions=self._positions,
             large_objects=self._large_objects,
             omissions=self._omissions,
@@ -153,6 +200,8 @@ class _Reader:
             self._omissions.append(Omission("owners and grants", "\\connect does not change the role"))
         elif command in ("\\c", "\\connect") and self._relations:
             raise DataError(f"{self._place}: the dump has more than one database", hint="Dump each with pg_dump.")
+        elif _FLOW_COMMAND.match(text):
+            raise DataError(f"{self._place}: an import does not run {command}", hint="exdbsql shell -f runs it.")
         precedes_connect = text.split() == ["\\encoding", "SQL_ASCII"]
         if command not in ("\\c", "\\connect", "\\restrict", "\\unrestrict") and not precedes_connect:
             self._omit(text, "an import runs no backslash commands")
@@ -161,17 +210,18 @@ class _Reader:
         if "\\" in sql and any(token.is_symbol("\\") for token in scan(sql)):
             raise DataError(f"{self._place}: an import runs no backslash commands")
         match first_keywords(sql, 3):
-            case ("BEGIN" | "START" | "COMMIT" | "END" as word, *_):
-                self._in_transaction = word in ("BEGIN", "START")
-                while self._local and not self._in_transaction:
-                    name = self._local.pop()
-                    self._set(self._settings.get(name) or _reset(name))
+            case ("PREPARE", "TRANSACTION") | ("COMMIT" | "ROLLBACK", "PREPARED"):
+                raise DataError(f"{self._place}: an import does not run {_subject(sql)}")
+            case ("BEGIN" | "START" | "COMMIT" | "END" | "ROLLBACK" | "ABORT" | "SAVEPOINT" | "RELEASE", *_):
+                self._control(sql)
             case ("CREATE", "DATABASE", *_):
                 locales = {key.upper(): value for key, value in _LOCALE.findall(sql)}
                 self._locale = locales.get("ICU_LOCALE") or locales.get("LC_COLLATE") or locales.get("LOCALE", "")
-            case ("DROP", *_) if not self._relations:
+            case ("DROP" | "CREATE" as word, *_) if not self._has_objects and (
+                word == "DROP" or _EMPTIED_VIEW.fullmatch(sql)
+            ):
                 pass
-            case ("DROP", "TABLE" | "VIEW", *_) if self._names_nothing(sql):
+            case ("DROP", "TABLE" | "VIEW", *_) if self._knows_relations and self._names_nothing(sql):
                 pass
             case _ if _PLPGSQL.match(sql) or (self._lines.is_version_7 and _TRIGGER_SWITCH.match(sql)):
                 pass
@@ -179,10 +229,14 @@ class _Reader:
                 pass
             case _ if self._is_generated and _DATABASE_GRANT.match(sql):
                 self._omit(sql, "an import changes only the contents of the database")
-            case ("CREATE" | "ALTER", "DATABASE" | "ROLE" | "USER" | "GROUP" | "SYSTEM" | "CLUSTER", *_):
+            case ("CREATE" | "ALTER" | "DROP", "DATABASE" | "ROLE" | "USER" | "GROUP" | "SYSTEM" | "CLUSTER", *_):
                 self._omit(sql, "an import changes only the contents of the database")
             case ("CREATE" | "ALTER" | "COMMENT" | "GRANT" | "REVOKE" | "REFRESH", *_):
                 self._define(sql)
+            case ("DROP", kind, *_):
+                is_table = kind in ("TABLE", "SCHEMA")
+                self._run(sql, changes_rows=is_table and self._has_rows and not self._names_nothing(sql))
+                self._has_counts &= not is_table or self._names_nothing(sql)
             case ("RESET", "ALL"):
                 for name in [*self._settings, *self._local]:
                     if name not in ("role", "session", "constraints", "transaction", "characteristics"):
@@ -190,7 +244,7 @@ class _Reader:
             case ("SET" | "RESET", *_):
                 self._set(sql)
             case ("INSERT", "INTO", *_):
-                self._write(self._find(list(islice(scan(sql), 2, 8))), sql)
+                self._insert(sql)
             case ("COPY", *_):
                 self._copy(sql)
             case _:
@@ -200,35 +254,128 @@ class _Reader:
         return self._path.find(read_name(tokens, None)[0], self._relations)
 
     def _names_nothing(self, sql: str) -> bool:
-        return {token.value for token in scan(sql)}.isdisjoint(each.name for each in self._relations)
+        names, is_schema = {token.value for token in scan(sql)}, first_keywords(sql)[1:] == ("SCHEMA",)
+        return names.isdisjoint((each.schema or "public") if is_schema else each.name for each in self._relations)
+
+    def _control(self, sql: str) -> None:
+        word, *rest = [token.value for token in scan(sql)]
+        names, is_named = [each.name for each in self._savepoints], word == "release" or "to" in rest
+        if word == "savepoint" or (word in ("begin", "start") and not names):
+            self._save(rest[-1] if word == "savepoint" and rest else None)
+        elif is_named and (not rest or rest[-1] not in names):
+            raise DataError(f"{self._place}: {_subject(sql)}: the savepoint does not exist")
+        elif names and word not in ("begin", "start"):
+            at = len(names) - 1 - names[::-1].index(rest[-1]) if is_named else 0
+            if word in ("rollback", "abort"):
+                self._roll_back(self._savepoints[at], sql)
+            del self._savepoints[at:]
+            while self._local and not self._savepoints:
+                name = self._local.pop()
+                self._set(self._settings.get(name) or _reset(name))
+            if (is_named and word == "rollback") or rest[-2:] == ["and", "chain"]:
+                self._save(names[at])
+
+    def _save(self, name: str | None) -> None:
+        copies = dict(self._settings), list(self._local), set(self._relations)
+        state = *copies, self._path, self._lines.encoding, self._lines.escapes
+        self._savepoints.append(_Savepoint(name, len(self._steps), state))
+
+    def _roll_back(self, point: _Savepoint, sql: str) -> None:
+        """The statements run all the same, because they advance sequences."""
+        self._settings, self._local, self._relations, self._path, self._lines.encoding, self._lines.escapes = (
+            point.state
+        )
+        if point.at < len(self._steps):
+            step = Definition(f"{self._place}: {_subject(sql)}", "SAVEPOINT script", required=True, changes_rows=True)
+            self._steps.insert(point.at, step)
+            self._steps += [replace(step, sql=f"{action} script") for action in ("ROLLBACK TO", "RELEASE")]
+            self._optional = {at: each for at, each in self._optional.items() if at < point.at}
+            self._has_counts = False
+
+    def _run(self, sql: str, *, changes_rows: bool = True) -> None:
+        if changes_rows:
+            self._require(None, _SHAPES_INSERTS, _SHAPES_DEFAULTS, _SHAPES_CHANGES)
+            self._has_counts = self._knows_relations = False
+            self._has_objects = self._has_rows = True
+        subject = f"{self._place}: {_subject(sql)}"
+        self._steps.append(Definition(subject, sql, required=True, is_confined=True, changes_rows=changes_rows))
+
+    def _require(self, table: Name | None, *kinds: re.Pattern[str]) -> bool:
+        """Makes the earlier definitions of these kinds required. Returns whether the table has any."""
+        found = [
+            at
+            for at, (words, names) in self._optional.items()
+            if (table is None or table.name in names) and any(kind.match(words) for kind in kinds)
+        ]
+        for at in found:
+            step = self._steps[at]
+            assert isinstance(step, Definition)
+            self._steps[at] = replace(step, required=True)
+            del self._optional[at]
+        return bool(found)
+
+    def _receive(self, table: Name) -> None:
+        """Notes that a table gets rows. Those of pg_dump need no defaults."""
+        self._has_rows = True
+        self._has_counts &= not self._require(table, _SHAPES_INSERTS)
+        if not self._lines.is_unfinished:
+            self._require(table, _SHAPES_DEFAULTS)
+
+    def _insert(self, sql: str) -> None:
+        name = self._find(list(islice(scan(sql), 2, 8)))
+        if _INSERT_CLAUSE.search(sql):
+            words = _words(scan(sql))
+            if " on conflict " in words:
+                self._require(name, _SHAPES_CHANGES)
+            self._reads_rows |= bool(re.search(" (?:select|table) ", words))
+            self._has_counts &= " do update " not in words
+        self._write(name, sql)
 
     def _define(self, sql: str) -> None:
         definition, tokens = Definition(_subject(sql), sql, schema=self._path.first), list(scan(sql))
-        words = " ".join(token.value if token.kind is TokenKind.WORD else "_" for token in tokens)
+        words, self._has_objects = _words(_outside_parentheses(tokens)), True
+        if words.startswith("create ") and " on commit delete rows" in words:
+            raise DataError(f"{self._place}: an import is one transaction, so it has no ON COMMIT DELETE ROWS")
         if words.startswith("create function ") and self._lines.escapes and "\\" in sql:
             self._omit(sql, "a backslash in the body's strings now starts an escape only in E'...'")
+        if _TEMPORARY.match(words):
+            self._run(sql, changes_rows=False)
+            self._has_counts = self._knows_relations = False
+            return
         if (item := created_object(definition)) is not None:
             definition = replace(
                 definition, subject=f"{item.kind} {qualified(item.name)}", required=item.kind == "table"
             )
             if item.kind in RELATIONS:
                 self._relations.add(item.name)
+            if _FILLS_TABLE.match(words) and not words.endswith(" with no data"):
+                self._has_counts, self._has_rows = False, True
+                definition = replace(definition, changes_rows=True)
+        elif words.startswith("alter table ") and self._find(tokens[2:]) not in self._relations:
+            if not self._knows_relations and " owner to " not in words:
+                self._run(sql)
+            elif not re.search(" drop | trigger all$", words):  # from --clean and --disable-triggers
+                self._omit(sql, "the dump does not create this table")
+            return
+        elif _MOVES.match(words) or _RESHAPES.match(words):
+            if _MOVES.match(words):
+                self._has_counts = self._knows_relations = False
+            self._run(sql, changes_rows=self._has_rows and " using " in words)
+            return
         elif words.startswith("alter table "):
-            if self._find(tokens[2:]) not in self._relations:
-                if not re.search(" drop | trigger all$", words):  # from --clean and --disable-triggers
-                    self._omit(sql, "the dump does not create this table")
-                return
             definition = replace(definition, required=" row level security" in words or " attach partition " in words)
         elif words.startswith("create policy ") and " as restrictive" in words:
             table = qualified(self._find(tokens[4:]))
             denial = f"CREATE POLICY {quote(tokens[2].value)} ON {table} AS RESTRICTIVE USING (false)"
             definition = replace(definition, fallback=Definition("a policy that hides all rows", denial, required=True))
+        if any(kind.match(words) for kind in (_SHAPES_INSERTS, _SHAPES_DEFAULTS, _SHAPES_CHANGES)):
+            self._optional[len(self._steps)] = words, {token.value for token in tokens}
         self._steps.append(definition)
 
     def _set(self, sql: str) -> None:
         """The import is one transaction, so the end of the script's own one must undo SET LOCAL."""
         name, values, is_local = read_setting(sql)
-        if is_local and not self._in_transaction:
+        if is_local and not self._savepoints:
             return
         if is_local:
             self._local.append(name)
@@ -272,12 +419,17 @@ class _Reader:
             if function == "lo_create":
                 self._large_objects += map(int, re.findall(r"\d+", arguments))
             self._write(None, sql)
-        elif function != "lo_unlink":  # from --clean
+        elif _WITHOUT_EFFECT.match(_words(scan(sql))):
             self._omit(sql, "an import does not run such statements; exdbsql shell -f does")
+        elif function != "lo_unlink" or self._large_objects:  # An earlier call is from --clean.
+            self._run(sql)
 
     def _write(self, name: Name | None, sql: str) -> None:
         last = self._steps[-1] if self._steps else None
-        if not isinstance(last, Writes) or last.name != name:
+        follows_savepoint = self._savepoints and self._savepoints[-1].at == len(self._steps)
+        if not isinstance(last, Writes) or last.name != name or follows_savepoint:
+            if name is not None:
+                self._receive(name)
             records = self._writes = Records(self._spool)
             self._steps.append(Writes(name, lambda: (Definition(*record) for record in records)))
         self._writes.append(self._place, sql)
@@ -289,6 +441,7 @@ class _Reader:
         listed = list(takewhile(lambda token: not token.is_word("from", "to"), rest))
         if not _is_from_stdin(rest := rest[len(listed) :]):
             raise DataError(f"{self._place}: an import runs only COPY ... FROM stdin", hint="exdbsql shell -f runs it.")
+        self._receive(name)
         options, encoding = sql[rest[1].end :].strip(), self._lines.encoding
         for word, value in pairwise(takewhile(lambda token: not token.is_word("where"), rest)):
             if word.is_word("encoding") and value.kind is not TokenKind.SYMBOL:
@@ -306,6 +459,20 @@ class _Reader:
 
     def _omit(self, sql: str, reason: str) -> None:
         self._omissions.append(Omission(_subject(sql), reason))
+
+
+def _words(tokens: Iterable[Token]) -> str:
+    """Returns a statement in lower case, with an underscore for each constant and quoted name."""
+    return " ".join(token.value if token.kind in (TokenKind.WORD, TokenKind.SYMBOL) else "_" for token in tokens)
+
+
+def _outside_parentheses(tokens: Iterable[Token]) -> Iterator[Token]:
+    depth = 0
+    for token in tokens:
+        depth += token.is_symbol("(")
+        if depth == 0:
+            yield token
+        depth -= token.is_symbol(")")
 
 
 def _is_from_stdin(tokens: Sequence[Token]) -> bool:

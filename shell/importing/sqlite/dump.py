@@ -30,6 +30,8 @@ _KIND: Final = re.compile(
 _ESCAPE: Final = re.compile(r"\\(?:\\|u?([0-9a-fA-F]{4})|\+([0-9a-fA-F]{6})|U([0-9a-fA-F]{8}))")
 _QUOTED: Final = re.compile(r"""(?:'[^']*')+|"[^"]*\"""")
 _UNDECODED: Final = re.compile("[\udc80-\udcff]")
+# These pragmas decide which rows a script gives.
+_ROW_PRAGMAS: Final = ("foreign_keys", "recursive_triggers", "case_sensitive_like", "legacy_alter_table")
 _REFUSED_ACTIONS: Final = (sqlite3.SQLITE_ATTACH, sqlite3.SQLITE_DETACH, sqlite3.SQLITE_CREATE_VTABLE)
 
 
@@ -51,7 +53,7 @@ def restore(database: Database, encoding: str | None) -> None:
 
 def _authorize(action: int, first: str | None, second: str | None, *_: str | None) -> int:
     if action == sqlite3.SQLITE_PRAGMA:
-        return sqlite3.SQLITE_OK if fold(first or "") == "foreign_keys" else sqlite3.SQLITE_IGNORE
+        return sqlite3.SQLITE_OK if fold(first or "") in _ROW_PRAGMAS else sqlite3.SQLITE_IGNORE
     loads_code = action == sqlite3.SQLITE_FUNCTION and second in ("load_extension", "fts3_tokenizer")
     return sqlite3.SQLITE_DENY if loads_code or action in _REFUSED_ACTIONS else sqlite3.SQLITE_OK
 

@@ -111,11 +111,12 @@ def test_replace_refuses_a_table_with_the_rows_of_other_nodes(kind, name):
 def test_a_dump_changes_no_other_table_and_no_file():
     run(TABLE + ROWS)
     output = run(
-        """DROP TABLE t; DELETE FROM t; ALTER TABLE t DROP n;\n\\! touch out
+        """DROP TABLE t; ALTER TABLE t DROP n;\n\\! touch out
         CREATE FUNCTION w() RETURNS int LANGUAGE plpgsql AS $$BEGIN COPY t TO 'out'; RETURN 1; END$$;
         CREATE MATERIALIZED VIEW m AS SELECT w();"""
     )
-    assert all(part in output for part in ("DELETE FROM t", "\\! touch out", "materialized view m"))
+    assert all(part in output for part in ("\\! touch out", "materialized view m"))
+    assert "does not create the table t" in run("DELETE FROM t;", code=1)
     assert "only COPY ... FROM stdin" in run("COPY t TO 'out';", code=1)
     assert "--data-only" in run("INSERT INTO t VALUES (3, 3);", code=1)
     assert query("SELECT sum(n) FROM t") == [(30,)]

@@ -108,8 +108,15 @@ def test_the_order_of_text(script, locale, expected):
     assert '"Zebra" precedes "apple"' in run(script + WORDS)
     assert order() == "Zebra apple ärger"
     output = run(script + WORDS, "--replace", "--collation", locale)
-    assert "not ranges or ORDER BY" in output and "by code point" not in output
+    assert "not ranges or ORDER BY" in output and "Zebra" not in output
+    assert "does not come from a text column sorts by code point" in output
     assert order() == expected
+
+
+def test_text_outside_text_columns_keeps_code_point_order():
+    script = """CREATE TABLE t (j jsonb); INSERT INTO t VALUES ('{"n": "a"}'), ('{"n": "Z"}');"""
+    assert "j->>'key'" in run(script, "--collation", "source")
+    assert query("SELECT min(j->>'n'), min(j->>'n' COLLATE \"und-x-icu\") FROM t") == [("Z", "a")]
 
 
 def test_a_source_that_sorts_by_code_point_needs_no_remark():

@@ -229,3 +229,16 @@ def test_expressions_in_rows_have_the_values_of_the_server(importer, run):
         importer.load(source, if_exists="replace")
         results.append([importer.rows(f"SELECT * FROM t{at} ORDER BY n") for at in range(len(EXPRESSIONS))])
     assert results[0] == results[1]
+
+
+ALTERATIONS = (HERE / "altering.sql").read_text("utf-8").split("\n\n")[1:]
+
+
+@pytest.mark.parametrize("statements", ALTERATIONS, ids=range(len(ALTERATIONS)))
+def test_statements_take_effect_in_their_order(importer, run, statements):
+    script = f"""CREATE TABLE t (id int PRIMARY KEY, s varchar(9) DEFAULT 'old', k int) CHARSET utf8mb4;
+        INSERT INTO t (id) VALUES (1); INSERT INTO t VALUES (2, DEFAULT, 7); {statements}"""
+    expected = run("mariadb", "-N", sql=f"CREATE OR REPLACE DATABASE o; USE o; {script} SELECT * FROM t")
+    assert "left out" not in str(importer.load(script))
+    found = ["\t".join(map(printed, row)) for row in importer.rows("SELECT * FROM t")]
+    assert sorted(found) == sorted(expected.decode().splitlines())

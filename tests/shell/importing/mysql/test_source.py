@@ -144,10 +144,22 @@ def test_a_view_with_a_column_that_varies_within_a_group_is_refused(importer, jo
     assert "GROUP BY" in importer.load(f"CREATE TABLE t (id int PRIMARY KEY, n int); {view}")['view "v"']
 
 
-def test_a_trigger_that_would_have_run_for_the_rows_is_listed(importer):
+def test_a_trigger_that_would_have_run_for_the_rows_stops_the_import(importer):
     trigger, row = "CREATE TRIGGER g BEFORE INSERT ON t FOR EACH ROW SET NEW.id = 2;", "INSERT INTO t VALUES (1, '');"
-    assert 'trigger "g" did not run' in importer.load(TABLE + trigger + row)['table "t"']
-    assert 'table "t"' not in importer.load(TABLE + row + trigger, if_exists="replace")
+    with pytest.raises(exdbsql.DataError, match='INSERT that fires trigger "g"'):
+        importer.load(TABLE + trigger + row)
+    assert 'trigger "g"' in importer.load(f"{TABLE}{trigger} DROP TRIGGER g; {row}{trigger}")
+
+
+def test_a_dropped_database_loses_its_tables(importer):
+    start = "DROP DATABASE IF EXISTS d; CREATE DATABASE d; USE d;"
+    importer.load(f"{start}{TABLE}INSERT INTO t VALUES (1, ''); {start}{TABLE}INSERT INTO t SET id = 2;")
+    assert importer.rows("SELECT * FROM t") == [(2, None)]
+
+
+def test_rows_that_mysql_would_skip_stop_the_import(importer):
+    with pytest.raises(exdbsql.IntegrityError, match="line 1: INSERT IGNORE INTO t needs the index"):
+        importer.load("CREATE TABLE t (k int UNIQUE); INSERT IGNORE INTO t VALUES (1), (1);")
 
 
 def test_numbers_keep_their_values(importer):
@@ -215,11 +227,11 @@ def test_case_and_types_can_be_chosen(importer):
     assert importer.rows('SELECT "Born" FROM "V"') == [("1999-00-00",)]
 
 
-def test_client_commands_and_unknown_clauses_are_listed(importer):
-    dump = "source other.sql;\nCREATE TABLE t (a int) /*!50100 PARTITION BY HASH (a) */;\nDROP INDEX i ON t;"
+def test_skipped_statements_and_unknown_clauses_are_listed(importer):
+    dump = "EXECUTE s;\nCREATE TABLE t (a int) /*!50100 PARTITION BY HASH (a) */;\nDROP INDEX i ON t;"
     assert importer.load(complete(dump)) == {
         "line 3": "not run: DROP INDEX i ON t",
-        "line 1": "not run: source other.sql",
+        "line 1": "not run: EXECUTE s",
         'table "t"': "PARTITION BY HASH (a) is left out",
     }
 
@@ -241,7 +253,22 @@ def test_client_commands_and_unknown_clauses_are_listed(importer):
         (b"INSERT INTO t SELECT 1, 2;", "only rows of constants"),
         (b"INSERT INTO t (w) VALUES (1);", 'no column "w"'),
         (b"INSERT INTO u VALUES (1);", "does not define that table"),
-        (b"DELETE FROM t;", "line 2: DELETE cannot be imported"),
+        (b"DELETE FROM t;", "line 2: DELETE FROM t cannot be imported"),
+        (b"CALL p();", r"CALL p\(\) cannot"),
+        (b"source other.sql;", "source other.sql cannot"),
+        (b"EXECUTE s;", "EXECUTE s cannot"),
+        (b"CREATE FUNCTION f() RETURNS int RETURN 1; SELECT `f`();", "SELECT `f`"),
+        (b"SET auto_increment_increment = 2;", "SET auto_increment_increment cannot"),
+        (b"RENAME TABLE t TO u;", "RENAME TABLE t TO u cannot"),
+        (b"ALTER TABLE t RENAME u;", "RENAME u cannot"),
+        (b"ALTER TABLE t TRUNCATE PARTITION p;", "TRUNCATE PARTITION p cannot"),
+        (b"ALTER TABLE t CHANGE v id int;", "CHANGE v id int cannot"),
+        (b"ALTER TABLE t MODIFY w int;", 'no column "w"'),
+        (b"CREATE TABLE u (k int) SELECT id FROM t;", "CREATE TABLE u ... SELECT cannot"),
+        (b"INSERT INTO t VALUES (1.5,''); ALTER TABLE t MODIFY id double;", 'column "t.id" .int to double'),
+        (b"INSERT INTO t VALUES (0,''); ALTER TABLE t MODIFY id int AUTO_INCREMENT;", "rows lack a key"),
+        (b"INSERT INTO t SET id = 1 ON DUPLICATE KEY UPDATE v = 1;", "only rows of constants"),
+        (b"INSERT INTO t SET id = 1,\nv = '';\nINSERT INTO t SET id = 'x';", "line 4"),
         (b"START TRANSACTION; INSERT INTO t VALUES (1,'a');", "incomplete: its last COMMIT"),
         (b"DROP TABLE t;", "the dump has no tables"),
         (b"SET NAMES sjis; INSERT INTO t VALUES (1,'');", '"sjis" is not supported'),

@@ -68,3 +68,14 @@ def test_a_bad_dump_is_refused(migration, tmp_path, ending, message):
     with pytest.raises(exdbsql.DataError, match=message):
         migration.dump("CREATE TABLE t (v);\n" + ending.format(other=other))
     assert not other.exists()
+
+
+def test_statements_take_effect_in_their_order(migration):
+    migration.dump("""
+        PRAGMA case_sensitive_like = ON; CREATE TABLE t (id INTEGER PRIMARY KEY, s TEXT DEFAULT 'old', k INT);
+        INSERT INTO t (id) VALUES (1); ALTER TABLE t DROP k; ALTER TABLE t RENAME s TO was;
+        ALTER TABLE t ADD s TEXT DEFAULT 'new'; INSERT INTO t VALUES (2, 'OLD', 'x'), (3, 'gone', '');
+        UPDATE t SET id = 4 WHERE was LIKE 'O%'; SAVEPOINT s; DELETE FROM t; ROLLBACK TO s; RELEASE s;
+        DELETE FROM t WHERE id = 3;
+    """)
+    assert migration.rows("SELECT id, was, s FROM t ORDER BY id") == [(1, "old", "new"), (4, "OLD", "x")]

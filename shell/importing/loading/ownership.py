@@ -1,0 +1,70 @@
+"""Keeps the statements of a script away from what the target had before the import."""
+
+from collections.abc import Iterable
+from typing import Final
+
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.errors import DataError
+from exdbsql.schema.lexer.statements import first_keywords
+from exdbsql.shell.importing.loading.target import RELATIONS_SQL, Target
+from exdbsql.shell.importing.objects import written_tables
+from exdbsql.shell.importing.steps import Definition, Name
+from exdbsql.shell.importing.translation.names import qualified
+
+_CATALOGS: Final = (
+    *("class", "type", "proc", "namespace", "trigger", "policy", "rewrite", "extension", "collation", "cast"),
+    *("operator", "publication", "subscription", "event_trigger", "statistic_ext", "ts_config", "ts_dict"),
+)
+_FIRST_USER_OID: Final = 16384
+_ABSENT: Final = states.UNDEFINED_TABLE, states.UNDEFINED_OBJECT, states.UNDEFINED_FUNCTION, states.INVALID_SCHEMA_NAME
+
+
+class Ownership:
+    """Tells the script's objects from the others by their OIDs, which survive a new name."""
+
+    def __init__(self, target: Target) -> None:
+        self._target = target
+        self._others = self._objects(_CATALOGS)
+
+    def require_own(self, name: Name, subject: str) -> None:
+        """Raises `DataError` if the target had this table before the import."""
+        if name.name and ("class", self._target.oid(name)) in self._others:
+            raise DataError(f"{subject}: the script does not create the table {qualified(name)}")
+
+    def run(self, step: Definition) -> None:
+        """Runs a confined statement."""
+        if first_keywords(step.sql, 1) == ("DROP",):
+            self._drop(step)
+            return
+        for name in written_tables(step.sql):
+            self.require_own(name, step.subject)
+        self._target.define(step)
+
+    def counts(self) -> dict[Name, int]:
+        """Counts the rows of the script's tables. The rows of a partitioned table count for its partitions."""
+        rows = self._target.query(
+            "SELECT c.oid, CASE WHEN NOT pg_table_is_visible(c.oid) THEN nspname END, relname "
+            f"FROM {RELATIONS_SQL} WHERE relkind IN ('r', 'p') AND relpersistence <> 't' AND c.oid >= {_FIRST_USER_OID}"
+        )
+        names = [Name(schema, name) for oid, schema, name in rows if ("class", oid) not in self._others]
+        return {name: self._target.value(f"SELECT count(*) FROM ONLY {qualified(name)}") for name in names}
+
+    def _drop(self, step: Definition) -> None:
+        """Undoes a DROP of only other objects, because the script's own database would not have them."""
+        self._target.query("SAVEPOINT dropping")
+        if (error := self._target.attempt(step.sql)) and error.sqlstate not in _ABSENT:
+            error.message = f"{step.subject}: {error.message}"
+            raise error
+        if self._others - self._objects({catalog for catalog, _ in self._others}):
+            left = self._objects(_CATALOGS)
+            self._target.query("ROLLBACK TO dropping")
+            if self._objects(_CATALOGS) - left - self._others:
+                raise DataError(f"{step.subject}: it would also drop objects that the script does not create")
+        self._target.query("RELEASE dropping")
+
+    def _objects(self, catalogs: Iterable[str]) -> set[tuple[str, int]]:
+        queries = [
+            f"SELECT '{each}', oid FROM pg_catalog.pg_{each} WHERE oid >= {_FIRST_USER_OID * (each != 'namespace')}"
+            for each in catalogs
+        ]
+        return {(row[0], row[1]) for row in self._target.query(" UNION ALL ".join(queries))}

@@ -1,0 +1,156 @@
+"""A PostgreSQL script gives the rows that PostgreSQL gives, or the import stops and names the statement."""
+
+import os
+import shutil
+import subprocess
+from contextlib import closing
+
+import psycopg
+import pytest
+from click.testing import CliRunner
+
+import exdbsql
+from exdbsql.shell.cli import main
+
+TABLE = "CREATE TABLE t (id serial PRIMARY KEY, n text UNIQUE); INSERT INTO t (n) VALUES ('a');\n"
+B, C = (f"INSERT INTO t (n) VALUES ('{each}');" for each in "bc")
+ROUTINE = f"AS $$BEGIN {B} END$$ LANGUAGE plpgsql;"
+SCRIPTS = {
+    f"BEGIN; {B} ROLLBACK; {C} DELETE FROM t WHERE n = 'a';": [(3, "c")],
+    f"BEGIN; {B} SAVEPOINT s; {C} ROLLBACK TO s; {C} ROLLBACK TO SAVEPOINT s; {C} END;": [(1, "a"), (2, "b"), (5, "c")],
+    f"BEGIN; SAVEPOINT s; {B} SAVEPOINT s; RELEASE s; ROLLBACK TO s; ROLLBACK AND CHAIN; {C} ABORT;": [(1, "a")],
+    f"BEGIN; {B} COMMIT AND CHAIN;\nCOPY t FROM stdin;\n9\tz\n\\.\nROLLBACK;": [(1, "a"), (2, "b")],
+    f"BEGIN; CREATE SCHEMA s; SET search_path = s; {TABLE} ROLLBACK;\nCOPY t FROM stdin;\n2\tb\n\\.\n": [
+        (1, "a"),
+        (2, "b"),
+    ],
+    f"UPDATE t SET n = 'b'; TRUNCATE t RESTART IDENTITY; {C}": [(1, "c")],
+    f"DO $$BEGIN {B} END$$;": [(1, "a"), (2, "b")],
+    f"CREATE PROCEDURE p() {ROUTINE} CALL p();": [(1, "a"), (2, "b")],
+    f"CREATE FUNCTION f() RETURNS int RETURN 1; DROP FUNCTION f; CREATE FUNCTION f() RETURNS void {ROUTINE} SELECT f();": [
+        (1, "a"),
+        (2, "b"),
+    ],
+    "WITH d AS (DELETE FROM t RETURNING n) INSERT INTO t (n) SELECT n || 'x' FROM d;": [(2, "ax")],
+    "MERGE INTO t USING (SELECT 1 AS k) s ON id = k WHEN MATCHED THEN UPDATE SET n = 'm';": [(1, "m")],
+    "PREPARE p (text) AS INSERT INTO t (n) VALUES ($1); EXECUTE p('b');": [(1, "a"), (2, "b")],
+    "INSERT INTO t (n) VALUES ('a') ON CONFLICT (n) DO UPDATE SET n = 'z';": [(1, "z")],
+    f"DROP TABLE t; CREATE TABLE t (id serial, n text); {B} ALTER TABLE t ADD k int DEFAULT 3;": [(1, "b", 3)],
+    f"DROP SCHEMA IF EXISTS s CASCADE; CREATE SCHEMA s; CREATE TABLE s.u (); DROP SCHEMA s CASCADE; {B}": [
+        (1, "a"),
+        (2, "b"),
+    ],
+    "ALTER TABLE t RENAME TO u; INSERT INTO u (n) VALUES ('b'); ALTER TABLE u DROP n; SELECT * INTO t FROM u; DROP TABLE u;": [
+        (1,),
+        (2,),
+    ],
+    "CREATE TEMP TABLE u AS TABLE t; DROP TABLE t; CREATE TABLE t AS SELECT n FROM u;": [("a",)],
+    "COPY t FROM stdin USING DELIMITERS ',' WITH NULL AS '';\n2,\n\\.\n": [(1, "a"), (2, None)],
+    f"\\q\n{B}": [(1, "a")],
+}
+
+
+@pytest.fixture(autouse=True)
+def _in_empty_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def run(script, *options, code=0):
+    arguments = ["import", "-", "./db", "--format=postgresql", *options]
+    result = CliRunner().invoke(main, arguments, input=script, catch_exceptions=False)
+    assert result.exit_code == code, result.output
+    return result.output
+
+
+def query(sql):
+    with closing(exdbsql.connect("./db")) as connection:
+        return connection.execute(sql).fetchall()
+
+
+@pytest.mark.parametrize("script", SCRIPTS, ids=range(len(SCRIPTS)))
+def test_statements_run_in_their_order(script):
+    assert f"{len(SCRIPTS[script])}  t\nImported" in run(TABLE + script, "--strict")
+    assert query("TABLE t ORDER BY 1") == SCRIPTS[script]
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(not (os.environ.get("EXDBSQL_POSTGRESQL") and shutil.which("psql")), reason="needs PostgreSQL")
+def test_postgresql_gives_the_same_rows():
+    server, name = os.environ["EXDBSQL_POSTGRESQL"], f"script_order_{os.getpid()}"
+    place = psycopg.conninfo.make_conninfo(server, dbname=name)
+    with psycopg.connect(server, autocommit=True) as admin:
+        admin.execute(f"CREATE DATABASE {name}")
+        try:
+            for script, rows in SCRIPTS.items():
+                subprocess.run(["psql", "-Xq", "-vON_ERROR_STOP=1", place], input=TABLE + script, text=True, check=True)
+                with psycopg.connect(place) as source:
+                    assert source.execute("TABLE t ORDER BY 1").fetchall() == rows, script
+                    source.execute("DROP SCHEMA public CASCADE; CREATE SCHEMA public")
+        finally:
+            admin.execute(f"DROP DATABASE {name}")
+
+
+def test_the_report_counts_the_rows_that_statements_make():
+    output = run(
+        f"""{TABLE}CREATE TABLE u AS TABLE t; CREATE TABLE log (n text); INSERT INTO log VALUES ('');
+        CREATE FUNCTION f() RETURNS trigger AS $$BEGIN INSERT INTO log VALUES (NEW.n); RETURN NEW; END$$ LANGUAGE plpgsql;
+        CREATE TRIGGER g AFTER INSERT ON t FOR EACH ROW EXECUTE FUNCTION f(); {B} {C}
+        CREATE TABLE p (k int) PARTITION BY LIST (k); CREATE TABLE q PARTITION OF p DEFAULT; INSERT INTO p VALUES (1);"""
+    )
+    assert {"3  t", "1  u", "3  log", "0  p", "1  q", "Imported 8 rows into 5 tables."} <= set(output.splitlines())
+
+
+@pytest.mark.parametrize(
+    ("script", "message"),
+    [
+        ("SELECT missing();", "line 2: SELECT missing(): "),
+        ("ALTER TABLE t ADD k missing;", "line 2: ALTER TABLE t ADD k missing: "),
+        (f"ALTER TABLE t ALTER n SET DEFAULT missing(); {B}", "SET DEFAULT missing(): "),
+        (f"CREATE TRIGGER g BEFORE INSERT ON t FOR EACH ROW EXECUTE FUNCTION missing(); {B}", "CREATE TRIGGER g"),
+        ("CREATE TRIGGER g AFTER DELETE ON t EXECUTE FUNCTION missing(); DELETE FROM t;", "CREATE TRIGGER g"),
+        ("CREATE TEMP TABLE u (k int) ON COMMIT DELETE ROWS;", "ON COMMIT DELETE ROWS"),
+        (f"BEGIN; {B}", "has no COMMIT"),
+        ("BEGIN; ROLLBACK TO s; COMMIT;", "ROLLBACK TO s: the savepoint does not exist"),
+        ("BEGIN; PREPARE TRANSACTION 'x';", "does not run PREPARE TRANSACTION"),
+        ("\\i more.sql", "line 2: an import does not run \\i"),
+        ("\\copy t (id) from 'rows.csv'", "line 2: an import does not run \\copy"),
+        ("UPDATE other SET k = 2;", "UPDATE other SET k = 2: the script does not create the table other"),
+        ("WITH d AS (DELETE FROM ONLY public.other) SELECT 1;", "does not create the table public.other"),
+        ("TRUNCATE TABLE t, other;", "does not create the table other"),
+        ("DELETE FROM t; ALTER TABLE other DROP k;", "does not create the table other"),
+        ("DROP TABLE t, other;", "DROP TABLE t, other: it would also drop"),
+        ("DROP SCHEMA public CASCADE;", "it would also drop"),
+    ],
+)
+def test_a_statement_that_cannot_have_its_effect_stops_the_import(script, message):
+    run("CREATE TABLE other (k int); INSERT INTO other VALUES (1);")
+    assert message in run(TABLE + script, code=1)
+    assert query("SELECT k, to_regclass('t') FROM other") == [(1, None)]
+
+
+def test_statements_without_an_effect_on_rows_stop_nothing():
+    run("CREATE SCHEMA s; CREATE TABLE s.other (k int);")
+    script = f"""{TABLE}DROP SCHEMA IF EXISTS s CASCADE; DROP INDEX absent; DROP TABLE IF EXISTS type; ANALYZE;
+        CREATE TABLE type (type int); ALTER TABLE public.type OWNER TO nobody; SELECT count(*) FROM t;
+        CREATE TRIGGER g BEFORE UPDATE ON t FOR EACH ROW EXECUTE FUNCTION missing(); BEGIN; SAVEPOINT s; {B} COMMIT;
+        UPDATE pg_catalog.pg_class SET reltriggers = 0; SELECT * FROM pg_catalog.pg_restore_relation_stats('a');"""
+    for options in ((), ("--replace",), ("--replace", "--data-only")):
+        assert "The row counts match" in run(script, *options)
+        assert query("SELECT n FROM t ORDER BY n") == [("a",), ("b",)]
+    assert query("TABLE s.other") == []
+
+
+def test_the_drops_of_a_clean_dump_do_not_run():
+    view = "CREATE OR REPLACE VIEW public.v AS\nSELECT\n    NULL::integer AS id;"
+    run(f"{view} DROP VIEW public.v; DROP TABLE public.t; {TABLE} CREATE VIEW public.v AS TABLE t;", "--strict")
+    assert query("TABLE v") == [(1, "a")]
+
+
+def test_existing_tables_take_only_new_rows():
+    run(f"CREATE TABLE u (n text); {TABLE} ALTER TABLE t ADD k int REFERENCES t;")
+    for script in ("DELETE FROM t", f"BEGIN; {B} ROLLBACK", "CREATE TABLE w AS TABLE t", "DO $$BEGIN END$$"):
+        assert "--append run only COPY and INSERT" in run(f"{script};", "--append", code=1)
+    script = f"""INSERT INTO u VALUES ('first'); {B} INSERT INTO u SELECT n FROM t;
+        INSERT INTO t (n) VALUES ('a') ON CONFLICT (n) DO UPDATE SET n = 'z';"""
+    assert "Imported 4 rows" in run(script, "--append")
+    assert query("TABLE u ORDER BY 1") == [("a",), ("b",), ("first",)]
