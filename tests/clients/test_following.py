@@ -242,6 +242,23 @@ def test_every_kind_of_change_arrives_once(new_move, urls):
     assert move.is_clean()
 
 
+def test_the_cut_over_copies_more_sequences_than_one_statement_takes(move):
+    sql(move.source, SMALL + "".join(f"; CREATE SEQUENCE s{n}" for n in range(120)))
+    move.follow().kill()
+    sql(move.source, "SELECT setval('s' || n, n + 1, n % 2 = 0) FROM generate_series(0, 119) n")
+    move.run("--cut-over")
+    assert contents(move.target, "S") == contents(move.source, "S")
+
+
+def test_a_refused_truncate_stops_the_follower(move):
+    sql(move.source, SMALL)
+    move.follow().kill()
+    sql(move.target, "ALTER TABLE t RENAME TO u; CREATE VIEW t AS TABLE u")
+    sql(move.source, "TRUNCATE t")
+    assert "is not a table" in move.run("--follow", code=1)
+    assert len(sql(move.target, "TABLE u")) == 2
+
+
 BANK = """
     CREATE TABLE account (k int PRIMARY KEY, balance int); INSERT INTO account SELECT generate_series(0, 99), 0;
     CREATE TABLE history (k int, at timestamptz DEFAULT clock_timestamp()); ALTER TABLE history REPLICA IDENTITY FULL"""

@@ -10,6 +10,7 @@ from itertools import groupby
 from operator import itemgetter
 from typing import Final
 
+from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import DataError, Error
 from exdbsql.shell.importing.following.catalog import SourceTable, Tables, changed_definitions
 from exdbsql.shell.importing.following.pgoutput import Change, Relation, Row, Truncate, Unchanged
@@ -105,11 +106,13 @@ class Changes:
                 self.flush()
 
     def truncate(self, truncate: Truncate) -> None:
-        """Empties tables. TRUNCATE refuses some sets of partitions, since the source does not list their parents."""
+        """Empties tables. The source omits partitioned parents, so TRUNCATE can refuse because of their foreign keys."""
         self.flush()
         self._target.query("SET CONSTRAINTS ALL IMMEDIATE")
         tables = [str(self._tables[oid]) for oid in truncate.oids]
-        if self._target.attempt(f"TRUNCATE {', '.join(tables)}"):
+        if refusal := self._target.attempt(f"TRUNCATE {', '.join(tables)}"):
+            if refusal.sqlstate != states.FEATURE_NOT_SUPPORTED:
+                raise refusal
             for table in tables:
                 self._target.query(f"DELETE FROM {table}")
         self._target.query("SET CONSTRAINTS ALL DEFERRED")

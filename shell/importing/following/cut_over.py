@@ -18,6 +18,7 @@ from exdbsql.shell.importing.steps import Definition, Name, Omission
 from exdbsql.shell.importing.translation.names import literal, qualified
 
 _QUIET_S: Final = 1.0
+_BATCH_SEQUENCES: Final = 100  # for each round trip
 _WRITERS: Final = """
     SELECT 'process ' || pid || ' of ' || usename || ' has written in an open transaction' FROM pg_stat_activity
     WHERE datname = current_database() AND backend_xid IS NOT NULL AND usename IS NOT NULL
@@ -94,7 +95,12 @@ def _unpublished(source: Source) -> tuple[dict[str, tuple[int, bool]], object]:
     """Returns the positions of the sequences, and a value that changes with the large objects."""
     rows = source.query(f"SELECT nspname, relname FROM {OWN_RELATIONS} WHERE relkind = 'S' ORDER BY c.oid")
     names = [qualified(Name(*row)) for row in rows]
-    positions = {name: tuple(source.query(f"SELECT last_value, is_called FROM {name}")[0]) for name in names}
+    reads = [f"SELECT {at}, last_value, is_called FROM {name}" for at, name in enumerate(names)]
+    positions = {
+        names[at]: (value, is_called)
+        for batch in _batches(reads)
+        for at, value, is_called in source.query(f"{' UNION ALL '.join(batch)} ORDER BY 1")
+    }
     versions = "SELECT xmin FROM pg_largeobject_metadata"
     if source.value("SELECT has_table_privilege('pg_largeobject', 'SELECT')"):
         versions += " UNION ALL SELECT xmin FROM pg_largeobject"
@@ -126,8 +132,12 @@ def _refuse_writers(reasons: Sequence[str]) -> None:
 
 
 def _positions(sequences: dict[str, tuple[int, bool]]) -> Iterator[Definition]:
-    for name, (value, is_called) in sequences.items():
-        yield Definition(f"sequence {name}", f"SELECT setval({literal(name)}, {value}, {is_called})", required=True)
+    calls = [f"setval({literal(name)}, {value}, {is_called})" for name, (value, is_called) in sequences.items()]
+    return (Definition("sequences", f"SELECT {', '.join(batch)}", required=True) for batch in _batches(calls))
+
+
+def _batches(items: Sequence[str]) -> Iterator[Sequence[str]]:
+    return (items[at : at + _BATCH_SEQUENCES] for at in range(0, len(items), _BATCH_SEQUENCES))
 
 
 def _refreshes(source: Source, definitions: Sequence[Definition]) -> Iterator[Definition]:

@@ -6,6 +6,7 @@ from contextlib import contextmanager, suppress
 from typing import Final, Literal, NamedTuple
 
 import exdbsql
+from exdbsql.client.remote_session import RemoteSession
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, OperationalError
 from exdbsql.shell.importing.following import slot
@@ -137,8 +138,9 @@ def open_move(url: str, place: str) -> Iterator[Move]:
         connection = exdbsql.connect(place)
         try:
             connection.autocommit = True
-            if hasattr(connection.session, "resume") and Target(connection).value("SELECT pg_is_in_recovery()"):
-                connection.session.resume()  # The node has no quorum, so try the other hosts of TARGET.
+            session = connection.session
+            if isinstance(session, RemoteSession) and Target(connection).value("SELECT pg_is_in_recovery()"):
+                session.resume()  # The node has no quorum, so try the other hosts of TARGET.
             yield Move(source, connection)
         finally:
             with suppress(Error):  # It can be closed or broken.
