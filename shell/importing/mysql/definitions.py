@@ -116,7 +116,7 @@ class SourceTable:
         *,
         is_optional: bool,
     ) -> None:
-        """Replaces the column, and leaves the old object unchanged."""
+        """Replaces the column's object, because `convert` needs the old one."""
         text = clauses.rest()
         clauses = Clauses(text)
         name, order = clauses.value(), list(self.columns)
@@ -140,7 +140,7 @@ class SourceTable:
         del order[at : at + 1]
         if old and (new is None or new.name.lower() != name.lower()):
             del self.columns[name.lower()]
-            self._rename_in_keys(old.name, new and new.name)
+            self._rename_in_keys(old.name, new.name if new else None)
         if new is not None:
             if new.name.lower() in order or place not in (*order, "", _FIRST):
                 raise not_importable(f"ALTER TABLE {self.name} {verb} {text}")

@@ -26,7 +26,7 @@ _WITHOUT_EFFECT: Final = (
 _CHANGING_ROWS: Final = (
     *("UPDATE", "DELETE", "LOAD", "ROLLBACK", "CALL", "WITH", "RENAME TABLE", "RENAME TABLES", "SOURCE", "\\ ."),
     *("ALTER IGNORE", "ALTER SEQUENCE", "SET STATEMENT", "XA", "BEGIN NOT ATOMIC"),
-    *("IF", "CASE", "FOR", "WHILE", "REPEAT", "LOOP"),
+    *("CASE", "FOR", "WHILE", "REPEAT", "LOOP"),
 )
 _KEY_SETTINGS: Final = ("insert_id", "auto_increment_increment", "auto_increment_offset")
 _CLOSED_BY: Final = {"LOCK": "UNLOCK", "START TRANSACTION": "COMMIT", "BEGIN": "COMMIT"}
@@ -126,7 +126,7 @@ class Dump:
             self.omissions.append(Omission(f"line {self._script.line}", f"not run: {shorten(text, 40)}"))
 
     def _changes_rows(self, clauses: Clauses, text: str) -> bool:
-        if clauses.accept("EXECUTE"):  # In Percona's dumps, it only changes settings.
+        if clauses.accept("EXECUTE", "IF"):  # In the dumps of Percona and MariaDB, they concern only the server.
             return not self._variables.unrestored & SAVED_FOR_DUMP
         if clauses.peek() in {"SELECT", "DO", "SET"} and clauses.peek(1) not in {"SETVAL", "STATEMENT"}:
             return any(token.strip("`").upper() in self._functions for token in TOKEN.findall(text))

@@ -44,6 +44,7 @@ _CONVERSIONS: Final = (
     (_NUMBERS - {"float"}, _NUMBERS),
     (DATES, DATES),
     ({"time"}, {"time"}),
+    ({"float"}, {"float"}),
 )
 # What ADD COLUMN gives the existing rows, if the column has NOT NULL and no default.
 _ZEROS: Final = {
@@ -270,11 +271,12 @@ class Rows:
 
 def _retyped(old: SourceColumn, new: SourceColumn, constants: Sequence[bytes], reading: Reading) -> Sequence[bytes]:
     """Returns constants that give the new column the values that the old one has stored."""
-    if (old.type, old.arguments) == (new.type, new.arguments) or {old.type, new.type} <= _BLOBS:
+    keeps_bytes = {old.type, new.type} <= _BLOBS or old.type == new.type in ("bit", "binary", "year")
+    if (old.type, old.arguments) == (new.type, new.arguments) or keeps_bytes:
         return constants
     is_known = any(old.type in before and new.type in after for before, after in _CONVERSIONS)
     convert = converter(old.type, old.arguments, _usual_type(old) or "text", reading.encoding, reading.zone)
-    places = old.arguments[old.type in _NUMBERS :] or ["99" if old.type in ("double", "real") else "0"]
+    places = old.arguments[old.type in _NUMBERS :] or ["99" if old.type in ("double", "real", "float") else "0"]
     # The target would round these values by the new type only.
     rounded = (
         "" if old.type in _STRINGS else r"\d[ T][0:.]*[1-9]" if old.type == "date" else rf"\.\d{{{places[0]}}}0*[1-9]"

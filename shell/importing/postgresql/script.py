@@ -46,6 +46,10 @@ _EMPTIED_VIEW: Final = re.compile(r"CREATE OR REPLACE VIEW .* AS\nSELECT(?:\n   
 _FLOW_COMMAND: Final = re.compile(
     r"\s*\\(?:(?:ir?|include\w*|if|gexec)\b|copy\s+[^\s(]+\s*(?:\(.*?\)\s*)?from\b)", re.IGNORECASE
 )
+_GUARDED_DEFINITION: Final = re.compile(  # as in the output of exdbsql dump
+    r"(?i)DO\s+\S*?\s*BEGIN\s+(?:CREATE (?:TYPE|DOMAIN)|ALTER\b[^;]*\bCONSTRAINT)\b[^;]*;"
+    r"\s*EXCEPTION[^;]*;\s*END\W*$"
+)
 _INSERT_CLAUSE: Final = re.compile(r"(?i)\b(?:SELECT|TABLE|CONFLICT)\b")
 # These patterns match the result of `_words`.
 _WITHOUT_EFFECT: Final = re.compile(
@@ -55,10 +59,10 @@ _WITHOUT_EFFECT: Final = re.compile(
 )
 _FILLS_TABLE: Final = re.compile(r"create (?:\w+ )?table .* as\b")
 _TEMPORARY: Final = re.compile(r"create (?:or replace |global |local )?temp(?:orary)? ")
-_ALTER: Final = r"(?:if exists )?+(?:only )?+\S+ (?:\. \S+ )*+"
-_MOVES: Final = re.compile(rf"alter (?:table|view|schema) {_ALTER}(?:rename to|set schema) ")
+_NAME: Final = r"(?>if exists )?+(?>only )?+\S+ (?>\. \S+ )*+"
+_MOVES: Final = re.compile(rf"alter (?:table|view|schema) {_NAME}(?:rename to|set schema) ")
 _RESHAPES: Final = re.compile(
-    rf"alter sequence {_ALTER}(?!owne[rd] )|alter (?:table|type) {_ALTER}(?:.* , )?(?:rename (?!constraint )|detach "
+    rf"alter sequence {_NAME}(?!owne[rd] |set )|alter (?:table|type) {_NAME}(?:.* , )?(?:rename (?!constraint )|detach "
     r"|alter (?:column )?\S+ (?:(?:set data )?type|restart|set increment)\b"
     r"|(?:add|drop) (?!(?:constraint|primary|unique|foreign|check|exclude|not)\b))"
 )
@@ -234,9 +238,9 @@ class _Reader:
             case ("CREATE" | "ALTER" | "COMMENT" | "GRANT" | "REVOKE" | "REFRESH", *_):
                 self._define(sql)
             case ("DROP", kind, *_):
-                is_table = kind in ("TABLE", "SCHEMA")
-                self._run(sql, changes_rows=is_table and self._has_rows and not self._names_nothing(sql))
-                self._has_counts &= not is_table or self._names_nothing(sql)
+                is_table = kind in ("TABLE", "SCHEMA") and not self._names_nothing(sql)
+                self._run(sql, changes_rows=is_table and self._has_rows)
+                self._has_counts &= not is_table
             case ("RESET", "ALL"):
                 for name in [*self._settings, *self._local]:
                     if name not in ("role", "session", "constraints", "transaction", "characteristics"):
@@ -392,6 +396,8 @@ class _Reader:
             case "search_path":
                 self._path = SearchPath(values)
                 self._steps.append(Definition(_subject(sql), sql, required=True))
+            case "datestyle" | "intervalstyle" | "timezone":
+                self._steps.append(Definition(_subject(sql), sql, required=True))
             case "transaction_timeout" | "default_with_oids" | "client_min_messages":
                 pass
             case _:
@@ -405,24 +411,25 @@ class _Reader:
 
     def _call(self, sql: str) -> None:
         call = _CALL.match(sql)
+        is_needed = not self._lines.is_unfinished  # The rows of pg_dump do not depend on sequences.
         function, arguments = (call[1].lower(), sql[call.end() :]) if call else ("", "")
         if function == "setval" and (found := _SETVAL.fullmatch(arguments)):
             name = self._find(list(scan(found[1].replace("''", "'"))))
             self._positions[qualified(name)] = int(found[2]), str(found[3]).lower() not in ("false", "'f'")
-            self._steps.append(Definition(f"sequence {qualified(name)}", sql))
+            self._steps.append(Definition(f"sequence {qualified(name)}", sql, required=is_needed))
         elif function == "set_config" and (found := _SET_CONFIG.fullmatch(arguments)) and found[1]:
             schemas = [quote(name.strip('"') if '"' in name else name.lower()) for name in _LISTED.findall(found[1])]
             self._set(f"SET {'LOCAL ' * (found[2].lower() == 'true')}search_path = {', '.join(schemas)}")
         elif function in ("setval", "set_config"):
-            self._steps.append(Definition(_subject(sql), sql))
-        elif function in ("lo_create", "lo_open", "lowrite", "lo_close"):
+            self._steps.append(Definition(_subject(sql), sql, required=is_needed and function == "setval"))
+        elif function in ("lo_create", "lo_open", "lowrite", "lo_close", "lo_put"):
             if function == "lo_create":
                 self._large_objects += map(int, re.findall(r"\d+", arguments))
             self._write(None, sql)
         elif _WITHOUT_EFFECT.match(_words(scan(sql))):
             self._omit(sql, "an import does not run such statements; exdbsql shell -f does")
         elif function != "lo_unlink" or self._large_objects:  # An earlier call is from --clean.
-            self._run(sql)
+            self._run(sql, changes_rows=not _GUARDED_DEFINITION.match(sql))
 
     def _write(self, name: Name | None, sql: str) -> None:
         last = self._steps[-1] if self._steps else None

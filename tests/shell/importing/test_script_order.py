@@ -103,6 +103,8 @@ def test_the_report_counts_the_rows_that_statements_make():
 @pytest.mark.parametrize(
     ("script", "message"),
     [
+        ("SET TIME ZONE 'Nowhere';", "SET TIME ZONE"),
+        ("SELECT setval('absent', 2);", "sequence absent: "),
         ("SELECT missing();", "line 2: SELECT missing(): "),
         ("ALTER TABLE t ADD k missing;", "line 2: ALTER TABLE t ADD k missing: "),
         (f"ALTER TABLE t ALTER n SET DEFAULT missing(); {B}", "SET DEFAULT missing(): "),
@@ -154,3 +156,17 @@ def test_existing_tables_take_only_new_rows():
         INSERT INTO t (n) VALUES ('a') ON CONFLICT (n) DO UPDATE SET n = 'z';"""
     assert "Imported 4 rows" in run(script, "--append")
     assert query("TABLE u ORDER BY 1") == [("a",), ("b",), ("first",)]
+
+
+def test_a_dump_of_exdbsql_keeps_its_large_objects_and_checks():
+    run(
+        """CREATE TABLE t (k timestamptz CHECK (k::date > '2000-01-01')); INSERT INTO t VALUES (now());
+        SELECT lo_from_bytea(9, 'ab');"""
+    )
+    dump = CliRunner().invoke(main, ["dump", "./db"]).output
+    assert "\nDO " in dump
+    for options in (("--replace",), ("--replace", "--data-only")):
+        assert "The row counts match" in run(dump, "--strict", *options)
+        assert query("SELECT lo_get(9), convalidated FROM pg_constraint WHERE conrelid = 't'::regclass") == [
+            (b"ab", True)
+        ]
