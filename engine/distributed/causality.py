@@ -85,14 +85,13 @@ def without_unseen(knowledge: Knowledge, table: Table) -> Knowledge:
     """Omit the versions with which a confined site's changes must conflict, although its filter covers them.
 
     The site has dropped them for another voter's, or they were hidden when it had already changed their rows.
-    Under other filters, omit the versions that are due. The node may have their predecessors.
     """
     unseen = knowledge.due.get(UNSEEN, NO_DOTS)
     displaced = {} if table.on_conflict == NEWEST_WINS else knowledge.due
-    if not (unseen or displaced.keys() & knowledge.filtered.keys()):
+    if not (unseen or any(map(is_site_filter, displaced))):
         return knowledge
     filtered = {
-        text: dots - displaced.get(text, NO_DOTS) - (unseen if is_site_filter(text) else NO_DOTS)
+        text: dots - unseen - displaced.get(text, NO_DOTS) if is_site_filter(text) else dots
         for text, dots in knowledge.filtered.items()
     }
     return replace(knowledge, filtered=filtered)

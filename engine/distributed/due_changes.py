@@ -1,9 +1,12 @@
-"""Asks for changes again (R10 in docs/internals/consensus.md).
+"""Asks for changes again, in a table where the newest change wins (R10 in docs/internals/consensus.md).
 
 A node keeps nothing of a row that it has evicted or that a filter excludes. If it has or gets an older version of that
-row, it must hear of the newer one again. It marks that dot as *due*, until a shipment has *repeated* it.
-Where the newest change wins, this also applies to concurrent versions. A new dot would bring the newer one again, but
-it would also beat later changes.
+row, it must hear of the newer one again. A new dot would achieve that, but it would also beat later changes.
+The node therefore marks the old dot as *due*, until a shipment has *repeated* it.
+
+A partial replica passes on a change without the earlier dots of its row. If a filter drops that change, an earlier
+version can still arrive from another node. In any table, the receiver therefore marks the change as *relayed*. It is
+due only from a sender without gaps, which also passes on the earlier dots.
 
 In any table, a confined site also marks the versions that the hub has withdrawn, or that another voter's have displaced.
 And it marks the old versions that one voter has delivered or withdrawn, until each other voter has examined them.
@@ -13,66 +16,49 @@ It marks the hidden versions of rows that it has changed as *unseen*, until the 
 from collections.abc import Sequence
 from typing import Final
 
-from exdbsql.engine.distributed.causality import Causality
 from exdbsql.engine.distributed.prepared_exchange import Incoming
-from exdbsql.engine.distributed.resolution import Version
 from exdbsql.engine.mvcc.dots.origins import node_of
-from exdbsql.engine.mvcc.dots.version_vectors import covers
 from exdbsql.schema.distribution.dot_set import NO_DOTS, Dot, DotSet
-from exdbsql.schema.distribution.knowledge import MAX_RANGES, UNSEEN, WITHDRAWN, Knowledge, is_site_filter, unlisted_for
+from exdbsql.schema.distribution.knowledge import MAX_RANGES, RELAYED, UNSEEN, WITHDRAWN, Knowledge, unlisted_for
 from exdbsql.schema.distribution.shipment import Change
 
 _UNLISTED_RANGES: Final = 64
+_RELAYED_RANGES: Final = 16
 
 
 def note_repeated(incoming: Incoming, source: int, row_filter: str | None, shipped: Knowledge) -> None:
     """A shipment repeats the dots that were due at its request, as far as its source knows them."""
     for text, due in shipped.due.items():
-        if row_filter in (None, text) or (text == unlisted_for(source) and source in shipped.bookmarks):
+        if text.startswith(RELAYED):
+            if row_filter in (None, text.removeprefix(RELAYED)) and shipped.is_whole:
+                incoming.repeated[text] = incoming.repeated.get(text, DotSet()) | (due & shipped.received)
+        elif row_filter in (None, text) or (text == unlisted_for(source) and source in shipped.bookmarks):
             incoming.repeated[text] = incoming.repeated.get(text, DotSet()) | (due & shipped.offered)
+
+
+def note_relayed(incoming: Incoming, own: Knowledge, row_filter: str, dropped: DotSet) -> None:
+    """Mark the changes of a partial replica of which a filter keeps nothing. Few ranges keep the knowledge small."""
+    if dropped:
+        key = RELAYED + row_filter
+        dropped |= own.due.get(key, NO_DOTS) | incoming.gained.due.get(key, NO_DOTS)
+        incoming.gained |= Knowledge(due={key: dropped.widened(_RELAYED_RANGES)})
 
 
 def request_newer(
     incoming: Incoming, others: Sequence[Incoming], row_filter: str | None, own: Knowledge, seen: DotSet, oldest: int
 ) -> None:
-    """Mark the changes that may beat the rows just taken by their time. `oldest` is the least counter of those rows.
+    """Mark the changes that may beat the rows just taken, whose least counter is `oldest`.
 
     The changes that their source has `seen` cannot. `others` are the other pending exchanges of the table.
     """
-    for text, dots in [(row_filter or "", own.received), *_filtered(own, others)]:
-        older = DotSet.up_to(dict.fromkeys(dots.edges, oldest - 1))
-        _request(incoming, others, own, text, dots - seen - older)
-
-
-def request_successors(
-    incoming: Incoming, others: Sequence[Incoming], own: Knowledge, source: Causality, taken: Sequence[Version]
-) -> None:
-    """Mark the changes that may have replaced the versions just taken.
-
-    A partial replica can pass on a change without the earlier dots of its row, so a filter can drop a successor first.
-    Its sender had then heard of the earlier dot. A source that had been offered the successor would not have the row.
-    """
-    bounds = [own.bound, *(other.gained.bound for other in others)]
-    if rows := [row for row, dot in taken if row is not None and any(covers(bound, dot) for bound in bounds)]:
-        seen = source.knowledge.received
-        for text, dots in source.knowledge.filtered.items():
-            if all(source.matches(text, row) for row in rows):
-                seen |= dots
-        for text, dots in _filtered(own, others):
-            if not is_site_filter(text):
-                _request(incoming, others, own, text, dots - seen)
-
-
-def _filtered(own: Knowledge, others: Sequence[Incoming]) -> list[tuple[str, DotSet]]:
-    return [item for known in (own, *(other.gained for other in others)) for item in known.filtered.items()]
-
-
-def _request(incoming: Incoming, others: Sequence[Incoming], own: Knowledge, text: str, dots: DotSet) -> None:
-    if due := dots - own.held:
-        # Without `evicted`, the union would drop the dots that an earlier source of this exchange holds.
-        incoming.gained |= Knowledge(evicted=own.evicted, due={text: due})
-        for other in others:
-            other.repeated.pop(text, None)
+    forgotten = [(row_filter or "", own.received), *own.filtered.items()]
+    forgotten += [item for other in others for item in other.gained.filtered.items()]
+    for text, dots in forgotten:
+        if due := dots - own.held - seen - DotSet.up_to(dict.fromkeys(dots.edges, oldest - 1)):
+            # Without `evicted`, the union would drop the dots that an earlier source of this exchange holds.
+            incoming.gained |= Knowledge(evicted=own.evicted, due={text: due})
+            for other in others:
+                other.repeated.pop(text, None)
 
 
 def note_withdrawn(incoming: Incoming, own: Knowledge, removed: Sequence[Dot], *, has_level_5: bool) -> None:

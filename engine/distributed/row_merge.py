@@ -175,6 +175,8 @@ class RowMerge:
                     incoming.floor = merged(incoming.floor, floor)
                     self._gain(self._theirs.knowledge.passed_on(None, forgotten))
                     self._check_overlap(self._theirs.knowledge.held)
+                elif self._is_relayed():  # The first shipment under a filter omits the excluded rows.
+                    due_changes.note_relayed(incoming, self._dots.knowledge, self._filter, self._theirs.knowledge.held)
                 changes, self._present = changes[1:], self._pending.new_map()
             if submission is None:
                 check_times(self._store.definition, columns_of(changes).provenances)
@@ -284,10 +286,13 @@ class RowMerge:
         """
         remaining = [change for change in changes if type(change[1]) is tuple]
         rowless = [change for change in changes if type(change[1]) is not tuple]
+        if self._is_relayed():
+            dropped = DotSet.of(change[2:] for change in rowless)
+            due_changes.note_relayed(self._incoming, self._dots.knowledge, text, dropped)
         ours, left, contested, withdrawn, unseen = self._ours(), {}, [], [], []
         for change, mine in zip(rowless, self._target.dots_of([change[0] for change in rowless]), strict=True):
             key, dot = change[0], change[2:]
-            if (self._newest_wins or not is_site_filter(text)) and self._store.reserved.key_taken(key, self._pending):
+            if self._newest_wins and self._store.reserved.key_taken(key, self._pending):
                 contested.append(dot)  # another exchange may be bringing an older version
             if mine is None:
                 continue
@@ -331,6 +336,10 @@ class RowMerge:
             self._incoming.gained |= Knowledge(due={text: DotSet.of(contested)})
         return remaining
 
+    def _is_relayed(self) -> bool:
+        """Whether a filtered shipment may lack the earlier dots of its rows. A voter keeps track for a confined site."""
+        return not (self._theirs.knowledge.is_whole or is_site_filter(self._filter))
+
     def _meets_hidden(self, ours: Version) -> bool:
         """Whether an excluded version must be marked as unseen. Row states record what a change has seen."""
         return self._has_level_5 and not self._store.definition.has_row_states and self._is_unsent(ours)
@@ -372,23 +381,14 @@ class RowMerge:
             _check_dots(min(*origins, *counters))
             keys = self._merge_each(changes, ours)
         self._target.reserve(keys)
-        if keys:
-            self._request_dropped(changes, keys, ours.knowledge)
+        if keys and self._newest_wins:
+            others = [other for other in self._exchanges.incoming_to(store) if other is not incoming]
+            if others or ours.knowledge.is_partial:
+                seen = self._theirs.knowledge.received
+                due_changes.request_newer(incoming, others, self._filter, ours.knowledge, seen, min(counters))
         cost = cost_of(rows)
         self._pending.note_size(incoming, len(rows), cost)
         return cost
-
-    def _request_dropped(self, changes: ChangeColumns, taken: Sequence[Key], own: Knowledge) -> None:
-        """Ask again for the changes that this node has dropped, and that may win against the rows just taken."""
-        incoming = self._incoming
-        others = [other for other in self._exchanges.incoming_to(self._store) if other is not incoming]
-        if self._newest_wins and (others or own.is_partial):
-            seen = self._theirs.knowledge.received
-            due_changes.request_newer(incoming, others, self._filter, own, seen, min(changes.counters))
-        elif (own.filtered or any(other.gained.filtered for other in others)) and not is_site_filter(self._filter):
-            keys, sent = set(taken), zip(changes.keys, changes.rows, changes.dots(), strict=True)
-            versions = [Version(row, dot) for key, row, dot in sent if key in keys]
-            due_changes.request_successors(incoming, others, own, self._theirs, versions)
 
     def _overrule(self, changes: Sequence[Change], rule: str) -> int:
         """Apply rule 9, and return the cost."""

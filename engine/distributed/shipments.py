@@ -133,9 +133,11 @@ def select(
     row_filter: RowFilter | None,
 ) -> Selection:
     """Capture the changes that `target` lacks under the row filter `text`. The caller holds the commit lock."""
-    own, (bound, gaps) = dots.knowledge, target.with_bookmark(dots.epoch).bound_and_gaps(text)
+    own = dots.knowledge
     if own.bookmarks or own.due or target.due:
         own = replace(without_unseen(own, store.definition), bookmarks={}, due=target.due)
+    target = target.with_relayed_due(text) if own.is_whole else target
+    bound, gaps = target.with_bookmark(dots.epoch).bound_and_gaps(text)
     may_miss_deletes = bool(dots.floor) and (target.is_partial or not covers_all(target.bound, dots.floor))
     misses_deletes = may_miss_deletes and not (DotSet.up_to(dots.floor) & own.held) <= target.under(text)
     # A new target gets all rows anyway. Otherwise, the absence of a row proves nothing after an eviction.

@@ -37,6 +37,8 @@ SPARED: Final = "spared"
 """The key in the `due` of a site's list of keys for the dots under `evicted` that it has not evicted."""
 UNLISTED: Final = "unlisted "
 """Begins the key in a site's `due` for the old versions that have arrived or left without the knowledge of one voter."""
+RELAYED: Final = "relayed "
+"""With a row filter, the key in `Knowledge.due` for the changes of partial replicas that the filter has dropped."""
 _JUDGED, _PARKED, _LIMITS = "judged", "parked", "limits"
 """These fields are encoded among the sets of `Knowledge.due`."""
 
@@ -149,6 +151,11 @@ class Knowledge(Mapping[int, int]):
         )
 
     @property
+    def is_whole(self) -> bool:
+        """Whether the node holds every change that it has heard of."""
+        return not (self.gaps or self.evicted)
+
+    @property
     def is_fragmented(self) -> bool:
         """Whether `received` has at least half of MAX_RANGES, so that it may have dropped some."""
         return any(len(edges) >= MAX_RANGES for edges in self.gaps.edges.values())
@@ -185,7 +192,7 @@ class Knowledge(Mapping[int, int]):
     def under(self, row_filter: str | None) -> DotSet:
         """Return the dots that a shipment with this filter can omit."""
         if row_filter is None:
-            return reduce(sub, self.due.values(), self.received)
+            return reduce(sub, (due for text, due in self.due.items() if not text.startswith(RELAYED)), self.received)
         return (self.received | self.filtered.get(row_filter, DotSet())) - self.due.get(row_filter, DotSet())
 
     def with_bookmark(self, epoch: bytes) -> "Knowledge":
@@ -218,6 +225,12 @@ class Knowledge(Mapping[int, int]):
         """Return the knowledge that lacks some dots under `bound`. A bookmark would include them."""
         filtered = {text: some - dots for text, some in self.filtered.items()}
         return replace(self, gaps=self.gaps | dots, filtered=filtered, bookmarks={})
+
+    def with_relayed_due(self, row_filter: str | None) -> "Knowledge":
+        """Return the knowledge for a sender that `is_whole`, and so must repeat the `RELAYED` changes."""
+        if row_filter is None or (relayed := self.due.get(RELAYED + row_filter)) is None:
+            return self
+        return replace(self, due={**self.due, row_filter: self.due.get(row_filter, NO_DOTS) | relayed})
 
     def without_due(self, repeated: Mapping[str, DotSet]) -> "Knowledge":
         """Return the knowledge after some filters have brought these dots again."""

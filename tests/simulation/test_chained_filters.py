@@ -20,6 +20,6 @@ def test_each_node_ends_with_the_rows_of_its_filter(seeds):
 @pytest.mark.parametrize("seed", [1, 20])
 def test_a_dropped_successor_must_come_again(seed, monkeypatch):
     ChainedFilters(seed).run(STEPS)
-    monkeypatch.setattr(due_changes, "request_successors", lambda *arguments: None)
+    monkeypatch.setattr(due_changes, "note_relayed", lambda *arguments: None)
     with pytest.raises(Violation, match="instead of"):
         ChainedFilters(seed).run(STEPS)
