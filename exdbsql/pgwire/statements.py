@@ -41,6 +41,7 @@ from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import CHAR, REAL, TEXT, SqlType, array_of
 from exdbsql.schema.types.type_names import stored_type_sql
 from exdbsql.schema.values.array_bounds import with_restriction
+from exdbsql.schema.values.date_style import DEFAULT
 from exdbsql.schema.values.input_clock import is_relative
 from exdbsql.schema.values.object_names import with_names
 from exdbsql.session.session import Session
@@ -297,10 +298,8 @@ def _declared_type(oid: int, session: Session) -> SqlType:
 
 
 def _reads_definitions(kind: SqlType) -> bool:
-    """Whether the input of a type looks up the name of an object or the label of an enum."""
-    kind = base_and_domain(kind)[0]
-    parts = [kind.element] if kind.element else [part for _, part in kind.attributes or ()]
-    return kind.is_enum or kind.is_oid_alias or kind.name in SEARCH_TYPES or any(map(_reads_definitions, parts))
+    """Whether the text of a value has the name of an object or the label of an enum."""
+    return any(one.is_enum or one.is_oid_alias or one.name in SEARCH_TYPES for one in kind.scalar_types)
 
 
 def _decoder(kind: SqlType, is_binary: bool, encoding: str) -> Decoder:
@@ -319,4 +318,5 @@ def _decoder(kind: SqlType, is_binary: bool, encoding: str) -> Decoder:
     if not is_binary:
         return lambda data: parse(decode_text(data, encoding))
     decode = binary_codec(kind, encoding).decode
-    return (lambda data: kind.format(decode(data))) if stays_text else decode
+    # The text has the default style, because the name of a time zone can be ambiguous.
+    return (lambda data: DEFAULT.run(kind.format, decode(data))) if stays_text else decode

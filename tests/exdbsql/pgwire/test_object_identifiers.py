@@ -72,4 +72,15 @@ def test_a_composite_parameter_takes_a_label_that_is_newer_than_its_statement(pg
     pg.execute("ALTER TYPE temper ADD VALUE 'hot'")
     pg.pgconn.send_query_prepared(b"p", [b"(hot,1)"])
     (result,) = pg.wait(generators.execute(pg.pgconn))
+    pg.execute("DROP TYPE tempered, temper")
     assert result.get_value(0, 0) == b"(hot,1)"
+
+
+def test_a_binary_composite_with_an_enum_keeps_its_instant(pg):
+    pg.execute("CREATE TYPE shift AS ENUM ('day'); CREATE TYPE begun AS (s shift, t timestamptz)")
+    packed = pg.execute("SELECT '(day,2020-01-02 00:00+00)'::begun", binary=True).pgresult.get_value(0, 0)
+    pg.execute("SET DateStyle = SQL; SET TimeZone = 'Asia/Kolkata'")
+    pg.pgconn.send_query_params(b"SELECT ($1::begun).t::text", [packed], None, [1])
+    (result,) = pg.wait(generators.execute(pg.pgconn))
+    pg.execute("DROP TYPE begun, shift")
+    assert result.get_value(0, 0) == b"01/02/2020 05:30:00 IST"
