@@ -181,7 +181,7 @@ def test_expressions_agree_with_the_new_oids():
     script = """
         CREATE TABLE link (
             target regclass CHECK (target::oid > 0) CHECK (target::text LIKE 'l%') CHECK (target = 'link'::regclass),
-            n int, o oid GENERATED ALWAYS AS (target::oid) STORED
+            n int, o regclass GENERATED ALWAYS AS (target) STORED, twice int GENERATED ALWAYS AS (2 * n) STORED
         ) PARTITION BY LIST (n);
         CREATE TABLE part PARTITION OF link FOR VALUES IN (1);
         INSERT INTO link VALUES ('link', 1);
@@ -190,6 +190,25 @@ def test_expressions_agree_with_the_new_oids():
         run(admin, f"{script}; CREATE DATABASE copy TEMPLATE main")
         with connect(database, "copy") as copy:
             assert copy.execute("SELECT target::text, o = 'link'::regclass FROM link").fetchall() == [("link", True)]
+
+
+def test_a_generated_column_that_reads_a_new_oid_prevents_the_copy():
+    with Database("main", Engine(exdbsql.Dictionary())) as database, connect(database, None) as admin:
+        run(admin, "CREATE TABLE link (target regclass, o oid GENERATED ALWAYS AS (target::oid) STORED)")
+        run(admin, "INSERT INTO link VALUES ('pg_class'); CREATE DATABASE kept TEMPLATE main")
+        admin.execute("INSERT INTO link VALUES ('link')")
+        assert state_of(admin, "CREATE DATABASE copy TEMPLATE main") == "0A000"
+
+
+def test_a_record_keeps_its_domains_and_documents_beside_an_oid():
+    script = """
+        CREATE DOMAIN positive AS int CHECK (VALUE > 0); CREATE TYPE entry AS (n positive, r regclass, j jsonb);
+        CREATE TABLE link (e entry[]); INSERT INTO link VALUES (ARRAY[(1, 'link', '"text"')::entry])"""
+    with Database("main", Engine(exdbsql.Dictionary())) as database, connect(database, None) as admin:
+        run(admin, f"{script}; CREATE DATABASE copy TEMPLATE main")
+        with connect(database, "copy") as copy:
+            found = copy.execute("SELECT (e[1]).n, (e[1]).r::text, (e[1]).j::text FROM link").fetchall()
+            assert found == [(1, "link", '"text"')]
 
 
 @pytest.mark.parametrize(

@@ -19,6 +19,7 @@ from exdbsql.engine.txn.system.large_objects import LargeObjects
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.writes.references import waive_orphans
 from exdbsql.engine.txn.writes.rows import check_keys, insert_rows
+from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.lexer.stored_names import bare_name, split_name, stored_name
 from exdbsql.schema.model.changed_objects import changed_sequences, changed_tables
 from exdbsql.schema.model.dictionary import Dictionary
@@ -85,17 +86,22 @@ def _has_oids(kind: SqlType) -> bool:
 
 
 def _mapped(oids: Mapping[int, int], kind: SqlType, value: Any) -> Any:
-    if value is None or not _has_oids(kind):
+    """The value in the copy. A record also gets the copy's type, which names the copies of its domains."""
+    if value is None or not (_has_oids(kind) or (kind.element or kind).attributes is not None):
         return value
     if kind.element is not None:
         return value.map(partial(_mapped, oids, kind.element))
     if kind.attributes is not None:
-        return value.shape(*(_mapped(oids, own, one) for (_, own), one in zip(kind.attributes, value, strict=True)))
+        fields = (_mapped(oids, own, one) for (_, own), one in zip(kind.attributes, value, strict=True))
+        return kind.coerce(value.shape(*fields))
     return oids.get(value, value) if kind.is_oid_alias else value.stored(oids.get(value.oid, value.oid))
 
 
 def _row_mapper(txn: Transaction, table: Table, oids: Mapping[int, int]) -> Callable[[Row], Row]:
-    """The function that makes a row name the copies. Expressions that read such a value are evaluated again."""
+    """The function that makes a row name the copies. A changed row must pass the checks that read such values.
+
+    A generated column cannot be computed again, because no session of the copy could print its objects' names.
+    """
     known, names = txn.below, {one.name for one in table.columns if _has_oids(one.type)}
     whole, code = expanded(table), compiler()
     checks = [
@@ -104,13 +110,18 @@ def _row_mapper(txn: Transaction, table: Table, oids: Mapping[int, int]) -> Call
         if one.is_valid and names & {*referenced_columns(one.expression)}
         if code.check_is_immutable(known, whole, one) and not code.check_is_volatile(known, whole, one)
     ]
-    is_read = checks or any(one.generated and names & {*referenced_columns(one.generated)} for one in table.columns)
-    accepted = code.accepted_function(table, txn.definitions, checks) if is_read else tuple
+    accept = code.accepted_function(table, txn.definitions, checks) if checks else tuple
+    derived = (one for one in table.columns if one.generated and one.name not in names)
+    inputs = {table.column_index(name): one.name for one in derived for name in referenced_columns(one.generated or "")}
     is_in_bounds = admits(known, table.name)
 
     def copy(row: Row) -> Row:
-        pairs = zip(table.columns, row, strict=True)
-        made = accepted(tuple([_mapped(oids, one.type, value) if one.name in names else value for one, value in pairs]))
+        made = tuple([_mapped(oids, one.type, value) for one, value in zip(table.columns, row, strict=True)])
+        for at, column in inputs.items():
+            if table.columns[at].name in names and made[at] != row[at]:
+                message = f'copying the generated column "{column}" of table "{bare_name(table.name)}" is not supported'
+                raise NotSupportedError(message, detail="It reads the OID of an object that gets a new one.")
+        accept(made)
         if not is_in_bounds(made):
             constraints.partition_violation(table.name)
         return made
