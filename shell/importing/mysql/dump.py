@@ -24,9 +24,8 @@ _WITHOUT_EFFECT: Final = (
     *(f"DROP {kind}" for kind in ("SEQUENCE", *_PROGRAMS)),
 )
 _CHANGING_ROWS: Final = (
-    *("UPDATE", "DELETE", "LOAD", "ROLLBACK", "CALL", "WITH", "RENAME TABLE", "RENAME TABLES", "SOURCE", "\\ ."),
-    *("ALTER IGNORE", "ALTER SEQUENCE", "SET STATEMENT", "XA", "BEGIN NOT ATOMIC"),
-    *("CASE", "FOR", "WHILE", "REPEAT", "LOOP"),
+    *("UPDATE", "DELETE", "LOAD", "ROLLBACK", "RENAME TABLE", "RENAME TABLES"),
+    *("ALTER IGNORE", "ALTER SEQUENCE", "SET STATEMENT", "XA"),
 )
 _KEY_SETTINGS: Final = ("insert_id", "auto_increment_increment", "auto_increment_offset")
 _CLOSED_BY: Final = {"LOCK": "UNLOCK", "START TRANSACTION": "COMMIT", "BEGIN": "COMMIT"}
@@ -75,8 +74,8 @@ class Dump:
         self._database = ""
         self._awaited: set[str] = set()  # the statements that must still follow
         self._placeholders: set[SourceName] = set()  # the views whose definitions must still follow
-        self._insert_triggers: dict[SourceName, SourceName] = {}  # the table of each
-        self._functions = {"NEXTVAL", "NEXT", "SETVAL"}  # the words with which an expression can write
+        self._insert_triggers: dict[SourceName, SourceName] = {}  # the table of each trigger that no INSERT has met
+        self._functions = {"NEXTVAL", "SETVAL"}  # those that can write
         self._has_end_marker = False  # whether closing SET statements must follow the last CREATE or INSERT
         # The last statement if it was an INSERT. Most statements repeat it with other rows.
         self._insert: tuple[bytes, Rows, Reading] | None = None
@@ -110,10 +109,12 @@ class Dump:
         clauses = Clauses(text)
         if clauses.peek() in {"CREATE", "INSERT", "REPLACE"}:
             self._has_end_marker = bool(self._variables.unrestored & SAVED_FOR_DUMP)
-        if self._changes_rows(Clauses(text), text):
+        if _changes_rows(Clauses(text)):
             raise not_importable(text.partition("'")[0])
         if clauses.peek() in {"INSERT", "REPLACE"}:
             self._start_insert(statement, clauses)
+        elif clauses.accept("BEGIN NOT ATOMIC") or (clauses.peek() == "SET" and self._calls_function(text)):
+            self._omit(text)
         elif clauses.accept("SET"):
             self._variables.assign(clauses)
         elif clauses.accept("USE"):
@@ -123,14 +124,13 @@ class Dump:
         elif closing := clauses.accept(*_CLOSED_BY.values()):
             self._awaited.discard(closing)
         elif not (self._define(clauses) or Clauses(text).accept(*_WITHOUT_EFFECT)):
-            self.omissions.append(Omission(f"line {self._script.line}", f"not run: {shorten(text, 40)}"))
+            self._omit(text)
 
-    def _changes_rows(self, clauses: Clauses, text: str) -> bool:
-        if clauses.accept("EXECUTE", "IF"):  # In the dumps of Percona and MariaDB, they concern only the server.
-            return not self._variables.unrestored & SAVED_FOR_DUMP
-        if clauses.peek() in {"SELECT", "DO", "SET"} and clauses.peek(1) not in {"SETVAL", "STATEMENT"}:
-            return any(token.strip("`").upper() in self._functions for token in TOKEN.findall(text))
-        return bool(clauses.accept(*_CHANGING_ROWS))
+    def _omit(self, text: str) -> None:
+        self.omissions.append(Omission(f"line {self._script.line}", f"not run: {shorten(text, 40)}"))
+
+    def _calls_function(self, text: str) -> bool:
+        return any(name.upper() in self._functions for name in re.findall(r"(\w+)`?\s*\(", text))
 
     def _decode(self, statement: bytes) -> str:
         # Definitions are in UTF-8 even if the rows are not, and the default of a binary column is in no encoding.
@@ -249,8 +249,12 @@ class Dump:
             )
         elif self.rows[name].names != names and not table.columns:
             raise DumpError(f'the INSERT statements of table "{table.name}" name different columns')
-        for trigger in (trigger for trigger, each in self._insert_triggers.items() if each == name):
-            raise not_importable(f'an INSERT that fires trigger "{trigger[1]}"')
+        for trigger in [trigger for trigger, each in self._insert_triggers.items() if each == name]:
+            del self._insert_triggers[trigger]
+            reason = (
+                f'trigger "{trigger[1]}" did not run for its rows, so the rows or values that it writes are missing'
+            )
+            self.omissions.append(Omission(f'table "{table.name}"', reason))
         self.lacks_zone |= not self._variables.zone
         encoding, zone = self._encoding or self._variables.encoding, self._variables.zone or "+00:00"
         reading = Reading(encoding, zone, tuple(names), self._variables.has_mode("NO_AUTO_VALUE_ON_ZERO"))
@@ -274,6 +278,14 @@ class Dump:
             if name[0] in _SYSTEM_DATABASES:
                 self._drop(name)
                 self.omissions.append(Omission(f'database "{name[0]}"', "it belongs to the MySQL server"))
+
+
+def _changes_rows(clauses: Clauses) -> bool:
+    """Whether skipping the statement would leave wrong rows. A call is only listed, because its effect is unknown."""
+    if clauses.accept("WITH"):
+        while clauses and clauses.peek() not in {"SELECT", "UPDATE", "DELETE"}:
+            clauses.take()
+    return bool(clauses.accept(*_CHANGING_ROWS))
 
 
 def _sequence_options(clauses: Clauses) -> str:

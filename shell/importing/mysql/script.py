@@ -34,6 +34,7 @@ _ITEM: Final = re.compile(rb"""[(,]((?>%b|%b|[^'"(),])*+)""" % (_STRING, _GROUP)
 _STRING_OR_COMMENT: Final = re.compile(rb"(%b)|%b|/\*M?!(?:\d{5,6})?|\*/" % (_STRING, _COMMENT), re.DOTALL)
 _BLANK: Final = re.compile(rb"(?>\s++|%b|%b)*+" % (_COMMENT, codecs.BOM_UTF8), re.DOTALL)
 _DELIMITER: Final = re.compile(rb"(?i)delimiter[ \t]+(\S+)")
+_SOURCE: Final = re.compile(rb"(?i)(?:source[ \t]|\\\.)[^\n;]*")  # It needs no delimiter.
 _INSERT: Final = re.compile(rb"""(?i)(?:INSERT|REPLACE)\b(?:%b|[\w\s.,()])*?\bVALUES?(?=\s*\()""" % _NAME)
 _INSERT_SET: Final = re.compile(rb"(?is)((?:INSERT|REPLACE)\b(?:%b|[\w\s.])*?)\bSET\b(.*)" % _NAME)
 _ASSIGNMENT: Final = re.compile(rb"(?s)\s*(%b|[^\s:=]+)\s*:?=(.*)" % _NAME)
@@ -68,7 +69,7 @@ class Script:
             if match := _DELIMITER.match(self._buffer, self._position):
                 self._delimiter = match[1]
                 self._advance(match.end())
-            elif match := _INSERT.match(self._buffer, self._position):
+            elif match := _INSERT.match(self._buffer, self._position) or _SOURCE.match(self._buffer, self._position):
                 self._advance(match.end())
                 yield match[0]
             elif statement := self._statement():

@@ -144,11 +144,35 @@ def test_a_view_with_a_column_that_varies_within_a_group_is_refused(importer, jo
     assert "GROUP BY" in importer.load(f"CREATE TABLE t (id int PRIMARY KEY, n int); {view}")['view "v"']
 
 
-def test_a_trigger_that_would_have_run_for_the_rows_stops_the_import(importer):
+def test_a_trigger_that_would_have_run_for_the_rows_is_listed(importer):
     trigger, row = "CREATE TRIGGER g BEFORE INSERT ON t FOR EACH ROW SET NEW.id = 2;", "INSERT INTO t VALUES (1, '');"
-    with pytest.raises(exdbsql.DataError, match='INSERT that fires trigger "g"'):
-        importer.load(TABLE + trigger + row)
-    assert 'trigger "g"' in importer.load(f"{TABLE}{trigger} DROP TRIGGER g; {row}{trigger}")
+    assert 'trigger "g" did not run for its rows' in importer.load(TABLE + trigger + row)['table "t"']
+    assert importer.rows("SELECT id FROM t") == [(1,)]
+
+
+def test_a_dropped_trigger_does_not_concern_the_rows(importer):
+    trigger, row = "CREATE TRIGGER g BEFORE INSERT ON t FOR EACH ROW SET NEW.id = 2;", "INSERT INTO t VALUES (1, '');"
+    assert 'table "t"' not in importer.load(f"{TABLE}{trigger} DROP TRIGGER g; {row}{trigger}")
+
+
+@pytest.mark.parametrize(
+    "statement",
+    [
+        "CALL p();",
+        "EXECUTE s;",
+        "source other.sql ;",
+        "source other.sql",
+        "\\. other.sql",
+        "SELECT f();",
+        "SET @a = `f`();",
+        "WITH a AS (SELECT 1) SELECT * FROM a;",
+    ],
+)
+def test_calls_and_other_files_are_listed(importer, statement):
+    function = "CREATE FUNCTION f() RETURNS int RETURN 1;"
+    omissions = importer.load(f"{TABLE}{function} {statement}\nINSERT INTO t VALUES (1, '');")
+    assert omissions["line 2"] == f"not run: {statement.rstrip('; ')}"
+    assert importer.rows("SELECT id FROM t") == [(1,)]
 
 
 def test_a_dropped_database_loses_its_tables(importer):
@@ -254,10 +278,7 @@ def test_skipped_statements_and_unknown_clauses_are_listed(importer):
         (b"INSERT INTO t (w) VALUES (1);", 'no column "w"'),
         (b"INSERT INTO u VALUES (1);", "does not define that table"),
         (b"DELETE FROM t;", "line 2: DELETE FROM t cannot be imported"),
-        (b"CALL p();", r"CALL p\(\) cannot"),
-        (b"source other.sql;", "source other.sql cannot"),
-        (b"EXECUTE s;", "EXECUTE s cannot"),
-        (b"CREATE FUNCTION f() RETURNS int RETURN 1; SELECT `f`();", "SELECT `f`"),
+        (b"WITH a AS (SELECT 1) DELETE FROM t;", "DELETE FROM t cannot"),
         (b"SET auto_increment_increment = 2;", "SET auto_increment_increment cannot"),
         (b"RENAME TABLE t TO u;", "RENAME TABLE t TO u cannot"),
         (b"ALTER TABLE t RENAME u;", "RENAME u cannot"),
