@@ -46,11 +46,14 @@ def refreshed_view(definition: Definition) -> Name | None:
 
 
 def written_tables(sql: str) -> Iterator[Name]:
-    """Yields the names that follow INTO, UPDATE, DELETE FROM, TRUNCATE and ALTER TABLE. Not all are tables."""
+    """Yields the names that follow INTO, UPDATE, DELETE FROM, TRUNCATE and ALTER, also in DO. Not all are tables."""
     tokens = list(scan(sql))
+    if tokens and tokens[0].is_word("do"):
+        tokens = [each for token in tokens for each in scan(token.value)]
     for at, token in enumerate(tokens[:-1]):
-        if token.is_word("into", "update", "delete", "truncate", "alter"):
-            name, rest = read_name(tokens[at + 1 + tokens[at + 1].is_word("from", "table") :], None)
+        is_alter = token.is_word("alter") and tokens[at + 1].is_word("table", "view", "sequence", "type")
+        if is_alter or token.is_word("into", "update", "delete", "truncate"):
+            name, rest = read_name(tokens[at + 1 + (is_alter or tokens[at + 1].is_word("from", "table")) :], None)
             yield name
             while token.is_word("truncate") and rest[1:] and rest[0].is_symbol(",", "*"):
                 name, rest = read_name(rest[1 + rest[1].is_symbol(",") :], None)

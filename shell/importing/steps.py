@@ -48,8 +48,8 @@ class Definition:
     required: bool = False
     fallback: "Definition | None" = None  # runs if the target refuses `sql`
     schema: str | None = None  # of unqualified names, if the source has changed the search path
-    is_confined: bool = False  # It may change or drop only what the script has created.
-    changes_rows: bool = False  # so the script cannot be loaded into existing tables
+    is_confined: bool = False  # `Ownership` keeps it away from what the script has not created.
+    changes_rows: bool = False  # It can change rows, so it does not run for existing tables.
 
 
 @dataclass(frozen=True, slots=True)

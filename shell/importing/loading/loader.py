@@ -94,7 +94,10 @@ def _fill(target: Target, plan: Plan, if_exists: IfExists) -> dict[Name, int]:
         if not isinstance(step, Definition):
             steps.append(data_only.match_columns(target, step) if isinstance(step, Table) else step)
         elif step.changes_rows:
-            raise DataError(f"{step.subject}: --data-only and --append run only COPY and INSERT")
+            reason = "--data-only and --append run only COPY and INSERT"
+            if step.required and steps:  # Before the first rows, it cannot change those of the script.
+                raise DataError(f"{step.subject}: {reason}")
+            target.omissions.append(Omission(step.subject, reason))
         elif _INPUT_SETTING.match(step.sql):
             target.require(step)
         elif (item := created_object(step)) and item.kind == "table" and target.oid(item.name):

@@ -1,14 +1,18 @@
-"""Keeps the statements of a script away from what the target had before the import."""
+"""Keeps the statements of a script away from what the target had before the import.
+
+This guards against accidents, such as a script that begins by emptying its database. It does not see the rows that a
+routine or dynamic SQL writes. Only the privileges of the importing role confine those.
+"""
 
 from collections.abc import Iterable
 from typing import Final
 
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.errors import DataError, Error
 from exdbsql.schema.lexer.statements import first_keywords
 from exdbsql.shell.importing.loading.target import RELATIONS_SQL, Target
 from exdbsql.shell.importing.objects import written_tables
-from exdbsql.shell.importing.steps import Definition, Name
+from exdbsql.shell.importing.steps import Definition, Name, Omission
 from exdbsql.shell.importing.translation.names import qualified
 
 _CATALOGS: Final = (
@@ -32,13 +36,22 @@ class Ownership:
             raise DataError(f"{subject}: the script does not create the table {qualified(name)}")
 
     def run(self, step: Definition) -> None:
-        """Runs a confined statement."""
-        if first_keywords(step.sql, 1) == ("DROP",):
-            self._drop(step)
+        """Runs a confined statement. If it is refused and not required, it becomes an omission."""
+        try:
+            for name in written_tables(step.sql):
+                self.require_own(name, step.subject)
+        except DataError:
+            if step.required:
+                raise
+            self._target.omissions.append(Omission(step.subject, "the script does not create this object"))
             return
-        for name in written_tables(step.sql):
-            self.require_own(name, step.subject)
-        self._target.define(step)
+        if first_keywords(step.sql, 1) not in (("DROP",), ("DO",), ("CALL",), ("SELECT",)):
+            self._target.define(step)
+        elif (error := self._attempt(step.sql)) and step.required:
+            error.message = f"{step.subject}: {error.message}"
+            raise error
+        elif error:
+            self._target.omissions.append(Omission(step.subject, error.message))
 
     def counts(self) -> dict[Name, int]:
         """Counts the rows of the script's tables. The rows of a partitioned table count for its partitions."""
@@ -49,18 +62,33 @@ class Ownership:
         names = [Name(schema, name) for oid, schema, name in rows if ("class", oid) not in self._others]
         return {name: self._target.value(f"SELECT count(*) FROM ONLY {qualified(name)}") for name in names}
 
-    def _drop(self, step: Definition) -> None:
-        """Undoes a DROP of only other objects, because the script's own database would not have them."""
-        self._target.query("SAVEPOINT dropping")
-        if (error := self._target.attempt(step.sql)) and error.sqlstate not in _ABSENT:
-            error.message = f"{step.subject}: {error.message}"
-            raise error
-        if self._others - self._objects({catalog for catalog, _ in self._others}):
+    def _attempt(self, sql: str) -> Error | None:
+        """Undoes a statement that changes roles or drops other objects. Returns the reason for a refusal.
+
+        A DROP of only absent or other objects is no error, because the script's own database would not have them.
+        """
+        catalogs, is_drop = {catalog for catalog, _ in self._others}, first_keywords(sql, 1) == ("DROP",)
+        others, roles = self._others & self._objects(catalogs), self._roles()
+        self._target.query("SAVEPOINT confined")
+        if error := self._target.attempt(sql):
+            error = None if is_drop and error.sqlstate in _ABSENT else error
+        elif self._roles() != roles:
+            self._target.query("ROLLBACK TO confined")
+            error = DataError("an import does not change roles")
+        elif others - self._objects(catalogs):
             left = self._objects(_CATALOGS)
-            self._target.query("ROLLBACK TO dropping")
-            if self._objects(_CATALOGS) - left - self._others:
-                raise DataError(f"{step.subject}: it would also drop objects that the script does not create")
-        self._target.query("RELEASE dropping")
+            self._target.query("ROLLBACK TO confined")
+            if not is_drop or self._objects(_CATALOGS) - left - others:
+                error = DataError("it would also drop objects that the script does not create")
+        self._target.query("RELEASE confined")
+        return error
+
+    def _roles(self) -> list[object]:
+        """Only pg_authid shows a new password, and only a superuser can read it."""
+        roles = "authid" if self._target.value("SHOW is_superuser") == "on" else "roles"
+        return [
+            self._target.query(f"TABLE pg_catalog.pg_{each}") for each in (roles, "auth_members", "db_role_setting")
+        ]
 
     def _objects(self, catalogs: Iterable[str]) -> set[tuple[str, int]]:
         queries = [

@@ -1,8 +1,8 @@
 """Turns a script, such as that of pg_dump, into a plan.
 
-Statements run in their order. One that can change rows must succeed, and one that cannot may become an omission. The
-import is one transaction, so a savepoint stands for each transaction that the script rolls back. The drops of
-``--clean`` are skipped, because the loader decides what to replace.
+Statements run in their order. One whose text writes rows must succeed, and the others may become omissions. The import
+is one transaction, so a savepoint stands for each transaction that the script rolls back. The drops of ``--clean`` are
+skipped, because the loader decides what to replace.
 """
 
 import os
@@ -43,18 +43,20 @@ _DATABASE_GRANT: Final = re.compile(r"(?:GRANT|REVOKE) [A-Z, ]+ ON DATABASE ")
 _PLPGSQL: Final = re.compile(r"CREATE (?:OR REPLACE |TRUSTED )*PROCEDURAL LANGUAGE '?plpgsql\b")
 # Among the drops of --clean, this removes the dependencies of a view.
 _EMPTIED_VIEW: Final = re.compile(r"CREATE OR REPLACE VIEW .* AS\nSELECT(?:\n    NULL::.*)+")
-_FLOW_COMMAND: Final = re.compile(
-    r"\s*\\(?:(?:ir?|include\w*|if|gexec)\b|copy\s+[^\s(]+\s*(?:\(.*?\)\s*)?from\b)", re.IGNORECASE
-)
 _GUARDED_DEFINITION: Final = re.compile(  # as in the output of exdbsql dump
     r"(?i)DO\s+\S*?\s*BEGIN\s+(?:CREATE (?:TYPE|DOMAIN)|ALTER\b[^;]*\bCONSTRAINT)\b[^;]*;"
     r"\s*EXCEPTION[^;]*;\s*END\W*$"
 )
 _INSERT_CLAUSE: Final = re.compile(r"(?i)\b(?:SELECT|TABLE|CONFLICT)\b")
+# This also finds the statements in the body of DO.
+_WRITES: Final = re.compile(
+    r"(?i)\b(?:(?:INSERT|MERGE)\s+INTO|DELETE\s+FROM|TRUNCATE|UPDATE\s+(?:\S+\s+){1,4}SET)\b|^EXECUTE\b"
+)
 # These patterns match the result of `_words`.
 _WITHOUT_EFFECT: Final = re.compile(
     r"(?:analy[sz]e|vacuum|cluster|reindex|checkpoint|listen|unlisten|notify|show|lock|load|security|reassign|table)\b"
-    r"|explain (?!.*analy)|update (?:pg_catalog \. )?pg_(?:class|database) |select \* from pg_catalog \. pg_restore_"
+    r"|discard |explain (?!.*analy)|update (?:pg_catalog \. )?pg_(?:class|database) "
+    r"|select \* from pg_catalog \. pg_restore_"
     r"|select (?!(?:.* )?(?:into |(?!(?:count|sum|min|max|avg|now|version|in|from|exists) )\w+ \())"
 )
 _FILLS_TABLE: Final = re.compile(r"create (?:\w+ )?table .* as\b")
@@ -66,12 +68,9 @@ _RESHAPES: Final = re.compile(
     r"|alter (?:column )?\S+ (?:(?:set data )?type|restart|set increment)\b"
     r"|(?:add|drop) (?!(?:constraint|primary|unique|foreign|check|exclude|not)\b))"
 )
-# If the target refuses such a definition, later statements give other rows.
-_SHAPES_INSERTS: Final = re.compile(r"create [\w ]*?(?:trigger|rule) .* insert |alter table .*able (?:\w+ )?trigger ")
-_SHAPES_DEFAULTS: Final = re.compile(r"alter table .* (?:default|identity)\b")
-_SHAPES_CHANGES: Final = re.compile(
-    r"create [\w ]*?(?:trigger|rule|unique index) |alter table .* (?:unique|primary key|exclude|cascade|set null)\b"
-)
+_INSERT_TRIGGER: Final = re.compile(r"create [\w ]*?trigger .* insert ")
+_DEFAULT: Final = re.compile(r"alter table .* (?:default|identity)\b")
+_UNIQUE_KEY: Final = re.compile(r"create unique index |alter table .* (?:unique|primary key|exclude)\b")
 
 
 class _Savepoint(NamedTuple):
@@ -79,7 +78,7 @@ class _Savepoint(NamedTuple):
 
     name: str | None
     at: int  # the number of earlier steps
-    state: tuple[Any, ...]  # of the reader
+    state: tuple[Any, ...]  # what ROLLBACK restores in the reader
 
 
 class _DumpLines(Lines):
@@ -145,13 +144,14 @@ class _Reader:
         self._is_generated = is_generated
         self._lines, self._spool, self._encoding = lines, spool, encoding
         lines.encoding = encoding or lines.encoding
-        self._place = lines.name
+        self._place, self._line = lines.name, 0
         self._path, self._locale = SearchPath(), ""
         self._savepoints: list[_Savepoint] = []
         self._has_counts, self._has_objects, self._has_rows = True, False, False
         self._knows_relations = True  # until a statement may have created or renamed one that `_relations` lacks
         self._reads_rows = False
-        self._optional: dict[int, tuple[str, set[str]]] = {}  # the words and names of steps that later rows may need
+        self._optional: dict[int, tuple[str, set[str]]] = {}  # the words and names of defaults and keys, by step
+        self._triggered: set[str] = set()  # the names in the definitions of INSERT triggers
         self._settings: dict[str, str] = {}  # the last statement for each setting, except SET LOCAL
         self._local: list[str] = []
         self._steps: list[Step] = []
@@ -163,7 +163,7 @@ class _Reader:
 
     def read(self) -> Plan:
         for item in with_dump_settings(inputs(self._lines)):
-            self._place = f"{self._lines.name}, line {item.line}"
+            self._place, self._line = f"{self._lines.name}, line {item.line}", item.line
             if copy := _COPY_COMMAND.fullmatch(item.text):
                 self._copy(copy[1])
             elif item.text.split() in (["\\q"], ["\\quit"]):
@@ -204,7 +204,7 @@ class _Reader:
             self._omissions.append(Omission("owners and grants", "\\connect does not change the role"))
         elif command in ("\\c", "\\connect") and self._relations:
             raise DataError(f"{self._place}: the dump has more than one database", hint="Dump each with pg_dump.")
-        elif _FLOW_COMMAND.match(text):
+        elif command == "\\if":  # All of its branches would run.
             raise DataError(f"{self._place}: an import does not run {command}", hint="exdbsql shell -f runs it.")
         precedes_connect = text.split() == ["\\encoding", "SQL_ASCII"]
         if command not in ("\\c", "\\connect", "\\restrict", "\\unrestrict") and not precedes_connect:
@@ -235,11 +235,13 @@ class _Reader:
                 self._omit(sql, "an import changes only the contents of the database")
             case ("CREATE" | "ALTER" | "DROP", "DATABASE" | "ROLE" | "USER" | "GROUP" | "SYSTEM" | "CLUSTER", *_):
                 self._omit(sql, "an import changes only the contents of the database")
+            case ("GRANT" | "REVOKE", *_) if " on " not in _words(scan(sql)):
+                self._omit(sql, "an import does not change roles")
             case ("CREATE" | "ALTER" | "COMMENT" | "GRANT" | "REVOKE" | "REFRESH", *_):
                 self._define(sql)
             case ("DROP", kind, *_):
                 is_table = kind in ("TABLE", "SCHEMA") and not self._names_nothing(sql)
-                self._run(sql, changes_rows=is_table and self._has_rows)
+                self._run(sql, writes=is_table and self._has_rows)
                 self._has_counts &= not is_table
             case ("RESET", "ALL"):
                 for name in [*self._settings, *self._local]:
@@ -296,41 +298,35 @@ class _Reader:
             self._optional = {at: each for at, each in self._optional.items() if at < point.at}
             self._has_counts = False
 
-    def _run(self, sql: str, *, changes_rows: bool = True) -> None:
-        if changes_rows:
-            self._require(None, _SHAPES_INSERTS, _SHAPES_DEFAULTS, _SHAPES_CHANGES)
+    def _run(self, sql: str, *, writes: bool = False, may_write: bool = False) -> None:
+        """Adds a confined statement. It must succeed if it is known to write rows."""
+        if changes_rows := writes or may_write:
             self._has_counts = self._knows_relations = False
             self._has_objects = self._has_rows = True
-        subject = f"{self._place}: {_subject(sql)}"
-        self._steps.append(Definition(subject, sql, required=True, is_confined=True, changes_rows=changes_rows))
+        subject = f"line {self._line}: {_subject(sql)}"  # The report would show the name of a temporary file.
+        self._steps.append(Definition(subject, sql, required=writes, is_confined=True, changes_rows=changes_rows))
 
-    def _require(self, table: Name | None, *kinds: re.Pattern[str]) -> bool:
-        """Makes the earlier definitions of these kinds required. Returns whether the table has any."""
-        found = [
-            at
-            for at, (words, names) in self._optional.items()
-            if (table is None or table.name in names) and any(kind.match(words) for kind in kinds)
-        ]
-        for at in found:
+    def _require(self, table: Name, kind: re.Pattern[str]) -> None:
+        """Makes the table's earlier definitions of this kind required, because its next rows depend on them."""
+        for at in [at for at, (words, names) in self._optional.items() if table.name in names and kind.match(words)]:
             step = self._steps[at]
             assert isinstance(step, Definition)
             self._steps[at] = replace(step, required=True)
             del self._optional[at]
-        return bool(found)
 
     def _receive(self, table: Name) -> None:
-        """Notes that a table gets rows. Those of pg_dump need no defaults."""
+        """Notes that a table gets rows."""
         self._has_rows = True
-        self._has_counts &= not self._require(table, _SHAPES_INSERTS)
-        if not self._lines.is_unfinished:
-            self._require(table, _SHAPES_DEFAULTS)
+        self._has_counts &= table.name not in self._triggered
+        if not self._lines.is_unfinished:  # The rows of pg_dump have all columns.
+            self._require(table, _DEFAULT)
 
     def _insert(self, sql: str) -> None:
         name = self._find(list(islice(scan(sql), 2, 8)))
         if _INSERT_CLAUSE.search(sql):
             words = _words(scan(sql))
             if " on conflict " in words:
-                self._require(name, _SHAPES_CHANGES)
+                self._require(name, _UNIQUE_KEY)
             self._reads_rows |= bool(re.search(" (?:select|table) ", words))
             self._has_counts &= " do update " not in words
         self._write(name, sql)
@@ -343,7 +339,7 @@ class _Reader:
         if words.startswith("create function ") and self._lines.escapes and "\\" in sql:
             self._omit(sql, "a backslash in the body's strings now starts an escape only in E'...'")
         if _TEMPORARY.match(words):
-            self._run(sql, changes_rows=False)
+            self._run(sql)
             self._has_counts = self._knows_relations = False
             return
         if (item := created_object(definition)) is not None:
@@ -357,14 +353,14 @@ class _Reader:
                 definition = replace(definition, changes_rows=True)
         elif words.startswith("alter table ") and self._find(tokens[2:]) not in self._relations:
             if not self._knows_relations and " owner to " not in words:
-                self._run(sql)
+                self._run(sql, may_write=True)
             elif not re.search(" drop | trigger all$", words):  # from --clean and --disable-triggers
                 self._omit(sql, "the dump does not create this table")
             return
         elif _MOVES.match(words) or _RESHAPES.match(words):
             if _MOVES.match(words):
                 self._has_counts = self._knows_relations = False
-            self._run(sql, changes_rows=self._has_rows and " using " in words)
+            self._run(sql, writes=self._has_rows and " using " in words)
             return
         elif words.startswith("alter table "):
             definition = replace(definition, required=" row level security" in words or " attach partition " in words)
@@ -372,7 +368,9 @@ class _Reader:
             table = qualified(self._find(tokens[4:]))
             denial = f"CREATE POLICY {quote(tokens[2].value)} ON {table} AS RESTRICTIVE USING (false)"
             definition = replace(definition, fallback=Definition("a policy that hides all rows", denial, required=True))
-        if any(kind.match(words) for kind in (_SHAPES_INSERTS, _SHAPES_DEFAULTS, _SHAPES_CHANGES)):
+        if _INSERT_TRIGGER.match(words):
+            self._triggered |= {token.value for token in tokens}
+        elif _DEFAULT.match(words) or _UNIQUE_KEY.match(words):
             self._optional[len(self._steps)] = words, {token.value for token in tokens}
         self._steps.append(definition)
 
@@ -411,17 +409,16 @@ class _Reader:
 
     def _call(self, sql: str) -> None:
         call = _CALL.match(sql)
-        is_needed = not self._lines.is_unfinished  # The rows of pg_dump do not depend on sequences.
         function, arguments = (call[1].lower(), sql[call.end() :]) if call else ("", "")
         if function == "setval" and (found := _SETVAL.fullmatch(arguments)):
             name = self._find(list(scan(found[1].replace("''", "'"))))
             self._positions[qualified(name)] = int(found[2]), str(found[3]).lower() not in ("false", "'f'")
-            self._steps.append(Definition(f"sequence {qualified(name)}", sql, required=is_needed))
+            self._steps.append(Definition(f"sequence {qualified(name)}", sql))
         elif function == "set_config" and (found := _SET_CONFIG.fullmatch(arguments)) and found[1]:
             schemas = [quote(name.strip('"') if '"' in name else name.lower()) for name in _LISTED.findall(found[1])]
             self._set(f"SET {'LOCAL ' * (found[2].lower() == 'true')}search_path = {', '.join(schemas)}")
         elif function in ("setval", "set_config"):
-            self._steps.append(Definition(_subject(sql), sql, required=is_needed and function == "setval"))
+            self._steps.append(Definition(_subject(sql), sql))
         elif function in ("lo_create", "lo_open", "lowrite", "lo_close", "lo_put"):
             if function == "lo_create":
                 self._large_objects += map(int, re.findall(r"\d+", arguments))
@@ -429,7 +426,7 @@ class _Reader:
         elif _WITHOUT_EFFECT.match(_words(scan(sql))):
             self._omit(sql, "an import does not run such statements; exdbsql shell -f does")
         elif function != "lo_unlink" or self._large_objects:  # An earlier call is from --clean.
-            self._run(sql, changes_rows=not _GUARDED_DEFINITION.match(sql))
+            self._run(sql, writes=bool(_WRITES.search(sql)), may_write=not _GUARDED_DEFINITION.match(sql))
 
     def _write(self, name: Name | None, sql: str) -> None:
         last = self._steps[-1] if self._steps else None

@@ -1,4 +1,4 @@
-"""A PostgreSQL script gives the rows that PostgreSQL gives, or the import stops and names the statement."""
+"""A PostgreSQL script gives the rows that PostgreSQL gives, or the import names the statement that differs."""
 
 import os
 import shutil
@@ -104,22 +104,19 @@ def test_the_report_counts_the_rows_that_statements_make():
     ("script", "message"),
     [
         ("SET TIME ZONE 'Nowhere';", "SET TIME ZONE"),
-        ("SELECT setval('absent', 2);", "sequence absent: "),
-        ("SELECT missing();", "line 2: SELECT missing(): "),
-        ("ALTER TABLE t ADD k missing;", "line 2: ALTER TABLE t ADD k missing: "),
+        ("UPDATE t SET n = missing();", "line 2: UPDATE t SET n = missing(): "),
+        ("DO $$BEGIN INSERT INTO t VALUES (missing()); END$$;", "line 2: DO "),
         (f"ALTER TABLE t ALTER n SET DEFAULT missing(); {B}", "SET DEFAULT missing(): "),
-        (f"CREATE TRIGGER g BEFORE INSERT ON t FOR EACH ROW EXECUTE FUNCTION missing(); {B}", "CREATE TRIGGER g"),
-        ("CREATE TRIGGER g AFTER DELETE ON t EXECUTE FUNCTION missing(); DELETE FROM t;", "CREATE TRIGGER g"),
+        (f"CREATE UNIQUE INDEX ON t (missing(n)); {B[:-1]} ON CONFLICT DO NOTHING;", "CREATE UNIQUE INDEX"),
         ("CREATE TEMP TABLE u (k int) ON COMMIT DELETE ROWS;", "ON COMMIT DELETE ROWS"),
         (f"BEGIN; {B}", "has no COMMIT"),
         ("BEGIN; ROLLBACK TO s; COMMIT;", "ROLLBACK TO s: the savepoint does not exist"),
         ("BEGIN; PREPARE TRANSACTION 'x';", "does not run PREPARE TRANSACTION"),
-        ("\\i more.sql", "line 2: an import does not run \\i"),
-        ("\\copy t (id) from 'rows.csv'", "line 2: an import does not run \\copy"),
+        ("\\if false", "line 2: an import does not run \\if"),
+        ("DO $$BEGIN DELETE FROM other; END$$;", "does not create the table other"),
         ("UPDATE other SET k = 2;", "UPDATE other SET k = 2: the script does not create the table other"),
         ("WITH d AS (DELETE FROM ONLY public.other) SELECT 1;", "does not create the table public.other"),
         ("TRUNCATE TABLE t, other;", "does not create the table other"),
-        ("DELETE FROM t; ALTER TABLE other DROP k;", "does not create the table other"),
         ("DROP TABLE t, other;", "DROP TABLE t, other: it would also drop"),
         ("DROP SCHEMA public CASCADE;", "it would also drop"),
     ],
@@ -128,6 +125,39 @@ def test_a_statement_that_cannot_have_its_effect_stops_the_import(script, messag
     run("CREATE TABLE other (k int); INSERT INTO other VALUES (1);")
     assert message in run(TABLE + script, code=1)
     assert query("SELECT k, to_regclass('t') FROM other") == [(1, None)]
+
+
+@pytest.mark.parametrize(
+    ("script", "note"),
+    [
+        ("SELECT setval('absent', 2);", "sequence absent: "),
+        ("SELECT missing();", "line 2: SELECT missing(): "),
+        ("DO $$BEGIN CREATE EXTENSION missing; END$$;", "line 2: DO "),
+        ("ALTER TABLE t ADD k missing;", "line 2: ALTER TABLE t ADD k missing: "),
+        ("CREATE TRIGGER g BEFORE INSERT ON t FOR EACH ROW EXECUTE FUNCTION missing();", "CREATE TRIGGER g"),
+        ("CREATE RULE r AS ON INSERT TO t WHERE false DO INSTEAD NOTHING; DROP RULE r ON t;", "DROP RULE"),
+        ("DISCARD ALL;", "DISCARD ALL: "),
+        ("\\i more.sql", "more.sql: an import runs no backslash commands"),
+        ("DELETE FROM t WHERE false; ALTER TABLE other DROP k;", "does not create this object"),
+        ("ALTER TYPE pair DROP ATTRIBUTE a CASCADE;", "does not create this object"),
+        ("DO $$BEGIN EXECUTE 'DROP TABLE other'; END$$;", "it would also drop"),
+        ("DO $$BEGIN CREATE ROLE more SUPERUSER; END$$;", "does not change roles"),
+        ("DO $$BEGIN ALTER ROLE app PASSWORD 'a'; END$$;", "does not change roles"),
+        ("GRANT exdb TO app;", "does not change roles"),
+        ("DO $$BEGIN COPY t TO '{folder}/written'; END$$;", "permission denied"),
+    ],
+)
+def test_other_refused_statements_are_listed(script, note, tmp_path):
+    run("CREATE TYPE pair AS (a int, b int); CREATE TABLE other (k pair); INSERT INTO other VALUES ('(1,2)');")
+    with closing(exdbsql.connect("./db")) as connection:
+        connection.execute("CREATE ROLE app")
+        connection.commit()
+    kept = "SELECT k::text, r::text, pg_has_role(r.oid, 'exdb', 'member') FROM other, pg_authid r ORDER BY 2"
+    before = query(kept)
+    assert note in run(f"{TABLE}{script.format(folder=tmp_path)}\n{B}")
+    assert query("TABLE t ORDER BY 1") == [(1, "a"), (2, "b")]
+    assert query(kept) == before
+    assert not (tmp_path / "written").exists()
 
 
 def test_statements_without_an_effect_on_rows_stop_nothing():
@@ -150,8 +180,10 @@ def test_the_drops_of_a_clean_dump_do_not_run():
 
 def test_existing_tables_take_only_new_rows():
     run(f"CREATE TABLE u (n text); {TABLE} ALTER TABLE t ADD k int REFERENCES t;")
-    for script in ("DELETE FROM t", f"BEGIN; {B} ROLLBACK", "CREATE TABLE w AS TABLE t", "DO $$BEGIN END$$"):
+    for script in (f"{B} DELETE FROM t", f"BEGIN; {B} ROLLBACK", f"{B} CREATE TABLE w AS TABLE t"):
         assert "--append run only COPY and INSERT" in run(f"{script};", "--append", code=1)
+    for script in ("DELETE FROM t;", "INSERT INTO u SELECT n FROM t WHERE false; SELECT upper(n) FROM t;"):
+        assert "--append run only COPY and INSERT" in run(script, "--append")
     script = f"""INSERT INTO u VALUES ('first'); {B} INSERT INTO u SELECT n FROM t;
         INSERT INTO t (n) VALUES ('a') ON CONFLICT (n) DO UPDATE SET n = 'z';"""
     assert "Imported 4 rows" in run(script, "--append")
