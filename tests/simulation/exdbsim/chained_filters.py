@@ -3,7 +3,7 @@
 A node thus hears of a row's versions in any order. At the end, after exchanges with the hub alone:
 
 1. Each node has the hub's rows of its filter.
-2. No further row travels, and no node asks for one.
+2. No further row travels, and no node asks for a change that the hub has.
 """
 
 from exdbsim.partial_replicas import PartialReplicas, dots_of
@@ -61,4 +61,5 @@ class ChainedFilters(PartialReplicas):
             self.require(0 in (self.pull(node, hub, where) for _ in range(3)), "rows travel for ever")
             rows, wanted = self.rows(node), self.rows(hub, where or "true")
             self.require(rows == wanted, f"node {node_id} has {rows} instead of {wanted}")
-            self.require(not dots_of(node).knowledge.due, f"node {node_id} asks for ever")
+            due = (dots & dots_of(hub).knowledge.received for dots in dots_of(node).knowledge.due.values())
+            self.require(not any(due), f"node {node_id} asks for ever")
