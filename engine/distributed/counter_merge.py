@@ -193,16 +193,15 @@ def _cleared(sent: Total, known: Total) -> Total:
     return sent if is_known and max(map(len, sent.cleared)) <= _MAX_CLEARED_DIGITS else known.deleted()
 
 
-def with_own_totals(
-    store: StoredTable, change: Change, is_own: Callable[[int], bool], latest: int, *, may_delete: bool
-) -> Change:
-    """Return a confined sender's change, such that it alters no total of another origin. It needs the commit lock.
+def with_own_totals(store: StoredTable, change: Change, is_own: Callable[[int], bool], latest: int) -> Change:
+    """Return a confined sender's change, such that it adds to no total of another origin. It needs the commit lock.
 
     Such totals are not an error, because the sender may have them from another voter. They also arrive from there.
+    The sender may clear the totals that this node has, as a delete before an insert does. That needs no DELETE: the
+    resulting row is judged as an update, and the sender would otherwise keep another value than this node for ever.
 
     Args:
         is_own, latest: the sender's origins, and the highest counter that it may have used.
-        may_delete: whether it may clear the totals that this node has, as a delete before an insert does.
 
     Raises:
         ProtocolError: the totals are malformed.
@@ -219,7 +218,7 @@ def with_own_totals(
             most = (known.overrides if known else 0) + _MAX_NEW_OVERRIDES
             totals[run] = total._replace(overrides=min(total.overrides, most))
         elif known is not None:
-            cleared = total if total[2:] <= known[2:] else _cleared(total, known) if may_delete else known
+            cleared = total if total[2:] <= known[2:] else _cleared(total, known)
             totals[run] = Total._make(min(total[:2], known[:2]) + cleared[2:])
     kept = {run: total for run, total in {**stored.totals, **totals}.items() if node_of(run[0]) == node_of(origin)}
     if len(PnCounter(kept).to_bytes()) > MAX_OWN_BYTES:

@@ -1,12 +1,12 @@
-"""Asks for changes again, in a table where the newest change wins (R10 in docs/internals/consensus.md).
+"""Asks for changes again (R10 in docs/internals/consensus.md).
 
 A node keeps nothing of a row that it has evicted or that a filter excludes. If it has or gets an older version of that
-row, it must hear of the newer one again. A new dot would achieve that, but it would also beat later changes.
-The node therefore marks the old dot as *due*, until a shipment has *repeated* it.
+row, it must hear of the newer one again. A new dot would achieve that, but where the newest change wins, it would also
+beat later changes. The node therefore marks the old dot as *due*, until a shipment has *repeated* it.
 
 A partial replica passes on a change without the earlier dots of its row. If a filter drops that change, an earlier
 version can still arrive from another node. In any table, the receiver therefore marks the change as *relayed*. It is
-due only from a sender without gaps, which also passes on the earlier dots.
+due only from a sender without gaps or evictions, which also passes on the earlier dots.
 
 In any table, a confined site also marks the versions that the hub has withdrawn, or that another voter's have displaced.
 And it marks the old versions that one voter has delivered or withdrawn, until each other voter has examined them.
@@ -23,7 +23,6 @@ from exdbsql.schema.distribution.knowledge import MAX_RANGES, RELAYED, UNSEEN, W
 from exdbsql.schema.distribution.shipment import Change
 
 _UNLISTED_RANGES: Final = 64
-_RELAYED_RANGES: Final = 16
 
 
 def note_repeated(incoming: Incoming, source: int, row_filter: str | None, shipped: Knowledge) -> None:
@@ -37,11 +36,15 @@ def note_repeated(incoming: Incoming, source: int, row_filter: str | None, shipp
 
 
 def note_relayed(incoming: Incoming, own: Knowledge, row_filter: str, dropped: DotSet) -> None:
-    """Mark the changes of a partial replica of which a filter keeps nothing. Few ranges keep the knowledge small."""
+    """Mark the changes of a partial replica of which a filter keeps nothing.
+
+    The new marks continue from the last one, so a node without other senders keeps one range for each origin.
+    """
     if dropped:
         key = RELAYED + row_filter
-        dropped |= own.due.get(key, NO_DOTS) | incoming.gained.due.get(key, NO_DOTS)
-        incoming.gained |= Knowledge(due={key: dropped.widened(_RELAYED_RANGES)})
+        marked = own.due.get(key, NO_DOTS) | incoming.gained.due.get(key, NO_DOTS)
+        last = DotSet.of(marked.of_origins(dropped.edges).bound.items())
+        incoming.gained |= Knowledge(due={key: (dropped | last).widened(1)})
 
 
 def request_newer(

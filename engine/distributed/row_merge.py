@@ -175,7 +175,7 @@ class RowMerge:
                     incoming.floor = merged(incoming.floor, floor)
                     self._gain(self._theirs.knowledge.passed_on(None, forgotten))
                     self._check_overlap(self._theirs.knowledge.held)
-                elif self._is_relayed():  # The first shipment under a filter omits the excluded rows.
+                elif self._is_relayed():  # A complete shipment can omit excluded and deleted rows.
                     due_changes.note_relayed(incoming, self._dots.knowledge, self._filter, self._theirs.knowledge.held)
                 changes, self._present = changes[1:], self._pending.new_map()
             if submission is None:
@@ -338,7 +338,7 @@ class RowMerge:
 
     def _is_relayed(self) -> bool:
         """Whether a filtered shipment may lack the earlier dots of its rows. A voter keeps track for a confined site."""
-        return not (self._theirs.knowledge.is_whole or is_site_filter(self._filter))
+        return self._has_level_5 and not (self._theirs.knowledge.is_whole or is_site_filter(self._filter))
 
     def _meets_hidden(self, ours: Version) -> bool:
         """Whether an excluded version must be marked as unseen. Row states record what a change has seen."""

@@ -181,7 +181,7 @@ def test_expressions_agree_with_the_new_oids():
     script = """
         CREATE TABLE link (
             target regclass CHECK (target::oid > 0) CHECK (target::text LIKE 'l%') CHECK (target = 'link'::regclass),
-            n int, o regclass GENERATED ALWAYS AS (target) STORED, twice int GENERATED ALWAYS AS (2 * n) STORED
+            n int, twice int GENERATED ALWAYS AS (2 * n) STORED
         ) PARTITION BY LIST (n);
         CREATE TABLE part PARTITION OF link FOR VALUES IN (1);
         INSERT INTO link VALUES ('link', 1);
@@ -189,7 +189,7 @@ def test_expressions_agree_with_the_new_oids():
     with Database("main", Engine(exdbsql.Dictionary())) as database, connect(database, None) as admin:
         run(admin, f"{script}; CREATE DATABASE copy TEMPLATE main")
         with connect(database, "copy") as copy:
-            assert copy.execute("SELECT target::text, o = 'link'::regclass FROM link").fetchall() == [("link", True)]
+            assert copy.execute("SELECT target::text, twice FROM link").fetchall() == [("link", 2)]
 
 
 def test_a_generated_column_that_reads_a_new_oid_prevents_the_copy():

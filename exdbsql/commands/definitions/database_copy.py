@@ -111,16 +111,20 @@ def _row_mapper(txn: Transaction, table: Table, oids: Mapping[int, int]) -> Call
         if code.check_is_immutable(known, whole, one) and not code.check_is_volatile(known, whole, one)
     ]
     accept = code.accepted_function(table, txn.definitions, checks) if checks else tuple
-    derived = (one for one in table.columns if one.generated and one.name not in names)
-    inputs = {table.column_index(name): one.name for one in derived for name in referenced_columns(one.generated or "")}
+    watched = [
+        (table.column_index(name), one.name)
+        for one in table.columns
+        if one.generated
+        for name in names & {one.name, *referenced_columns(one.generated)}
+    ]
     is_in_bounds = admits(known, table.name)
 
     def copy(row: Row) -> Row:
         made = tuple([_mapped(oids, one.type, value) for one, value in zip(table.columns, row, strict=True)])
-        for at, column in inputs.items():
-            if table.columns[at].name in names and made[at] != row[at]:
+        for at, column in watched:
+            if made[at] != row[at]:
                 message = f'copying the generated column "{column}" of table "{bare_name(table.name)}" is not supported'
-                raise NotSupportedError(message, detail="It reads the OID of an object that gets a new one.")
+                raise NotSupportedError(message, detail="It or a column that it reads has an OID that changes.")
         accept(made)
         if not is_in_bounds(made):
             constraints.partition_violation(table.name)

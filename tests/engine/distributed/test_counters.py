@@ -11,7 +11,7 @@ from tiny_batches import stage_above
 import exdbsql
 from crash_images import copy_at_one_moment
 from exdbsql.engine.distributed.counter_merge import with_own_totals
-from exdbsql.engine.mvcc.dots.pn_counters import PnCounter, Total
+from exdbsql.engine.mvcc.dots.pn_counters import Counters, PnCounter, Total
 from exdbsql.engine.mvcc.tables import commit_dots
 from exdbsql.engine.mvcc.tables.commit_dots import edits_of
 from exdbsql.engine.placement import settings
@@ -172,7 +172,6 @@ def test_malformed_totals_are_refused(start, pn_counter):
         lambda run, total: {},
         lambda run, total: {run: total._replace(amounts=("99",))},
         lambda run, total: {run: total._replace(version=99, amounts=("0",))},
-        lambda run, total: {run: total._replace(overrides=5, cleared=("3",))},
         lambda run, total: {run: total, (2, 1): total},
     ],
 )
@@ -185,10 +184,26 @@ def test_a_confined_sender_changes_only_its_own_totals(start, altered):
         foreign, own = pn_counter.totals.items()
         pn_counter = pn_counter._replace(totals=altered(*foreign) | dict([own]), edit=(1, own[0]))
         change = 1, (1, "a", 1000), *change[2:4], pn_counter.to_bytes()
-        return with_own_totals(hub.session.engine.tables["t"], change, change[2].__eq__, 1, may_delete=False)
+        return with_own_totals(hub.session.engine.tables["t"], change, change[2].__eq__, 1)
 
     send(site, hub, alter=confined)
     assert run(hub, "SELECT n FROM t") == [(9,)]
+
+
+def test_a_site_cannot_clear_a_counter_that_it_may_not_update(monkeypatch):
+    def clearing(*arguments, honest=Counters.next_dot):
+        dot = honest(*arguments)
+        return *dot[:2], PnCounter.of(dot).deleted().to_bytes()
+
+    table = TABLE.format("int", ", on_conflict = newest_column")
+    with closing(ConfinedNetwork(table, "GRANT SELECT, UPDATE (name) ON t TO sites")) as net:
+        net.run(0, "INSERT INTO t VALUES (1, 'a', 10)")
+        net.gather(1, 0)
+        monkeypatch.setattr(Counters, "next_dot", clearing)
+        net.run(1, "UPDATE t SET name = 'b'")
+        with pytest.raises(exdbsql.Error, match='may not UPDATE the column "n"'):
+            net.scatter(1, 0)
+        assert net.run(0, "SELECT name, n FROM t") == [("a", 10)]
 
 
 def test_a_confined_sender_can_delete_and_has_totals_that_arrive_later(start):
@@ -198,7 +213,7 @@ def test_a_confined_sender_can_delete_and_has_totals_that_arrive_later(start):
     send(voter, site)
     for script, *rows in ((SELL, ("a", 9), ("b", 8)), (AGAIN, ("a", 5), ("a", 5))):
         run(site, script)
-        send(site, hub, alter=lambda change: with_own_totals(store, change, own.__eq__, 9, may_delete=True))
+        send(site, hub, alter=lambda change: with_own_totals(store, change, own.__eq__, 9))
         assert run(hub, "SELECT name, n FROM t") == rows[:1]
         send(voter, hub)
         assert run(hub, "SELECT name, n FROM t") == rows[1:]

@@ -274,3 +274,16 @@ def test_a_row_does_not_stay_because_a_filter_has_dropped_its_successor(start, o
         ship(lagging, target, "v < 5")
     ship(hub, target, "v < 5")
     assert ids(target) == [2]
+
+
+def test_a_gather_from_a_partial_and_a_whole_node_repeats_no_old_rows(start):
+    partial, whole, target = map(start, range(3))
+    fill(whole, 40)
+    ship(whole, partial)
+    evict(partial, lambda row: row[0] == 1, keeper=1)
+    filters, travelled = ExchangeTables(target.session, ["t"], "v < 30").filters(), []
+    for _ in range(4):
+        whole.run("UPDATE t SET v = v + 1 WHERE id = 40")
+        ship(whole, partial)
+        travelled.append(sum(target.do("gather", ["t"], [0, 1], filters=filters).travelled.values()))
+    assert travelled[2:] == [0, 0]

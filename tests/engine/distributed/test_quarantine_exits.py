@@ -385,3 +385,18 @@ def test_a_discard_is_not_repeated_for_a_row_that_a_second_voter_changes(chain, 
         net.gather(1, *voters)
         discarded.append(resolve(net, "discard")[0])
     assert discarded == [1, 0, 0, 0]
+
+
+@pytest.mark.parametrize("rule", ["newest", "newest_column"])
+@pytest.mark.parametrize(
+    ("revoked", "action", "hours"),
+    [("DELETE", "accept", 3), ("DELETE, UPDATE", "accept", 3), ("DELETE, UPDATE", "discard", 10)],
+)
+def test_a_site_that_reinserts_without_the_right_to_delete_agrees_on_the_counter(chain, rule, revoked, action, hours):
+    net = chain(f"on_conflict = {rule}, counters = hours")
+    net.everywhere(f"REVOKE {revoked} ON job FROM sites")
+    net.run(1, "DELETE FROM job", "INSERT INTO job VALUES (1, 'site1', 'a', 'new', 3)")
+    net.scatter(1, 0)
+    resolve(net, action)
+    net.gather(1, 0)
+    assert [net.run(node, "SELECT hours FROM job WHERE id = 1") for node in (0, 1)] == [[(hours,)]] * 2
