@@ -95,7 +95,7 @@ def _fill(target: Target, plan: Plan, if_exists: IfExists) -> dict[Name, int]:
             steps.append(data_only.match_columns(target, step) if isinstance(step, Table) else step)
         elif step.changes_rows:
             reason = "--data-only and --append run only COPY and INSERT"
-            if step.required and steps:  # Before the first rows, it cannot change those of the script.
+            if step.required and steps:  # An earlier statement cannot change the script's rows.
                 raise DataError(f"{step.subject}: {reason}")
             target.omissions.append(Omission(step.subject, reason))
         elif _INPUT_SETTING.match(step.sql):

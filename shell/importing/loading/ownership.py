@@ -63,7 +63,7 @@ class Ownership:
         return {name: self._target.value(f"SELECT count(*) FROM ONLY {qualified(name)}") for name in names}
 
     def _attempt(self, sql: str) -> Error | None:
-        """Undoes a statement that changes roles or drops other objects. Returns the reason for a refusal.
+        """Runs a statement, and undoes it if it changes roles or drops other objects. Returns the reason for a refusal.
 
         A DROP of only absent or other objects is no error, because the script's own database would not have them.
         """

@@ -50,7 +50,7 @@ _GUARDED_DEFINITION: Final = re.compile(  # as in the output of exdbsql dump
 _INSERT_CLAUSE: Final = re.compile(r"(?i)\b(?:SELECT|TABLE|CONFLICT)\b")
 # This also finds the statements in the body of DO.
 _WRITES: Final = re.compile(
-    r"(?i)\b(?:(?:INSERT|MERGE)\s+INTO|DELETE\s+FROM|TRUNCATE|UPDATE\s+(?:\S+\s+){1,4}SET)\b|^EXECUTE\b"
+    r"(?i)\b(?:(?:INSERT|MERGE)\s+INTO|DELETE\s+FROM|TRUNCATE|UPDATE\s+(?:(?!ON\b)\S+\s+){1,4}SET)\b|^EXECUTE\b"
 )
 # These patterns match the result of `_words`.
 _WITHOUT_EFFECT: Final = re.compile(

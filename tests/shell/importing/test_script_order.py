@@ -190,6 +190,13 @@ def test_existing_tables_take_only_new_rows():
     assert query("TABLE u ORDER BY 1") == [("a",), ("b",), ("first",)]
 
 
+def test_the_actions_of_a_foreign_key_are_no_update():
+    run(TABLE)
+    key = "ALTER TABLE t ADD FOREIGN KEY (id) REFERENCES t ON UPDATE CASCADE ON DELETE SET NULL"
+    run(f"{B} DO $$ BEGIN {key}; EXCEPTION WHEN duplicate_object THEN NULL; END $$;", "--append")
+    assert query("SELECT n FROM t ORDER BY n") == [("a",), ("b",)]
+
+
 def test_a_dump_of_exdbsql_keeps_its_large_objects_and_checks():
     run(
         """CREATE TABLE t (k timestamptz CHECK (k::date > '2000-01-01')); INSERT INTO t VALUES (now());
