@@ -38,7 +38,7 @@ def note_repeated(incoming: Incoming, source: int, row_filter: str | None, shipp
 def note_relayed(incoming: Incoming, own: Knowledge, row_filter: str, dropped: DotSet) -> None:
     """Mark the changes of a partial replica of which a filter keeps nothing.
 
-    The new marks continue from the last one, so a node without other senders keeps one range for each origin.
+    All dots from the last mark on are marked, and may travel once more. A node thus keeps one range for each origin.
     """
     if dropped:
         key = RELAYED + row_filter

@@ -337,7 +337,10 @@ class RowMerge:
         return remaining
 
     def _is_relayed(self) -> bool:
-        """Whether a filtered shipment may lack the earlier dots of its rows. A voter keeps track for a confined site."""
+        """Whether a filtered shipment may lack the earlier dots of its rows, and this node can mark that (level 5).
+
+        A confined site needs no marks, because its voters track what it has.
+        """
         return self._has_level_5 and not (self._theirs.knowledge.is_whole or is_site_filter(self._filter))
 
     def _meets_hidden(self, ours: Version) -> bool:

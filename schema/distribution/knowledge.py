@@ -190,7 +190,7 @@ class Knowledge(Mapping[int, int]):
         return all(dot[1] <= self.bound.get(dot[0], 0) for dot in dots)
 
     def under(self, row_filter: str | None) -> DotSet:
-        """Return the dots that a shipment with this filter can omit. `RELAYED` dots are due only under their filter."""
+        """Return the dots that a shipment with this filter can omit. Only `with_relayed_due` makes `RELAYED` dots due."""
         if row_filter is None:
             return reduce(sub, (due for text, due in self.due.items() if not text.startswith(RELAYED)), self.received)
         return (self.received | self.filtered.get(row_filter, DotSet())) - self.due.get(row_filter, DotSet())

@@ -281,10 +281,11 @@ class Submission:
 
     def _with_own_totals(self, changes: Sequence[Change]) -> list[Change]:
         """A change from the future is refused, and keeps its own totals for a retry."""
+        may_delete = self._rights.of(self._site, self._store, "DELETE").is_granted
         return [
             one[:4]
             if one[1] is EXCLUDED
-            else with_own_totals(self._store, one, self._is_own, max(self._latest, one[3]))
+            else with_own_totals(self._store, one, self._is_own, max(self._latest, one[3]), may_delete=may_delete)
             for one in changes
         ]
 

@@ -124,7 +124,9 @@ def _row_mapper(txn: Transaction, table: Table, oids: Mapping[int, int]) -> Call
         for at, column in watched:
             if made[at] != row[at]:
                 message = f'copying the generated column "{column}" of table "{bare_name(table.name)}" is not supported'
-                raise NotSupportedError(message, detail="It or a column that it reads has an OID that changes.")
+                raise NotSupportedError(
+                    message, detail="Its value or one of its inputs names an object that the copy renumbers."
+                )
         accept(made)
         if not is_in_bounds(made):
             constraints.partition_violation(table.name)

@@ -172,6 +172,7 @@ def test_malformed_totals_are_refused(start, pn_counter):
         lambda run, total: {},
         lambda run, total: {run: total._replace(amounts=("99",))},
         lambda run, total: {run: total._replace(version=99, amounts=("0",))},
+        lambda run, total: {run: total._replace(overrides=5, cleared=("3",))},
         lambda run, total: {run: total, (2, 1): total},
     ],
 )
@@ -184,7 +185,7 @@ def test_a_confined_sender_changes_only_its_own_totals(start, altered):
         foreign, own = pn_counter.totals.items()
         pn_counter = pn_counter._replace(totals=altered(*foreign) | dict([own]), edit=(1, own[0]))
         change = 1, (1, "a", 1000), *change[2:4], pn_counter.to_bytes()
-        return with_own_totals(hub.session.engine.tables["t"], change, change[2].__eq__, 1)
+        return with_own_totals(hub.session.engine.tables["t"], change, change[2].__eq__, 1, may_delete=False)
 
     send(site, hub, alter=confined)
     assert run(hub, "SELECT n FROM t") == [(9,)]
@@ -213,7 +214,7 @@ def test_a_confined_sender_can_delete_and_has_totals_that_arrive_later(start):
     send(voter, site)
     for script, *rows in ((SELL, ("a", 9), ("b", 8)), (AGAIN, ("a", 5), ("a", 5))):
         run(site, script)
-        send(site, hub, alter=lambda change: with_own_totals(store, change, own.__eq__, 9))
+        send(site, hub, alter=lambda change: with_own_totals(store, change, own.__eq__, 9, may_delete=True))
         assert run(hub, "SELECT name, n FROM t") == rows[:1]
         send(voter, hub)
         assert run(hub, "SELECT name, n FROM t") == rows[1:]
@@ -231,6 +232,21 @@ def test_a_confined_site_between_two_voters(grant, seller, sources):
         net.gather(0, 10)
         net.gather(10, 0)
         assert [net.run(node, "SELECT n FROM t") for node in (0, 1, 10)] == [[(14,)]] * 3
+
+
+def test_a_discard_on_a_lagging_voter_keeps_the_delete_that_a_site_has_relayed():
+    table = TABLE.format("int", ", on_conflict = newest, on_error = quarantine")
+    with closing(ConfinedNetwork(table, "GRANT SELECT ON t TO sites", voters=(0, 10))) as net:
+        net.run(0, "INSERT INTO t VALUES (1, 'a', 10)")
+        net.gather(10, 0)
+        net.run(10, "DELETE FROM t", "INSERT INTO t VALUES (1, 'b', 5)")
+        net.gather(1, 10)
+        net.run(1, "UPDATE t SET name = 'c'")
+        net.scatter(1, 0)
+        net.hosts[0].do("resolve_quarantined", {"t": None}, None, keep="discard")
+        for node, source in ((0, 10), (10, 0), (1, 0)):
+            net.gather(node, source)
+        assert [net.run(node, "SELECT n FROM t") for node in (0, 1, 10)] == [[(5,)]] * 3
 
 
 def test_a_retry_keeps_the_totals_of_all_origins_of_a_site():
