@@ -196,15 +196,15 @@ def _cleared(sent: Total, known: Total) -> Total:
 def with_own_totals(
     store: StoredTable, change: Change, is_own: Callable[[int], bool], latest: int, *, may_delete: bool
 ) -> Change:
-    """Return a confined sender's change, such that it alters no total of another origin. It needs the commit lock.
+    """Return a confined sender's change, such that it adds to no total of another origin. It needs the commit lock.
 
     Such totals are not an error, because the sender may have them from another voter. They also arrive from there.
-    A sender's own delete clears totals even without `may_delete`, or it would keep another value than this node for ever.
-    The resulting row is still tested against its rights. The delete is its own if no other origin has a later total.
 
     Args:
         is_own, latest: the sender's origins, and the highest counter that it may have used.
-        may_delete: whether it may replace the cleared amounts of any total that this node has.
+        may_delete: whether it may clear the totals that this node has, as a delete before an insert does.
+            A new insert of its own always may, if the times of its columns show one. The sender would otherwise keep
+            another value than this node for ever. The resulting row is still tested against the sender's rights.
 
     Raises:
         ProtocolError: the totals are malformed.
@@ -214,19 +214,17 @@ def with_own_totals(
         return change
     counters, (key, row, origin, counter) = Counters(store.definition), change[:4]
     sent, stored = counters.received(change[2:]), PnCounter.of(store.distributed.get(key))
+    if store.definition.merges_columns and row:
+        inserted = ColumnTimes.of(change[2:]).base
+        may_delete |= is_own(inserted[1]) and inserted != ColumnTimes.of(store.distributed.get(key) or change[2:]).base
     totals: dict[Run, Total] = {}
-    has_foreign_news = any(
-        not is_own(run[0]) and (run not in stored.totals or total.version > stored.totals[run].version)
-        for run, total in sent.totals.items()
-    )
     for run, total in sent.totals.items():
         known = stored.totals.get(run)
         if is_own(run[0]) and max(total.version, total.cleared_at) <= latest:
             most = (known.overrides if known else 0) + _MAX_NEW_OVERRIDES
             totals[run] = total._replace(overrides=min(total.overrides, most))
         elif known is not None:
-            may_clear = may_delete or (total.cleared == total.amounts and not has_foreign_news)
-            cleared = total if total[2:] <= known[2:] else _cleared(total, known) if may_clear else known
+            cleared = total if total[2:] <= known[2:] else _cleared(total, known) if may_delete else known
             totals[run] = Total._make(min(total[:2], known[:2]) + cleared[2:])
     kept = {run: total for run, total in {**stored.totals, **totals}.items() if node_of(run[0]) == node_of(origin)}
     if len(PnCounter(kept).to_bytes()) > MAX_OWN_BYTES:

@@ -11,7 +11,7 @@ from tiny_batches import stage_above
 import exdbsql
 from crash_images import copy_at_one_moment
 from exdbsql.engine.distributed.counter_merge import with_own_totals
-from exdbsql.engine.mvcc.dots.pn_counters import Counters, PnCounter, Total
+from exdbsql.engine.mvcc.dots.pn_counters import PnCounter, Total
 from exdbsql.engine.mvcc.tables import commit_dots
 from exdbsql.engine.mvcc.tables.commit_dots import edits_of
 from exdbsql.engine.placement import settings
@@ -191,18 +191,13 @@ def test_a_confined_sender_changes_only_its_own_totals(start, altered):
     assert run(hub, "SELECT n FROM t") == [(9,)]
 
 
-def test_a_site_cannot_clear_a_counter_that_it_may_not_update(monkeypatch):
-    def clearing(*arguments, honest=Counters.next_dot):
-        dot = honest(*arguments)
-        return *dot[:2], PnCounter.of(dot).deleted().to_bytes()
-
+def test_a_site_cannot_clear_a_counter_that_it_may_not_update():
     table = TABLE.format("int", ", on_conflict = newest_column")
     with closing(ConfinedNetwork(table, "GRANT SELECT, UPDATE (name) ON t TO sites")) as net:
         net.run(0, "INSERT INTO t VALUES (1, 'a', 10)")
         net.gather(1, 0)
-        monkeypatch.setattr(Counters, "next_dot", clearing)
-        net.run(1, "UPDATE t SET name = 'b'")
-        with pytest.raises(exdbsql.Error, match='may not UPDATE the column "n"'):
+        net.run(1, "DELETE FROM t", "INSERT INTO t VALUES (1, 'a', 3)")
+        with pytest.raises(exdbsql.Error, match="permission denied"):
             net.scatter(1, 0)
         assert net.run(0, "SELECT name, n FROM t") == [("a", 10)]
 

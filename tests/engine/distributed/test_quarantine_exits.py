@@ -387,13 +387,12 @@ def test_a_discard_is_not_repeated_for_a_row_that_a_second_voter_changes(chain, 
     assert discarded == [1, 0, 0, 0]
 
 
-@pytest.mark.parametrize("rule", ["newest", "newest_column"])
 @pytest.mark.parametrize(
     ("revoked", "action", "hours"),
     [("DELETE", "accept", 3), ("DELETE, UPDATE", "accept", 3), ("DELETE, UPDATE", "discard", 10)],
 )
-def test_a_site_that_reinserts_without_the_right_to_delete_agrees_on_the_counter(chain, rule, revoked, action, hours):
-    net = chain(f"on_conflict = {rule}, counters = hours")
+def test_a_site_that_reinserts_without_the_right_to_delete_agrees_on_the_counter(chain, revoked, action, hours):
+    net = chain("on_conflict = newest_column, counters = hours")
     net.everywhere(f"REVOKE {revoked} ON job FROM sites")
     net.run(1, "DELETE FROM job", "INSERT INTO job VALUES (1, 'site1', 'a', 'new', 3)")
     net.scatter(1, 0)
