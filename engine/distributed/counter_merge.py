@@ -193,6 +193,13 @@ def _cleared(sent: Total, known: Total) -> Total:
     return sent if is_known and max(map(len, sent.cleared)) <= _MAX_CLEARED_DIGITS else known.deleted()
 
 
+def with_joined_totals(table: Table, row: Row, mine: Dot, sent: Dot) -> Row:
+    """Return a row with the counters that a merge gives it, whichever version wins. The merge reports an overflow."""
+    with suppress(DataError):
+        return Counters(table).with_values(row, _joined(PnCounter.of(mine), PnCounter.of(sent)))
+    return row
+
+
 def with_own_totals(
     store: StoredTable, change: Change, is_own: Callable[[int], bool], latest: int, *, may_delete: bool
 ) -> Change:
@@ -203,7 +210,7 @@ def with_own_totals(
     Args:
         is_own, latest: the sender's origins, and the highest counter that it may have used.
         may_delete: whether it may clear the totals that this node has, as a delete before an insert does.
-            A new insert of its own always may, if the times of its columns show one. The sender would otherwise keep
+            It also may if the times of its columns name another insert, of its own. It would otherwise keep
             another value than this node for ever. The resulting row is still tested against the sender's rights.
 
     Raises:

@@ -23,7 +23,7 @@ from operator import is_, itemgetter, lt, not_
 from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 from exdbsql.engine.distributed.column_merge import Joined
-from exdbsql.engine.distributed.counter_merge import with_own_totals
+from exdbsql.engine.distributed.counter_merge import with_joined_totals, with_own_totals
 from exdbsql.engine.distributed.merge_target import MergeTarget
 from exdbsql.engine.distributed.pieces import piece_rows
 from exdbsql.engine.distributed.prepared_exchange import Incoming, PreparedExchange
@@ -246,6 +246,8 @@ class Submission:
             elif old is not None and row is not None:
                 if preview is not None and dot:
                     made = preview(key, Version(old, dot), Version(row, sent))
+                    if made.row and self._store.definition.counters:
+                        made = made._replace(row=with_joined_totals(self._store.definition, made.row, dot, sent))
                     row = made.row or row
                     if (granted := update().columns) and (name := self._ungranted(granted, Version(old, dot), made)):
                         errors.setdefault(key, update().refusal(name))

@@ -202,6 +202,18 @@ def test_a_site_cannot_clear_a_counter_that_it_may_not_update():
         assert net.run(0, "SELECT name, n FROM t") == [("a", 10)]
 
 
+def test_a_site_cannot_add_to_such_a_counter_through_a_row_that_the_hub_has_replaced():
+    table = TABLE.format("int", ", on_conflict = newest_column")
+    with closing(ConfinedNetwork(table, "GRANT SELECT, UPDATE (name) ON t TO sites")) as net:
+        net.run(0, "INSERT INTO t VALUES (1, 'a', 10)")
+        net.gather(1, 0)
+        net.run(1, "UPDATE t SET n = n + 100")
+        net.run(0, "DELETE FROM t", "INSERT INTO t VALUES (1, 'b', 7)")
+        with pytest.raises(exdbsql.Error, match="permission denied"):
+            net.scatter(1, 0)
+        assert net.run(0, "SELECT name, n FROM t") == [("b", 7)]
+
+
 def test_a_confined_sender_can_delete_and_has_totals_that_arrive_later(start):
     hub, site, voter = start()
     store, own = hub.session.engine.tables["t"], site.session.engine.origin
