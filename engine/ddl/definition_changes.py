@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Collection, Iterable
+from itertools import product
 
 from exdbsql.engine.txn.altering.rebuilds import unique_definitions
 from exdbsql.schema.errors import DdlNotSupportedError
@@ -59,7 +60,7 @@ def _promises(table: Table) -> set[object]:
     for new_rows in (True, False):
         keys = sorted((key.columns, key.parent_columns) for key in table.foreign_keys if new_rows or key.is_valid)
         checks = promised_by(check for check in table.checks if new_rows or check.is_valid)
-        found.update((new_rows, constraint) for constraint in (*checks, *enumerate(keys)))
+        found.update(product([new_rows], (*checks, *enumerate(keys))))
     return found
 
 
@@ -67,7 +68,8 @@ def promised_by(checks: Iterable[Check]) -> set[tuple[str, int]]:
     """The conditions of some checks. Equal ones are numbered if they use the session's zone, so each is validated."""
     found, counts = set(), Counter[str]()
     for check in checks:
-        counts[check.expression] += check.uses_session_zone
+        if check.uses_session_zone:
+            counts[check.expression] += 1
         found.add((check.expression, counts[check.expression] if check.uses_session_zone else 0))
     return found
 

@@ -120,7 +120,7 @@ def test_the_work_of_alter_table_is_about_proportional_to_its_actions(database):
     with database.connect() as con:
         con.autocommit = True
         cost("warm", 2)  # The first use of some code costs more.
-        assert cost("long", 40) < 6 * cost("short", 10)  # The square would give 16.
+        assert cost("long", 40) < 5 * cost("short", 10)
 
 
 @pytest.mark.parametrize(
