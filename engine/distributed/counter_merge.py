@@ -193,10 +193,10 @@ def _cleared(sent: Total, known: Total) -> Total:
     return sent if is_known and max(map(len, sent.cleared)) <= _MAX_CLEARED_DIGITS else known.deleted()
 
 
-def with_joined_totals(table: Table, row: Row, mine: Dot, sent: Dot) -> Row:
-    """Return a row with the counters that a merge gives it, whichever version wins. The merge reports an overflow."""
+def with_joined_totals(table: Table, row: Row, mine: PnCounter, sent: PnCounter) -> Row:
+    """Return a row whose counters have the totals of both versions. The merge reports an overflow."""
     with suppress(DataError):
-        return Counters(table).with_values(row, _joined(PnCounter.of(mine), PnCounter.of(sent)))
+        return Counters(table).with_values(row, _joined(mine, sent))
     return row
 
 
@@ -210,7 +210,7 @@ def with_own_totals(
     Args:
         is_own, latest: the sender's origins, and the highest counter that it may have used.
         may_delete: whether it may clear the totals that this node has, as a delete before an insert does.
-            It also may if the times of its columns name another insert, of its own. It would otherwise keep
+            The sender also may if the row's times name a different insert that it made. It would otherwise keep
             another value than this node for ever. The resulting row is still tested against the sender's rights.
 
     Raises:
@@ -246,6 +246,5 @@ def with_own_totals(
         edit = stored.edit if pn_counter.has_seen_edit(stored) else (0, NO_RUN)
         row, pn_counter = row if times else present, PnCounter(totals, edit, times=times)
     if row and len(row) == len(store.definition.columns):  # Row policies must see the values that count.
-        with suppress(DataError):  # The merge reports it.
-            row = counters.with_values(row, _joined(stored, pn_counter))
+        row = with_joined_totals(store.definition, row, stored, pn_counter)
     return key, row, origin, counter, pn_counter.to_bytes()

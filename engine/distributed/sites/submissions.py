@@ -247,7 +247,8 @@ class Submission:
                 if preview is not None and dot:
                     made = preview(key, Version(old, dot), Version(row, sent))
                     if made.row and self._store.definition.counters:
-                        made = made._replace(row=with_joined_totals(self._store.definition, made.row, dot, sent))
+                        totals = PnCounter.of(dot), PnCounter.of(sent)  # They join even if the sent row loses.
+                        made = made._replace(row=with_joined_totals(self._store.definition, made.row, *totals))
                     row = made.row or row
                     if (granted := update().columns) and (name := self._ungranted(granted, Version(old, dot), made)):
                         errors.setdefault(key, update().refusal(name))

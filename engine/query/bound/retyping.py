@@ -140,7 +140,8 @@ def _with_typed_strings(bound: BoundDefinition, other: BoundDefinition) -> str:
     edits = {}
     for start, old in bound.log.constants.items():
         new, inner = other.log.constants.get(start, old), (old.element or old).unconstrained
-        is_free = inner in (TEXT, VARCHAR) and (new.element or new).name != BPCHAR.name  # That would lose its spaces.
+        # A text needs no cast, unless char(n) would read it and lose its trailing spaces.
+        is_free = inner in (TEXT, VARCHAR) and (new.element or new).name != BPCHAR.name
         if (other.error or new.name != old.name) and not (is_free or is_user_defined(inner)):
             edits[(end := bound.token(start).end), end] = f"::{stored_type_sql(old.unconstrained)}"
     for node in (one.operand for one in bound.all(syntax.Cast) if isinstance(one.operand, syntax.String)):

@@ -10,6 +10,7 @@ from typing import Final
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import DataError, Error
 from exdbsql.schema.lexer.statements import first_keywords
+from exdbsql.schema.model.entries.oids import FIRST_USER_OID
 from exdbsql.shell.importing.loading.target import RELATIONS_SQL, Target
 from exdbsql.shell.importing.objects import written_tables
 from exdbsql.shell.importing.steps import Definition, Name, Omission
@@ -19,7 +20,6 @@ _CATALOGS: Final = (
     *("class", "type", "proc", "namespace", "trigger", "policy", "rewrite", "extension", "collation", "cast"),
     *("operator", "publication", "subscription", "event_trigger", "statistic_ext", "ts_config", "ts_dict"),
 )
-_FIRST_USER_OID: Final = 16384
 _ABSENT: Final = states.UNDEFINED_TABLE, states.UNDEFINED_OBJECT, states.UNDEFINED_FUNCTION, states.INVALID_SCHEMA_NAME
 
 
@@ -57,7 +57,7 @@ class Ownership:
         """Counts the rows of the script's tables. The rows of a partitioned table count for its partitions."""
         rows = self._target.query(
             "SELECT c.oid, CASE WHEN NOT pg_table_is_visible(c.oid) THEN nspname END, relname "
-            f"FROM {RELATIONS_SQL} WHERE relkind IN ('r', 'p') AND relpersistence <> 't' AND c.oid >= {_FIRST_USER_OID}"
+            f"FROM {RELATIONS_SQL} WHERE relkind IN ('r', 'p') AND relpersistence <> 't' AND c.oid >= {FIRST_USER_OID}"
         )
         names = [Name(schema, name) for oid, schema, name in rows if ("class", oid) not in self._others]
         return {name: self._target.value(f"SELECT count(*) FROM ONLY {qualified(name)}") for name in names}
@@ -92,7 +92,7 @@ class Ownership:
 
     def _objects(self, catalogs: Iterable[str]) -> set[tuple[str, int]]:
         queries = [
-            f"SELECT '{each}', oid FROM pg_catalog.pg_{each} WHERE oid >= {_FIRST_USER_OID * (each != 'namespace')}"
+            f"SELECT '{each}', oid FROM pg_catalog.pg_{each} WHERE oid >= {FIRST_USER_OID * (each != 'namespace')}"
             for each in catalogs
         ]
         return {(row[0], row[1]) for row in self._target.query(" UNION ALL ".join(queries))}
