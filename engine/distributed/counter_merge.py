@@ -9,6 +9,11 @@ These rules replace rules 2 to 4 of row_merge.py:
 5. A result that equals one version keeps that dot, unless a node that lacks the result could skip it.
 6. Voters keep different foreign totals of a confined site's change (`with_own_totals`), so the result needs a new dot.
 7. A confined site does not make a change of its own by combining what voters have delivered.
+8. Without DELETE, a confined site cannot clear foreign totals on a voter. It therefore takes back what it has cleared.
+9. A confined site keeps no tombstone of the hub, so its next insert of that key clears nothing. That row must not be
+   joined with the deleted one, which would then beat its delete and keep its counters.
+
+A voter *lags* if it lacks changes that the site has got from other voters. Rules 8 and 9 wait until it has caught up.
 
 Under "newest_column", column_merge.py takes the place of rules 2 to 4.
 """
@@ -124,7 +129,7 @@ class CounterMerge:
         if has_seen and ours.pn_counter.rulings != theirs.pn_counter.rulings:
             return max(ours, theirs, key=lambda one: one.pn_counter.rulings)
         if not self.counters.is_edit(ours.version.row, theirs.version.row):
-            return max(ours, theirs, key=lambda one: one.pn_counter.edit)
+            return max(ours, theirs, key=_edit_of)
         if not (
             (ours.version.row and theirs.version.row) or ours.pn_counter.totals.keys() & theirs.pn_counter.totals.keys()
         ):
@@ -146,13 +151,23 @@ class CounterMerge:
 
 
 def _by_columns(ours: _Side, theirs: _Side, columns: Joined) -> _Side:
-    """Return the side that names the edit of a result: the later one of those that are a row or a delete as it is."""
-    sides = (one for one in (ours, theirs) if (one.version.row is None) == (columns.row is None))
-    return max(sides, key=lambda one: one.pn_counter.edit)
+    """Return the side that names the edit of a result. Of two rows or two deletes, that is normally the later edit."""
+    sides = [one for one in (ours, theirs) if (one.version.row is None) == (columns.row is None)]
+    first, last = min(sides, key=_edit_of), max(sides, key=_edit_of)
+    has_overruled = first.pn_counter.rulings > last.pn_counter.rulings and first.pn_counter.has_seen_edit(
+        last.pn_counter
+    )
+    return first if has_overruled else last
 
 
-def submitted(made: Merged, mine: Dot | None, site: int) -> Merged:
+def _edit_of(side: _Side) -> tuple[int, Run]:
+    return side.pn_counter.edit
+
+
+def submitted(made: Merged, mine: Dot | None, sent: Row | None, site: int) -> Merged:
     """Apply rule 6."""
+    if sent and not made.row:  # The site has kept its row when it got this delete, so it must get it again.
+        return made._replace(dot=SETTLED_HERE)
     if mine and PnCounter.of(mine) == made.pn_counter:
         return made._replace(dot=mine[:2])
     return made if all(node_of(run[0]) == site for run in made.pn_counter.totals) else made._replace(dot=SETTLED_HERE)
@@ -165,6 +180,27 @@ def delivered(made: Merged, mine: Dot, dot: Dot, site: int) -> Merged:
     sent = PnCounter.of(dot).totals
     has_news = any(node_of(run[0]) == site and total != sent.get(run) for run, total in made.pn_counter.totals.items())
     return made if has_news else made._replace(dot=dot[:2])
+
+
+def as_on_hub(own: Version, delivered: Dot, site: int) -> Version:
+    """Apply rule 8 to a site's version. One with news stays, because the hub delivers the row again after it has those."""
+    ours, sent = PnCounter.of(own.dot), PnCounter.of(delivered).totals
+    restored: dict[Run, Total] = {}
+    for run, total in ours.totals.items():
+        known = sent.get(run)
+        if node_of(run[0]) == site:
+            if known is None or known.version < total.version:
+                return own
+        elif known and total[2:] > known[2:]:
+            restored[run] = Total._make(total[:2] + known[2:])
+    if not restored:
+        return own
+    return Version(own.row, (*own.dot[:2], ours._replace(totals={**ours.totals, **restored}).to_bytes()))
+
+
+def has_lost(site: Causality, on_hub: Version) -> bool:
+    """Whether a confined site that lacks a row of a voter has had it, and has not evicted it (rule 9)."""
+    return on_hub.row is not None and any(site.holds(run, on_hub.row) for run in PnCounter.of(on_hub.dot).totals)
 
 
 def by_author(version: Version) -> Version:
@@ -210,8 +246,8 @@ def with_own_totals(
     Args:
         is_own, latest: the sender's origins, and the highest counter that it may have used.
         may_delete: whether it may clear the totals that this node has, as a delete before an insert does.
-            The sender also may if the row's times name a different insert that it made. It would otherwise keep
-            another value than this node for ever. The resulting row is still tested against the sender's rights.
+            The sender also may if the row's times show that it has inserted the row again. The resulting row is
+            still tested against the sender's rights.
 
     Raises:
         ProtocolError: the totals are malformed.

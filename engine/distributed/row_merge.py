@@ -31,13 +31,13 @@ A decision to skip one stays valid because T's knowledge only grows.
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
-from functools import partial
+from functools import cache, partial
 from typing import TYPE_CHECKING, Final, Protocol
 
 from exdbsql.engine.distributed import due_changes, shipments
 from exdbsql.engine.distributed.causality import Causality, without_unseen
 from exdbsql.engine.distributed.column_merge import ColumnMerge, Joined, by_insert, has_news
-from exdbsql.engine.distributed.counter_merge import CounterMerge, by_author, delivered, submitted
+from exdbsql.engine.distributed.counter_merge import CounterMerge, as_on_hub, by_author, delivered, has_lost, submitted
 from exdbsql.engine.distributed.merge_target import Conflicts, MergeTarget
 from exdbsql.engine.distributed.missed_changes import doubtful_dots, evicted_unheard
 from exdbsql.engine.distributed.pieces import cost_of, piece_rows, pieces
@@ -45,7 +45,7 @@ from exdbsql.engine.distributed.prepared_exchange import SETTLED_HERE, Incoming,
 from exdbsql.engine.distributed.quarantine import Withholding
 from exdbsql.engine.distributed.resolution import Resolution, Resolver, Version, are_separate_writes, row_of_key
 from exdbsql.engine.distributed.sites.rights import SiteRights
-from exdbsql.engine.distributed.sites.submissions import Preview, Submission
+from exdbsql.engine.distributed.sites.submissions import Preview, Submission, too_early
 from exdbsql.engine.distributed.spilled_changes import Piece
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots.column_times import ColumnTimes, check_times
@@ -562,14 +562,28 @@ class RowMerge:
 
     def _merge_counters(self, counting: CounterMerge, changes: ChangeColumns, ours: Causality) -> Sequence[Key]:
         """Apply rule 10. Return the keys that get a new row or dot."""
-        incoming, taken, absent = self._incoming, [], list[Dot]()
+        incoming, taken, absent, early = self._incoming, [], list[Dot](), list[Dot]()
+        follows_hub = is_site_filter(self._filter) and not self._rights.may_clear_totals(self._store)
+        is_lagging = cache(partial(self._voter_lags, ours))
         for key, own, theirs in self._versions(changes, ours, absent):
             mine, dot = own.dot if own else None, theirs.dot
+            if own and follows_hub and (undone := as_on_hub(own, dot, ours.node_id)) != own:
+                if is_lagging():  # Another voter may have cleared those totals.
+                    early.append(dot)
+                else:
+                    own = undone
             if own and counting.are_unrelated(own.dot, dot):
+                if self._submission and theirs.row and has_lost(self._theirs, own) and is_lagging():
+                    self._pending.rejections.refuse(self._source, self._store, {key: too_early(self._store, key)})
+                    continue
+                if is_site_filter(self._filter) and own.row and has_lost(ours, theirs) and is_lagging():
+                    early.append(dot)
+                    continue
                 authored = by_author(own)
                 if (winner := self._protected(authored, by_author(theirs))) is not None:
                     incoming.settled += own.dot[:2] != SETTLED_HERE
-                    taken.append((key, winner.row, self._overruling(winner, theirs if winner is authored else own)))
+                    overruling = self._overruling(winner, theirs if winner is authored else own)
+                    taken.append((key, self._summed(counting, key, winner.row, PnCounter.of(overruling)), overruling))
                     continue
                 own = None if self._may_miss_delete(own.dot) else own
             columns = self._join(key, own, theirs, ours) if self._columns else None
@@ -581,22 +595,37 @@ class RowMerge:
                 self._report(key, own.dot, dot, is_blind_write=False)
                 continue
             if self._submission:
-                made = submitted(made, mine, self._source)
+                made = submitted(made, mine, theirs.row, self._source)
             elif mine and is_site_filter(self._filter):
                 made = delivered(made, mine, dot, ours.node_id)
             was_settled = mine is not None and mine[:2] == SETTLED_HERE
             if (new := (*(SETTLED_HERE if was_settled else made.dot)[:2], made.pn_counter.to_bytes())) != mine:
                 incoming.settled += made.dot == SETTLED_HERE and not was_settled
                 incoming.size += len(new[2])
-                self._log_amounts(key, mine, dot, made.pn_counter)
-                try:
-                    taken.append((key, made.row and counting.counters.with_values(made.row, made.pn_counter), new))
-                except DataError as error:
-                    error.detail = f"The changes of {constraints.key_text(self._store, key)} add up to that value."
-                    is_of_site = self._pending.rejections.has_site(origin for origin, _ in made.pn_counter.totals)
-                    self._pending.rejections.add(self._store, key, error, depends=is_of_site)
-                    taken.append((key, made.row, new))  # The next attempt omits it.
+                self._log_amounts(key, own.dot if own else mine, dot, made.pn_counter)
+                taken.append((key, self._summed(counting, key, made.row, made.pn_counter), new))
+        if early:
+            incoming.gained |= Knowledge(due={self._filter or "": DotSet.of(early)})
         return self._take(taken, absent, ours)
+
+    def _summed(self, counting: CounterMerge, key: Key, row: Row | None, pn_counter: PnCounter) -> Row | None:
+        """Return a row with the values of its totals. An overflow rejects the key, and the next attempt omits it."""
+        try:
+            return row and counting.counters.with_values(row, pn_counter)
+        except DataError as error:
+            error.detail = f"The changes of {constraints.key_text(self._store, key)} add up to that value."
+            is_of_site = self._pending.rejections.has_site(origin for origin, _ in pn_counter.totals)
+            self._pending.rejections.add(self._store, key, error, depends=is_of_site)
+            return row
+
+    def _voter_lags(self, ours: Causality) -> bool:
+        """Whether the voter of an exchange with a confined site lags (counter_merge.py). A relay can bring what it lacks."""
+        voter, site = (ours, self._theirs) if self._submission else (self._theirs, ours)
+        admission = self._rights.admission(site.node_id)
+        if self._pending.rejections.is_retry or admission is None or admission.relays:
+            return False
+        lacking = site.knowledge.offered - voter.knowledge.received
+        return any(node_of(origin) != site.node_id for origin in lacking.edges)
 
     def _may_miss_delete(self, mine: Dot) -> bool:
         """Whether the source may have deleted this version, and has removed the tombstone."""

@@ -40,6 +40,7 @@ A mode can follow the seeds. Without one, soak runs every mode for each hundredt
   ways-out, ways-out-by-column: Large quarantines, their statements and wrong clocks on confined sites leave nothing stuck.
   chain: Two voters exchange rows with confined sites, one of which forges its shipments.
   chain-deletes: The same hub meets refused cascades, old tombstones and counter rows that a site inserts again.
+  chain-counters: Sites delete and insert counter rows with and without the rights, and the voters discard entries.
   aborts: A confined site aborts a voter's operation, and floods the log with verdicts before the commit arrives.
   policies: Conflict policies with skewed clocks and overlapping exchanges
   ranges: Keys stay unique while nodes go offline, lose their disks or return to older copies.

@@ -2,9 +2,10 @@
 
 import pytest
 
-from exdbsim.chained_filters import ChainedFilters
+from exdbsim.chained_filters import ChainedFilters, ForgottenDelete
 from exdbsim.checks import Violation
 from exdbsql.engine.distributed import due_changes
+from exdbsql.engine.distributed.row_merge import RowMerge
 
 STEPS = 20
 
@@ -23,3 +24,16 @@ def test_a_dropped_successor_must_come_again(seed, monkeypatch):
     monkeypatch.setattr(due_changes, "note_relayed", lambda *arguments: None)
     with pytest.raises(Violation, match="instead of"):
         ChainedFilters(seed).run(STEPS)
+
+
+def checking_only_held_dots(merge, brought, check_overlap=RowMerge._check_overlap):
+    check_overlap(merge, merge._theirs.knowledge.held)
+
+
+@pytest.mark.slow
+def test_a_forgotten_delete_holds_while_exchanges_overlap(monkeypatch):
+    for seed in range(20):
+        ForgottenDelete(seed).run(0)
+    monkeypatch.setattr(RowMerge, "_check_overlap", checking_only_held_dots)
+    with pytest.raises(Violation, match="has returned"):
+        [ForgottenDelete(seed).run(0) for seed in range(20)]

@@ -3,15 +3,17 @@
 import pytest
 
 from exdbsim.chain import Chain
+from exdbsim.chain_counters import ChainCounters
 from exdbsim.chain_deletes import ChainDeletes
 from exdbsim.checks import Violation
 from exdbsim.runs import counts_of
-from exdbsql.engine.distributed import counter_merge, dependents
+from exdbsql.engine.distributed import counter_merge, dependents, row_merge
 from exdbsql.engine.distributed.rejections import Rejections
 from exdbsql.engine.distributed.sites import submissions
 from exdbsql.engine.distributed.sites.deliveries import Delivery
 from exdbsql.engine.distributed.sites.rights import Right
 from exdbsql.engine.distributed.sites.submissions import Submission
+from exdbsql.engine.mvcc.dots.pn_counters import Total
 
 
 @pytest.mark.parametrize(
@@ -22,7 +24,7 @@ from exdbsql.engine.distributed.sites.submissions import Submission
         pytest.param(range(14, 300), marks=pytest.mark.soak),
     ],
 )
-@pytest.mark.parametrize("mode", ["chain", "chain-deletes"])
+@pytest.mark.parametrize("mode", ["chain", "chain-deletes", "chain-counters"])
 def test_confined_sites_converge(mode, seeds):
     assert counts_of(mode, seeds).keys() >= {"sold", "commits"}
 
@@ -64,3 +66,41 @@ def test_a_broken_rule_for_deletes_is_found(monkeypatch, bug):
     monkeypatch.setattr(*bug)
     with pytest.raises(Violation):
         [ChainDeletes(seed).run() for seed in range(14)]
+
+
+def only_for_renewed_rows(merge, ours, voter_lags=row_merge.RowMerge._voter_lags):
+    return merge._store.name == "renewed" and voter_lags(merge, ours)
+
+
+def always_overriding(total, kept, counting_as=Total.counting_as):
+    made = counting_as(total, kept)
+    return made if made is total else made._replace(overrides=total.overrides + 1)
+
+
+def keeping_the_dot_of_a_delete(made, mine, sent, site):
+    return counter_merge.submitted(made, mine, None, site)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("bug", "seed", "says"),
+    [
+        ((row_merge, "as_on_hub", lambda own, delivered, site: own), 0, "differ"),
+        ((row_merge.RowMerge, "_voter_lags", only_for_renewed_rows), 99, "differ"),
+        ((submissions, "with_joined_totals", lambda table, row, mine, sent: row), 7, "a site has changed"),
+        ((row_merge, "has_lost", lambda site, on_hub: False), 11, "has returned"),
+        ((Total, "counting_as", always_overriding), 227, "a site has changed"),
+        ((row_merge, "submitted", keeping_the_dot_of_a_delete), 426, "differ"),
+    ],
+)
+def test_a_broken_rule_for_counters_is_found(monkeypatch, bug, seed, says):
+    ChainCounters(seed).run()
+    monkeypatch.setattr(*bug)
+    with pytest.raises(Violation, match=says):
+        ChainCounters(seed).run()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [175, 200])
+def test_a_row_that_wins_by_the_rights_of_a_site_has_the_sum_of_its_totals(seed):
+    assert ChainCounters(seed).run()["sold"]

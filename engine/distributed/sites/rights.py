@@ -144,6 +144,15 @@ class SiteRights:
                     return True
         return False
 
+    def may_clear_totals(self, store: StoredTable) -> bool:
+        """Whether the hub lets this node clear the counter totals of other nodes."""
+        site = self.admission(node_of(self._database.origin))
+        return (
+            not site
+            or site.relays
+            or has_row_privilege(self._database.dictionary, store.definition, site.role, "DELETE")
+        )
+
     @contextmanager
     def view(self, site: Admission) -> Iterator[Transaction]:
         """A transaction of the site's role, which never commits."""

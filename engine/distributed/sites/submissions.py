@@ -51,7 +51,15 @@ from exdbsql.schema.distribution.shipment import (
     TableShipment,
     columns_of,
 )
-from exdbsql.schema.errors import DataError, Error, NotSupportedError, OperationalError, ProgrammingError, ProtocolError
+from exdbsql.schema.errors import (
+    ConflictError,
+    DataError,
+    Error,
+    NotSupportedError,
+    OperationalError,
+    ProgrammingError,
+    ProtocolError,
+)
 from exdbsql.schema.model.objects.admissions import Admission
 from exdbsql.schema.model.partitioning.partition_tree import ancestors_of
 from exdbsql.schema.sqlstate import DATETIME_FIELD_OVERFLOW, PROGRAM_LIMIT_EXCEEDED
@@ -242,7 +250,7 @@ class Submission:
                     continue
                 inserted[key] = row
                 if dot and key in without_edit:  # This voter has yet to get the new row of a deleted key.
-                    errors[key] = pending_conflict(self._store, key_text(self._store, key))
+                    errors[key] = too_early(self._store, key)
             elif old is not None and row is not None:
                 if preview is not None and dot:
                     made = preview(key, Version(old, dot), Version(row, sent))
@@ -278,7 +286,8 @@ class Submission:
         ):
             if at not in granted and not column.generated:
                 is_stamped = new.changed.get(stored.id, new.base) != former.changed.get(stored.id, former.base)
-                if is_stamped or differ(old.row[at], made.row[at]):
+                is_same_sum = column.name in table.counters and old.row[at] == made.row[at]  # It has no fixed scale.
+                if is_stamped or (differ(old.row[at], made.row[at]) and not is_same_sum):
                     return column.name
         return None
 
@@ -426,6 +435,17 @@ def _violations(
 
 def _refused(right: Right, view: Transaction, rows: dict[Key, Row]) -> dict[Key, Error]:
     return {key: right.refusal() for key in compress(rows, map(not_, right.allows(view, list(rows.values()))))}
+
+
+def too_early(store: StoredTable, key: Key) -> Error:
+    """The error for a change that builds on what the site has got from another voter."""
+    named = key_text(store, key)
+    return ConflictError(
+        f"{named} of table {store.name} may have a change on another voter that this voter lacks",
+        hint="Repeat the exchange after the voters have exchanged that table.",
+        table=store.name,
+        key=named,
+    )
 
 
 def _too_large(store: StoredTable, key: Key) -> Error:

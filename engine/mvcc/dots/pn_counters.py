@@ -61,6 +61,8 @@ class Total(NamedTuple):
     def counting_as(self, kept: "Total | None") -> "Total":
         """Return a total that wins against this one, and adds as much to the counters as `kept`."""
         cleared = self.amounts if kept is None else _minus(self.amounts, _minus(kept.amounts, kept.cleared))
+        if cleared == self.amounts:  # An override would beat another node's clearing of a later version.
+            return self.deleted()
         return self if cleared == self.cleared else Total(*self[:2], self.overrides + 1, self.version, cleared)
 
 

@@ -256,6 +256,74 @@ def test_a_discard_on_a_lagging_voter_keeps_the_delete_that_a_site_has_relayed()
         assert [net.run(node, "SELECT n FROM t") for node in (0, 1, 10)] == [[(5,)]] * 3
 
 
+@pytest.mark.parametrize("policy", ["newest", "newest_column"])
+@pytest.mark.parametrize(
+    "change", ["DELETE FROM t", "DELETE FROM t; INSERT INTO t VALUES (1, 'b', 3)", "UPDATE t SET name = 'b', n = 3"]
+)
+def test_a_discard_returns_the_counter_to_the_site(policy, change):
+    table = TABLE.format("int", f", on_conflict = {policy}, on_error = quarantine")
+    with closing(ConfinedNetwork(table, "GRANT SELECT ON t TO sites")) as net:
+        net.run(0, "INSERT INTO t VALUES (1, 'a', 10)")
+        net.gather(1, 0)
+        net.run(1, *change.split("; "))
+        net.scatter(1, 0)
+        net.hosts[0].do("resolve_quarantined", {"t": None}, None, keep="discard")
+        net.gather(1, 0)
+        assert [net.run(node, "SELECT name, n FROM t") for node in (0, 1)] == [[("a", 10)]] * 2
+        assert not any(net.scatter(1, 0).travelled.values())
+
+
+@pytest.mark.parametrize(("policy", "value"), [("newest", 13), ("newest_column", 3)])
+def test_a_site_without_delete_agrees_on_a_row_that_it_inserts_again(policy, value):
+    table = TABLE.format("int", f", on_conflict = {policy}")
+    with closing(ConfinedNetwork(table, "GRANT SELECT, UPDATE ON t TO sites")) as net:
+        net.run(0, "INSERT INTO t VALUES (1, 'a', 10)")
+        net.gather(1, 0)
+        net.run(1, "DELETE FROM t", "INSERT INTO t VALUES (1, 'b', 3)")
+        net.scatter(1, 0)
+        net.gather(1, 0)
+        assert [net.run(node, "SELECT n FROM t") for node in (0, 1)] == [[(value,)]] * 2
+
+
+def test_a_lagging_voter_waits_for_the_delete_that_precedes_the_insert_of_a_site():
+    table = TABLE.format("int", ", on_conflict = newest")
+    with closing(ConfinedNetwork(table, "GRANT ALL ON t TO sites", voters=(0, 10))) as net:
+        net.run(0, "INSERT INTO t VALUES (1, 'a', 10)")
+        net.scatter(0, 1, 10)
+        net.run(10, "DELETE FROM t")
+        net.gather(1, 10)
+        net.run(1, "INSERT INTO t VALUES (1, 'b', 2)")
+        with pytest.raises(exdbsql.ConflictError, match="is being changed"):
+            net.scatter(1, 0)
+        net.gather(0, 10)
+        net.scatter(1, 0, 10)
+        assert [net.run(node, "SELECT n FROM t") for node in (0, 1, 10)] == [[(2,)]] * 3
+
+
+def test_a_lagging_voter_adds_the_insert_of_a_site_that_has_evicted_the_row():
+    table = TABLE.format("int", ", on_conflict = newest")
+    with closing(ConfinedNetwork(table, "GRANT ALL ON t TO sites", voters=(0, 10))) as net:
+        net.run(1, "INSERT INTO t VALUES (1, 'a', 10)")
+        net.scatter(1, 0, 10)
+        net.evict(1, 0)
+        net.run(10, "INSERT INTO t VALUES (2, 'a', 0)")
+        net.gather(1, 10)
+        net.run(1, "INSERT INTO t VALUES (1, 'a', 2)")
+        net.scatter(1, 0)
+        assert net.run(0, "SELECT n FROM t") == [(12,)]
+
+
+def test_the_scale_of_a_counter_needs_no_grant():
+    table = TABLE.format("numeric", ", on_conflict = newest_column")
+    with closing(ConfinedNetwork(table, "GRANT SELECT, UPDATE (name) ON t TO sites")) as net:
+        net.run(0, "INSERT INTO t VALUES (1, 'a', 10)")
+        net.gather(1, 0)
+        net.run(0, "UPDATE t SET n = n + 0.5", "UPDATE t SET n = n - 0.5")
+        net.run(1, "UPDATE t SET name = 'b'")
+        net.scatter(1, 0)
+        assert net.run(0, "SELECT name, n FROM t") == [("b", 10)]
+
+
 def test_a_retry_keeps_the_totals_of_all_origins_of_a_site():
     with closing(ConfinedNetwork(TABLE.format("int", ", on_error = quarantine"), "GRANT SELECT ON t TO sites")) as net:
         for node in (0, 1):

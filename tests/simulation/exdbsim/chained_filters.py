@@ -63,3 +63,26 @@ class ChainedFilters(PartialReplicas):
             self.require(rows == wanted, f"node {node_id} has {rows} instead of {wanted}")
             due = (dots & dots_of(hub).knowledge.received for dots in dots_of(node).knowledge.due.values())
             self.require(not any(due), f"node {node_id} asks for ever")
+
+
+class ForgottenDelete(ChainedFilters):
+    """An empty node fetches from the hub and a relay at once. The relay keeps a row whose tombstone the hub forgets."""
+
+    def finish(self):
+        hub, relay, empty, _ = self.nodes
+        for key in (0, 1):
+            self.upsert(hub, key, key + 1, next(self.versions))
+        self.pull(relay, hub, "site = 1")
+        hub.con.execute("DELETE FROM t WHERE id = 0")
+        self.pull(relay, hub, "site = 3")
+        for _ in range(4):
+            self.sweep(hub)
+            self.network.settle()
+        self.require(dots_of(hub).get(0) is None, "the hub keeps the tombstone")
+        for source in self.rng.sample((hub, relay), 2):
+            self.begin(source, "scatter", [empty.id], None, None)
+            self.network.proceed(self.rng.randrange(12))
+        self.network.settle()
+        for _ in range(2):
+            self.pull(empty, hub)
+        self.require(self.rows(empty) == self.rows(hub), "a deleted row has returned")

@@ -14,6 +14,7 @@ from exdbsim.blackouts import Blackouts
 from exdbsim.build_machine import BuildMachine
 from exdbsim.cancelled_exchanges import CancelledDurableExchanges, CancelledExchanges
 from exdbsim.chain import Chain
+from exdbsim.chain_counters import ChainCounters
 from exdbsim.chain_deletes import ChainDeletes
 from exdbsim.checks import Excused
 from exdbsim.column_merging import ColumnChain, ColumnMerging
@@ -133,6 +134,7 @@ KINDS: dict[str, Callable[[int, bool], Life]] = {
     "cascades": lambda seed, trace: CascadeWorld(seed),
     "flapping": lambda seed, trace: Flapping(seed),
     "chain": lambda seed, trace: Chain(seed),
+    "chain-counters": lambda seed, trace: ChainCounters(seed),
     "chain-deletes": lambda seed, trace: ChainDeletes(seed),
     "aborts": lambda seed, trace: SiteAborts(seed),
     "policies": lambda seed, trace: PolicyWorld(seed),
