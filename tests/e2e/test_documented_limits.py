@@ -75,6 +75,7 @@ REFUSED = {
         ("0A000", "CREATE TYPE r AS RANGE (subtype = jsonb)"),
         ("22008", "SELECT daterange '[2025-01-01,9999-12-31]'"),
     ],
+    "search#gin-and-gist-indexes": [("0A000", "CREATE INDEX ON t USING gin (id other)")],
     "search#vectors": [("42883", "CREATE EXTENSION vector; SELECT array_to_vector(ARRAY[1], 1, true)")],
     "routines": [
         ("0A000", "CREATE FUNCTION f(int) RETURNS float8 IMMUTABLE RETURN random(); CREATE INDEX ON t (f(id))"),
@@ -127,6 +128,7 @@ REFUSED = {
         ("0A000", HASHED + "CREATE POLICY p ON u USING (tableoid > 0)"),
         ("0A000", NOCASE + "CREATE TABLE u (a text COLLATE ci) PARTITION BY LIST (a)"),
         ("0A000", PAIR + "CREATE TABLE u (p pair) PARTITION BY LIST (p)"),
+        ("0A000", "CREATE TABLE u (v timetz) PARTITION BY HASH (v)"),
         ("0A000", 'CREATE TABLE u (a text COLLATE "de-x-icu") PARTITION BY RANGE (a)'),
     ],
     "transactions": [
@@ -165,6 +167,7 @@ TRUE = {
     "sql#ranges": ["SELECT numrange(1, 3) @> 2"],
     "definitions": [
         "CREATE VIEW v AS SELECT * FROM t; UPDATE v SET a = 'y'; SELECT a = 'y' FROM t",
+        "ALTER TABLE t SET (fillfactor = 5000); SELECT reloptions IS NULL FROM pg_class WHERE relname = 't'",
     ],
     "catalogs": [
         "SELECT count(*) = 0 FROM pg_attribute WHERE attrelid = 't'::regclass AND attnum < 0",
