@@ -493,7 +493,7 @@ def restore(
     from exdbsql.archive.targets import Moment
 
     moment = Moment(to, before, timeline)
-    return restore_place(path, moment, Keys(identity=identity), [destination], token, node, progress)
+    return restore_place(path, moment, Keys(identity=identity), [destination], token, node, progress).info
 
 
 def verify(

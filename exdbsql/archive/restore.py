@@ -54,7 +54,7 @@ def restore_place(
     node: int | None,
     progress: Progress | None,
     warn: Warn = log.warning,
-) -> BackupInfo:
+) -> Manifest:
     """Create the destinations from an archive or a single backup. `progress` starts again in each phase."""
     is_folder = isinstance(place, str | Path) and os.path.isdir(place)
     if (store := archive_at(place, keys, is_required=is_folder or moment != Moment())) is None:

@@ -8,10 +8,10 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from exdbsql.backup.encryption import Keys
-from exdbsql.backup.file_format import BackupFile, open_backup
+from exdbsql.backup.file_format import BackupFile, Manifest, open_backup
 from exdbsql.backup.files import file_errors
 from exdbsql.backup.in_memory import stage, staged_folder
-from exdbsql.backup.information import BackupInfo, Place, Progress
+from exdbsql.backup.information import Place, Progress
 from exdbsql.backup.initial_state import marker_of, node_checkpoint, standalone_checkpoint
 from exdbsql.cluster.parameters import ClusterParams, ModeMask
 from exdbsql.cluster.replica.membership_file import MembershipFile
@@ -55,7 +55,7 @@ def restore_backup(
     progress: Progress | None,
     keys: Keys | None = None,
     state_id: bytes = b"",
-) -> BackupInfo:
+) -> Manifest:
     """Create the destinations, and remove them after an error. See :func:`exdbsql.restore`.
 
     `state_id` identifies the replicated state in place of the file's digest, if each node has made its own file.
@@ -70,7 +70,7 @@ def restore_backup(
         for destination in destinations:
             folders.enter_context(_new_folder(destination.folder))
             _write(backup, destination, token, info.node_id if node is None else node)
-    return info
+    return backup.manifest
 
 
 def warn_of_unused_data(state_dir: Path, params: ClusterParams, *, is_disk: bool) -> None:

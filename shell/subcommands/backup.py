@@ -115,6 +115,7 @@ def restore(
     from exdbsql.archive.targets import Moment
     from exdbsql.backup.encryption import Keys
     from exdbsql.backup.places import name_of
+    from exdbsql.engine.durability.image import OWN
 
     if (folder is None) != bool(configs):
         raise click.UsageError("give either DIR or --config")
@@ -135,14 +136,16 @@ def restore(
             f"such as --token {chosen}"
         )
     moment, keys = Moment(to, before, timeline), or_exit(lambda: Keys(identity=identity))
-    info = run_with_progress(
+    manifest = run_with_progress(
         "restore", lambda progress: restore_place(file, moment, keys, destinations, chosen, node, progress, warn), ""
     )
+    info, has_own_tables = manifest.info, any(table.kind in OWN for table in manifest.dictionary.tables.values())
     click.echo(f"restored {name_of(file)}: {_describe(info)}")
     for destination in destinations:
         click.echo(f"wrote {destination.folder}")
     for left_out in sorted(set(info.nodes) - (members or {info.node_id if node is None else node})):
-        warn(f"the LOCAL and DISTRIBUTED rows of node {left_out} were not restored; see --node")
+        if has_own_tables:
+            warn(f"the LOCAL and DISTRIBUTED rows of node {left_out} were not restored; see --node")
         if members:
             warn(
                 f"node {left_out} is not a member of the new cluster; a site joins with ALTER CLUSTER JOIN; "
@@ -151,7 +154,7 @@ def restore(
     for params in nodes:
         if ranks and tuple(member.qrank for member in params.nodes) not in ranks:
             warn(f"the hub will refuse site {params.nodeId} until you run ALTER CLUSTER JOIN on the site")
-        if params.nodeId not in info.nodes:
+        if has_own_tables and params.nodeId not in info.nodes:
             warn(f"the backup has no LOCAL or DISTRIBUTED rows of node {params.nodeId}")
 
 

@@ -6,8 +6,10 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
 import pytest
+from click.testing import CliRunner
 
 import exdbsql
+from exdbsql.shell.cli import main
 from waiting import eventually
 
 from ..real_nodes import SCHEMA, nodes
@@ -233,3 +235,22 @@ def test_a_large_exchange_is_never_saved_in_part(tmp_path):
         digests = exdbsql.verify(tmp_path / "b", digests=True).digests
         assert digests["x", 0] == digests["x", 1]
         assert len(exdbsql.verify(tmp_path / "1").checked) == 2
+
+
+@pytest.mark.parametrize("kind", ["REPLICATED", "LOCAL", "DISTRIBUTED"])
+def test_a_restore_warns_of_node_local_rows_only_if_a_table_can_have_them(tmp_path, kind):
+    def output(*arguments):
+        result = CliRunner().invoke(main, list(map(str, arguments)), catch_exceptions=False)
+        assert result.exit_code == 0, result.output
+        return result.output
+
+    with nodes(tmp_path / "old", (1, 1), "CREATE TABLE r (k int)") as old:
+        old.connect(0).execute("CREATE DATABASE other")
+        with exdbsql.Connection(old.connect(0).session.open_sibling("other")) as other:
+            other.execute(f"CREATE {kind} TABLE t (k int PRIMARY KEY)")
+        old.connect(0).backup(backup := tmp_path / "backup", all_nodes=True)
+    applies = kind != "REPLICATED"
+    assert ("rows of node 1 were not restored" in output("restore", backup, tmp_path / "copy")) == applies
+    output("init", tmp_path / "new", "--nodes", 3)
+    third = output("restore", backup, "-c", tmp_path / "new/node2.toml", "--token", "first")
+    assert ("has no LOCAL or DISTRIBUTED rows of node 2" in third) == applies
