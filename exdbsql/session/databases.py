@@ -20,10 +20,15 @@ def chosen_database(owner: SessionOwner, name: str | None) -> str:
     """The dictionary's name for the database that a client asks for. Raises OperationalError 3D000."""
     if name is not None and name in owner.engine.dictionary.databases:
         return name
-    if name in (None, owner.name, *_MAINTENANCE):
-        return ""
-    hint = f'The default database is "{owner.name}", and pg_database lists the others.'
-    raise OperationalError(f'database "{name}" does not exist', sqlstate=states.INVALID_CATALOG_NAME, hint=hint)
+    require_default_database(owner.name, name)
+    return ""
+
+
+def require_default_database(default: str, name: str | None) -> None:
+    """Raise 3D000 unless `name` stands for the default database."""
+    if name not in (None, default, *_MAINTENANCE):
+        hint = f'The default database is "{default}", and pg_database lists the others.'
+        raise OperationalError(f'database "{name}" does not exist', sqlstate=states.INVALID_CATALOG_NAME, hint=hint)
 
 
 def check_database_statement(session: CommandSession, statement: CreateDatabase | AlterDatabase | DropDatabase) -> bool:

@@ -156,3 +156,16 @@ def test_dbname_chooses_a_database_of_a_folder(tmp_path):
     for command in ("shell", "dump"):
         assert '"other" does not exist' in output(command, "-d", "other", code=2)
         assert "only to a server" in output(command, "-d", "lib", "-U", "ann", code=2)
+
+
+@pytest.mark.parametrize("existing", [[], ["a"], ["a", "a/new"], ["a", "a/new", "a/new/lost+found"]])
+def test_a_wrong_dbname_creates_nothing(tmp_path, existing):
+    def shell(name):
+        return CliRunner().invoke(main, ["shell", str(tmp_path / "a/new"), "-d", name, "-c", "SELECT 1"])
+
+    for name in existing:
+        (tmp_path / name).mkdir()
+    refused = shell("x")
+    assert (refused.exit_code, 'database "x" does not exist' in refused.output) == (2, True)
+    assert sorted(tmp_path.rglob("*")) == [tmp_path / name for name in existing]
+    assert shell("postgres" if existing else "new").exit_code == 0
