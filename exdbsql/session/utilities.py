@@ -80,7 +80,7 @@ class Utilities:
             self._remember_control(sql, statement)
         try:
             answer = self._run(sql, statement, parameters)
-        except ImportError as problem:
+        except (ImportError, OSError) as problem:
             raise as_error(problem) from problem
         self._block.locks.effects.clear()
         if self._block.locks.active and not self._block.is_open:

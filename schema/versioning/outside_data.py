@@ -5,11 +5,12 @@ describes the sources that a process has read. Another process with the same sou
 """
 
 import hashlib
+import os
 import platform
 import sys
 import zoneinfo
 from collections.abc import Iterable
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from functools import cache, lru_cache
 from importlib import resources
 from importlib.util import find_spec
@@ -64,6 +65,9 @@ def icu_libraries() -> tuple[str, ...]:
     """The file names of the system's ICU libraries. They include the major version, which determines sort keys."""
     from ctypes.util import find_library  # The import is slow, and few programs need it.
 
+    with ExitStack() as files:  # `find_library` runs a program, and finds nothing if it lacks the descriptors for that.
+        for _ in range(5):
+            files.enter_context(open(os.devnull, "rb"))
     found = tuple(filter(None, map(find_library, ("icui18n", "icucore"))))
     _versions["icu"] = " ".join([*found, platform.mac_ver()[0]])
     return found

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 import exdbsql
+from exdbsql.schema.versioning.outside_data import icu_libraries
 from exdbsql.schema.versioning.version import PACKAGE_VERSION
 
 REPORT = """
@@ -153,10 +154,40 @@ def test_public_names_are_those_that_type_checkers_see():
         exdbsql.conect()
 
 
-def test_a_statement_that_needs_a_descriptor_names_the_shortage():
-    program = WITHOUT_DESCRIPTORS.partition("for text")[0]
-    program += "try: con.execute(\"SELECT now() AT TIME ZONE 'Asia/Kathmandu'\")\nexcept exdbsql.Error as error: print(error.sqlstate)"
-    assert output_of(program)[0] == "53000"
+SHORTAGE = """
+import ctypes.util, exdbsql, resource
+con = exdbsql.connect()
+con.autocommit = True
+con.execute("CREATE TABLE t AS SELECT 'cats' AS word, now() AS at")
+limits = resource.getrlimit(resource.RLIMIT_NOFILE)
+resource.setrlimit(resource.RLIMIT_NOFILE, (3 + free, limits[1]))
+try:
+    con.execute(text)
+except exdbsql.OperationalError as error:
+    print(error.sqlstate)
+resource.setrlimit(resource.RLIMIT_NOFILE, limits)
+con.execute(text)
+"""
+
+
+@pytest.mark.parametrize(
+    ("text", "free"),
+    [
+        ("SELECT now() AT TIME ZONE 'Asia/Kathmandu'", 0),
+        ("SET TIME ZONE 'Europe/Paris'", 0),
+        ("TABLE pg_timezone_names", 0),
+        ("CREATE INDEX ON t ((at AT TIME ZONE 'Europe/Paris'))", 0),
+        ("CREATE INDEX ON t USING gin (to_tsvector('english', word))", 0),
+        ("COPY t TO '/dev/null'", 0),
+        pytest.param(
+            """SELECT 'a' < 'B' COLLATE "en-x-icu" """,
+            4,
+            marks=pytest.mark.skipif(not icu_libraries(), reason="ICU is not installed"),
+        ),
+    ],
+)
+def test_a_statement_that_needs_a_descriptor_names_the_shortage_and_works_later(text, free):
+    assert output_of(f"text, free = {text!r}, {free}{SHORTAGE}")[0] == "53000"
 
 
 def test_large_contents_that_are_freed_at_the_exit_print_no_error():

@@ -8,6 +8,7 @@ from collections.abc import Callable
 from typing import Final, TypeVar
 
 from exdbsql.schema.errors import DataError, Error, ProgrammingError
+from exdbsql.schema.files.faults import Fault, classify
 from exdbsql.schema.sqlstate import DATA_EXCEPTION
 
 Argument = TypeVar("Argument")
@@ -31,6 +32,8 @@ def with_known_errors(what: str, function: Callable[[Argument], Value]) -> Calla
         except (Error, MemoryError, ImportError):  # What this node lacks says nothing about the row
             raise
         except Exception as problem:
+            if isinstance(problem, OSError) and classify(problem) is Fault.NO_DESCRIPTOR:
+                raise
             message = f"{what} fails for a row: {problem}"
             raise DataError(message, sqlstate=DATA_EXCEPTION) from problem
 

@@ -19,6 +19,7 @@ from exdbsql.commands.syntax.copy_syntax import Copy
 from exdbsql.common.result import Answer
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import OperationalError, ProgrammingError
+from exdbsql.schema.files.faults import file_sqlstate
 from exdbsql.schema.files.local_paths import refuse_url
 
 
@@ -85,5 +86,5 @@ def _opened(opened: Callable[[], AbstractContextManager[BinaryIO]], name: str, p
             failed = f'could not {purpose} file "{name}"'
             yield file
     except OSError as error:
-        sqlstate = _STATES.get(error.errno or 0, states.IO_ERROR)
+        sqlstate = _STATES.get(error.errno or 0) or file_sqlstate(error)
         raise OperationalError(f"{failed}: {error.strerror}", sqlstate=sqlstate) from error

@@ -54,7 +54,7 @@ KEPT_S: Final = 30.0
 ATTEMPTS: Final = 3
 """A member receives the plan at most this often. Its preparation can fail on rows that a later commit corrects."""
 
-FAILURES: Final = Error, RecursionError, MemoryError, ImportError
+FAILURES: Final = Error, RecursionError, MemoryError, ImportError, OSError
 """These end only a member's preparation. The entry then does the work, and decides."""
 
 _ROOM: Final = "has room"

@@ -297,7 +297,7 @@ def test_what_is_no_plain_file_is_written_in_place(tmp_path: Path, database: Dat
 def test_a_file_that_cannot_be_written_to_its_end(database: Database) -> None:
     with pytest.raises(OperationalError, match='could not write file "/dev/full": No space left') as caught:
         database.connect().execute("COPY (SELECT 1) TO '/dev/full'")
-    assert caught.value.sqlstate == "58030"
+    assert caught.value.sqlstate == "53100"
 
 
 def test_a_table_with_a_dot_in_its_name(connect: Connect) -> None:
