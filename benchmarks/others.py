@@ -140,7 +140,7 @@ def found(rows: int, say: Any) -> Iterator[list[Other]]:
             try:
                 other = kind()
             except (ImportError, ServerNotFound) as problem:
-                say(f"{kind.__name__} is left out: {problem}; pip install 'exdbsql[bench]' brings the drivers")
+                say(f"{kind.__name__} is left out: {problem}; pip install -e '.[bench]' brings the drivers")
                 continue
             there.append(other)
             _fill(other, rows)

@@ -56,7 +56,7 @@ class Keys:
 
 
 def _age() -> Any:
-    return extra("pyrage", "encryption")
+    return extra("pyrage")
 
 
 def _key(kind: str, text: object, problem: str) -> object:

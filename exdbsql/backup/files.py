@@ -32,12 +32,12 @@ def as_path(name: PathName, option: str = "path") -> Path:
     return local_path(option, os.path.expanduser(name))
 
 
-def extra(module: str, name: str) -> Any:
+def extra(module: str) -> Any:
     """Import the library of an optional feature."""
     try:
         return import_module(module)
     except ImportError:
-        raise NotSupportedError(f"{module} is not installed", hint=f'Run: pip install "exdbsql[{name}]"') from None
+        raise NotSupportedError(f"{module} is not installed", hint=f"Run: pip install {module}") from None
 
 
 def blocks(file: BinaryIO) -> Iterator[bytes]:

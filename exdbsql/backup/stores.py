@@ -198,7 +198,7 @@ class _Bucket(ObjectStore):
                 hint="Credentials come from the environment, such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.",
             )
         super().__init__(found[1] + found[2], keys)
-        self._library = extra("obstore", "object-store")
+        self._library = extra("obstore")
         timeout = timedelta(seconds=int(options.pop("timeout", 30)))
         # `timeout` would limit a whole download. `read_timeout` limits silence.
         client: dict[str, object] = {"timeout": timedelta(days=7), "read_timeout": timeout, "connect_timeout": timeout}

@@ -21,9 +21,7 @@ from exdbsql.schema.values.record import Record
 try:
     import pyarrow as pa
 except ImportError as error:
-    raise NotSupportedError(
-        "Arrow and Parquet need the package pyarrow", hint="Install exdbsql with the extra arrow."
-    ) from error
+    raise NotSupportedError("Arrow and Parquet need the package pyarrow", hint="Run: pip install pyarrow") from error
 
 BATCH_ROWS: Final = 65_536
 

@@ -248,9 +248,11 @@ def test_ddl_on_different_objects_conflicts_if_one_depends_on_the_other(tmp_path
             first.commit()
 
 
-def test_no_page_installs_the_project_by_name():
+def test_no_page_or_hint_installs_the_project_by_name():
     by_name = re.compile(r"pip install ['\"]?exdbsql")
-    assert [page.name for page in DOCUMENTS if by_name.search(page.read_text(encoding="utf-8"))] == []
+    folders = "benchmarks", "cluster", "engine", "examples", "exdbsql", "schema", "shell"
+    files = [*DOCUMENTS, *(file for folder in folders for file in (ROOT / folder).rglob("*.py"))]
+    assert [page.name for page in files if by_name.search(page.read_text(encoding="utf-8"))] == []
 
 
 @pytest.mark.parametrize("row_locks", ["wait", "optimistic"])

@@ -42,7 +42,7 @@ def test_without_mpi4py_it_is_said_what_to_install(monkeypatch: pytest.MonkeyPat
     monkeypatch.setitem(sys.modules, "mpi4py", None)
     with pytest.raises(NotSupportedError, match="needs mpi4py") as caught:
         ClusterNode(ClusterParams(nodeId=0, MPICluster=True), KeyValueMachine(), ModelStore(0), state_dir=tmp_path)
-    assert "pip install 'exdbsql[mpi]'" in str(caught.value.hint)
+    assert "pip install mpi4py" in str(caught.value.hint)
 
 
 @pytest.mark.parametrize(

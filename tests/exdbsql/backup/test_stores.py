@@ -53,6 +53,16 @@ def test_a_folder_needs_no_extras_and_has_private_files(tmp_path, monkeypatch, h
 
 
 @pytest.mark.parametrize(
+    ("package", "use"), [("pyrage", lambda: Keys("age1")), ("obstore", lambda: open_store("s3://bucket/name"))]
+)
+def test_the_hint_installs_the_missing_package(monkeypatch, package, use):
+    monkeypatch.setitem(sys.modules, package, None)
+    with pytest.raises(exdbsql.NotSupportedError) as raised:
+        use()
+    assert raised.value.hint == f"Run: pip install {package}"
+
+
+@pytest.mark.parametrize(
     "rest",
     ["/b", "//", "//u:hidden@b/x", "//b//x", "//b?secret=hidden", "//b?endpoint=http://u:hidden@h", "//b?timeout=0"],
 )
