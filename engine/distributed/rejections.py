@@ -186,9 +186,8 @@ class Rejections:
 def quarantine_warning(table: str, node: int, count: int) -> str:
     """Return the warning that an exchange has set rows aside."""
     rows = "1 row" if count == 1 else f"{count} rows"
-    return (
-        f"node {node} has quarantined {rows} of table {without_prefixes(table)}; exdb_quarantine there has the reasons"
-    )
+    advice = "TABLE exdb_quarantine on that node shows the reasons"
+    return f"node {node} has quarantined {rows} of table {without_prefixes(table)}; {advice}"
 
 
 def report_quarantined(table: str, node: int, count: int, causes: Counter[str]) -> None:

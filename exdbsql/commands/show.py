@@ -28,6 +28,7 @@ from exdbsql.commands.configuration.settings import Settings
 from exdbsql.commands.configuration.table_defaults import changed_defaults
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.syntax.control import Show
+from exdbsql.commands.syntax.exchange_syntax import QUARANTINE_HINT
 from exdbsql.common.result import Answer, ColumnInfo, Row, Shape
 from exdbsql.monitoring.status import cluster_status
 from exdbsql.monitoring.warnings import cluster_warnings
@@ -77,6 +78,8 @@ def show(session: ClusterSession, statement: Show) -> Answer:
     except Error as error:
         if error.position is None:
             error.position, error.statement = statement.position, statement.text
+        if "quarantin" in statement.words[0]:
+            error.hint = QUARANTINE_HINT
         raise
 
 

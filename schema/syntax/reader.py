@@ -151,7 +151,7 @@ class Reader:
     def expect_one_of(self, *keys: str, expected: str | None = None) -> str:
         """Consume and return one of these keywords, or raise a syntax error."""
         if self.key not in keys:
-            raise self.error(expected=expected or " or ".join(keys).upper())
+            raise self.error(expected=expected or " or ".join(map(str.upper, keys)))
         return self.take().value
 
     def expect_end(self) -> None:

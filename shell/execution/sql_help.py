@@ -255,7 +255,7 @@ DEALLOCATE {name | ALL}""",
         "retry, accept or discard the changes that exchanges have set aside on this node",
         """QUARANTINE RETRY {table [WHERE (condition)], ... | ALL} [FROM id, ...] [ON CONFLICT KEEP {SOURCE | TARGET}]
 QUARANTINE {ACCEPT | DISCARD} {table [WHERE (condition)], ... | ALL} [FROM id, ...]
-    exdb_quarantine lists them; the next exchange to its sender undoes a discarded change there
+    TABLE exdb_quarantine lists them; the next exchange to its sender undoes a discarded change there
     ACCEPT applies them as changes of the table's owner, without the grants and policies of their site""",
     ),
     "ALTER CLUSTER": (

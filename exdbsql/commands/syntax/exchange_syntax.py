@@ -12,7 +12,7 @@ could be read as belonging to all, so it needs parentheses there, unless every t
 """
 
 from dataclasses import field
-from typing import Any
+from typing import Any, Final
 
 from exdbsql.commands.statement import Control
 from exdbsql.engine.query.filters.constants import with_parameters
@@ -23,6 +23,11 @@ from exdbsql.schema.syntax.nodes import Expression
 from exdbsql.schema.syntax.operators import read_expression
 from exdbsql.schema.syntax.reader import END, Placeholders, Reader, syntax_error
 from exdbsql.schema.types.utility_reader import UtilityReader
+
+QUARANTINE_HINT: Final = (
+    "TABLE exdb_quarantine lists the rows that this node has set aside. QUARANTINE RETRY ALL applies those that now "
+    "fit. ACCEPT or DISCARD in place of RETRY decides for or against them."
+)
 
 
 @lazy_dataclass(frozen=True)
@@ -107,7 +112,8 @@ def read_evict(reader: UtilityReader) -> Evict:
 
 def read_quarantine(reader: UtilityReader) -> Quarantine:
     """Read what follows QUARANTINE."""
-    action = reader.expect_one_of("retry", ACCEPT, DISCARD)
+    if not (action := reader.accept_one_of("retry", ACCEPT, DISCARD)):
+        raise reader.error(hint=QUARANTINE_HINT)
     reader.accept_one_of("table", "tables")
     tables, where = (None, Conditions()) if reader.accept("all") else _tables(reader)
     nodes = _nodes(reader) if reader.accept("from") and not reader.accept("all") else None

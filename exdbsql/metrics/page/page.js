@@ -98,7 +98,7 @@ function* notices(status) {
   const failing = sites.filter(({ is_failing }) => is_failing).length;
   if (failing) yield notice("warn", `Exchanges fail for ${count(failing, "site")}.`, "See the list of sites.");
   const held = sites.filter(hasQuarantine).length;
-  if (held) yield notice("warn", `Rows of ${count(held, "site")} are quarantined.`, "exdb_quarantine has the reasons.");
+  if (held) yield notice("warn", `Rows of ${count(held, "site")} are quarantined.`, "TABLE exdb_quarantine shows why.");
   for (const one of exchanges.filter(({ is_failing }) => is_failing)) {
     yield notice("warn", `${exchangeName(one)} failed (${one.schedule}).`, capitalized(one.last_error ?? ""));
   }

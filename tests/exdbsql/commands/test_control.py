@@ -106,6 +106,7 @@ def test_what_is_left_out_says_so(text: str) -> None:
         ("SHOW COLUMNS", "COLUMNS FROM t"),
         ("DESCRIBE t", "SHOW COLUMNS FROM t describes a table"),
         ("SHOW VIEWS", "SHOW ALL lists the settings"),
+        ("SHOW QUARANTINE", "TABLE exdb_quarantine"),
     ],
 )
 def test_what_cannot_be_shown_says_what_can(statement: str, hint: str) -> None:

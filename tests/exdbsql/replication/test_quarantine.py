@@ -1,5 +1,7 @@
 """The table parameter on_error, the view exdb_quarantine and the statement QUARANTINE. Node 0 is the hub."""
 
+import re
+
 import psycopg
 import pytest
 
@@ -49,6 +51,24 @@ def chain(request, tmp_path, monkeypatch):
         run(site, f"INSERT INTO sale SELECT generate_series(1, 29), 1; INSERT INTO line VALUES (0), (1); {SEND}")
         assert (sales(hub), held(hub)) == (29, HELD)
         yield made, hub, site
+
+
+def test_the_warning_and_the_hints_name_statements_that_work(chain):
+    _, hub, site = chain
+    (listing,) = re.findall(r"TABLE \w+", site.take_notices()[0])
+    assert len(run(hub, listing)) == len(HELD)
+    for guess in (
+        "SHOW QUARANTINE",
+        "SHOW quarantined FROM sale",
+        "SHOW exdb_quarantine",
+        "QUARANTINE",
+        "QUARANTINE a",
+    ):
+        with pytest.raises(exdbsql.ProgrammingError) as raised:
+            hub.execute(guess)
+        assert re.findall(r"TABLE \w+|QUARANTINE \w+ \w+", raised.value.hint) == [listing, "QUARANTINE RETRY ALL"]
+    run(hub, "DELETE FROM customer WHERE id = 2; QUARANTINE RETRY ALL")
+    assert run(hub, listing) == []
 
 
 def test_a_site_keeps_its_quarantined_rows_until_it_has_corrected_them(chain):
