@@ -9,6 +9,7 @@ import shlex
 import psycopg
 import pytest
 
+import exdbsql
 from tests.containers import guide
 from tests.containers.clients import query
 from tests.containers.engine import Container, volume
@@ -68,6 +69,21 @@ def test_the_command_of_the_guide(create, image):
     assert "WARNING" not in server.log.replace("WARNING: SQL traffic", "")
     server.start().wait_ready()
     assert query(url, "TABLE kept") == [(47,)]
+
+
+def test_the_backup_and_the_archive_of_the_guide(create, tmp_path):
+    (variable,) = re.findall("`(EXDBSQL_ARCHIVE.+?)`", guide.TEXT)
+    server = create(POSTGRES_PASSWORD="choose-your-own", **{variable: "/archive"})
+    server.writable["/archive"] = volume(tmp_path / "archive", server.user)
+    query(target(server.start().wait_ready(), password="choose-your-own"), "CREATE TABLE kept AS SELECT 47 AS n")
+    command = guide.commands("Back up")[0].replace("docker exec", "env").replace(" -e", "").replace("CONTAINER", "")
+    done = server.execute("sh", "-ec", f"cd /tmp; {command}; exdbsql restore db.backup ./copy")
+    assert done.returncode == 0, done.stderr
+    assert server.stop() == 0
+    exdbsql.restore(tmp_path / "archive", tmp_path / "from_archive")
+    for folder in (tmp_path / "tmp/copy", tmp_path / "from_archive"):
+        with exdbsql.connect(folder) as con:
+            assert con.execute("TABLE kept").fetchall() == [(47,)]
 
 
 def test_scripts_run_once_in_order_and_leave_nothing_else(create, scripts, tmp_path):
