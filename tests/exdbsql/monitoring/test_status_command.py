@@ -4,7 +4,10 @@ import json
 import re
 import signal
 import time
+from dataclasses import is_dataclass
+from pathlib import Path
 from types import SimpleNamespace
+from typing import get_args, get_origin, get_type_hints
 
 import pytest
 from click.testing import CliRunner
@@ -13,9 +16,13 @@ from released import LATEST_VERSION, MixedCluster
 import loopback
 from exdbsql.backup.information import ArchiveStatus, ScheduleStatus
 from exdbsql.cluster.features import VERSION
+from exdbsql.monitoring.status_types import Status
 from exdbsql.shell.render.status import status_lines
 from exdbsql.shell.subcommands.status import status
 from waiting import eventually
+
+from ..auth.test_login_in_cluster import serving
+from ..real_nodes import nodes
 
 
 def run(*arguments):
@@ -24,6 +31,35 @@ def run(*arguments):
 
 def read(target):
     return json.loads(run(target, "--json").stdout)
+
+
+def declared_fields(kind, path=""):
+    for name, hint in get_type_hints(kind).items():
+        if inner := next(filter(is_dataclass, (hint, *get_args(hint))), None):
+            yield from declared_fields(inner, f"{path}{name}{'[]' * (get_origin(hint) is tuple)}.")
+        else:
+            yield path + name
+
+
+def test_the_manual_lists_every_field(tmp_path):
+    """The declarations cover the objects that this output lacks."""
+    page = (Path(__file__).parents[3] / "docs/reference/monitoring.md").read_text(encoding="utf-8")
+    table = page.partition("| Object | Fields |")[2].partition("\n\n")[0]
+    rows = re.findall(r"^\| (?:The result|`(\S+)`) \| (.+)", table, re.MULTILINE)
+    listed = {path: re.findall(r"`(\w+)`", cell) for path, cell in rows}
+    paths = [f"{path}.{name}".lstrip(".") for path, names in listed.items() for name in names]
+    assert sorted(paths) == sorted(declared_fields(Status))
+
+    def check(path, value):
+        inner = {one.rpartition(".")[2]: one for one in listed if one and one.rpartition(".")[0] == path}
+        assert set(value) == {*listed[path], *(name.removesuffix("[]") for name in inner)}
+        for name, one in inner.items():
+            for part in filter(None, value[name[:-2]] if name.endswith("[]") else [value[name]]):
+                yield from check(one, part)
+        yield path
+
+    with nodes(tmp_path, (1, 0)) as cluster, serving(cluster.databases[0]) as service:
+        assert set(check("", read(service.address))) >= {"cluster.quorum", "cluster.members[]", "tables[]"}
 
 
 def test_a_standalone_server(admin, service):
