@@ -17,9 +17,8 @@ _STORAGE_OPTIONS: Final = (
 )
 _FIRST: Final = "FIRST"
 _OTHER_PARTS: Final = (*_KEY_KINDS, "CONSTRAINT", "PERIOD FOR", "SYSTEM VERSIONING", "PARTITION")
-_MOVING_ROWS: Final = re.compile(
-    r"(?i)RENAME\s+(?!(?:INDEX|KEY)\b)|(?:DROP|CONVERT)\s+(?:PARTITION|TABLE)\b|TRUNCATE|EXCHANGE|DISCARD|IMPORT"
-)
+_MOVING_ROWS: Final = re.compile(r"(?i)CONVERT\s+(?:PARTITION|TABLE)\b|EXCHANGE|IMPORT")
+_REMOVING_ROWS: Final = re.compile(r"(?i)DROP\s+PARTITION\b|TRUNCATE|DISCARD")
 _SYNONYMS: Final = {
     **dict.fromkeys(["NVARCHAR", "CHARACTER VARYING", "CHAR VARYING", "NCHAR VARYING"], "varchar"),
     "NCHAR": "char",
@@ -57,6 +56,9 @@ class SourceColumn:
     unknown: list[str] = field(default_factory=list)
 
 
+Convert = Callable[[SourceColumn | None, SourceColumn | None], None]  # gets a column before and after its change
+
+
 class Key(NamedTuple):
     """An index or constraint."""
 
@@ -78,6 +80,7 @@ class SourceTable:
     comment: str = ""
     next_value: int = 1
     merging: str = ""  # names an INSERT IGNORE or a REPLACE, whose rows depend on the unique keys
+    query: str = ""  # of CREATE TABLE ... SELECT, whose rows are missing
     unknown: list[str] = field(default_factory=list)
     # For each column, the number of values that its usual type in the target cannot hold.
     misfits: Counter[str] = field(default_factory=Counter)
@@ -90,9 +93,9 @@ class SourceTable:
             raise DumpError(f'CREATE TABLE "{self.name}" has no list of columns')
         self._set_options(clauses)
 
-    def alter(self, clauses: Clauses, convert: Callable[[SourceColumn | None, SourceColumn | None], None]) -> None:
-        """Reads what follows the name in ALTER TABLE. `convert` gets each column before and after its change."""
-        for action in clauses.split():
+    def alter(self, actions: list[Clauses], convert: Convert | None) -> None:
+        """Runs the actions of ALTER TABLE. `convert` is None if the table has no rows."""
+        for action in sorted(actions, key=lambda each: each.peek() != "AUTO_INCREMENT"):  # New keys start there.
             text = action.rest()
             action, ahead = Clauses(text), Clauses(text)
             verb = ahead.accept("ADD", "MODIFY", "CHANGE", "DROP", "ALTER", "RENAME COLUMN")
@@ -101,21 +104,24 @@ class SourceTable:
                 is_optional = bool(ahead.accept("IF EXISTS", "IF NOT EXISTS"))
                 for each in Clauses(ahead.group()).split() or [ahead]:
                     self._alter_column(verb, each, convert, is_optional=is_optional)
-            elif _MOVING_ROWS.match(text):
+            elif _MOVING_ROWS.match(text) or (_REMOVING_ROWS.match(text) and convert):
                 raise not_importable(f"ALTER TABLE {self.name} {text}")
             elif action.accept("ADD"):
                 self._add(action)
             elif not action.accept("DISABLE KEYS", "ENABLE KEYS"):
                 self._set_options(action)
 
-    def _alter_column(
-        self,
-        verb: str,
-        clauses: Clauses,
-        convert: Callable[[SourceColumn | None, SourceColumn | None], None],
-        *,
-        is_optional: bool,
-    ) -> None:
+    def follow_rename(self, old: tuple[str, str], new: tuple[str, str]) -> None:
+        """Gives a table its new name, both here and in the foreign keys."""
+        for at, key in enumerate(self.keys):
+            if (options := Clauses(key.options)).accept("REFERENCES"):
+                parent = options.path(self.database)
+                path = ".".join(map(_quoted, new if parent == old else parent))
+                self.keys[at] = key._replace(options=f"REFERENCES {path} {options.rest()}")
+        if (self.database, self.name) == old:
+            self.database, self.name = new
+
+    def _alter_column(self, verb: str, clauses: Clauses, convert: Convert | None, *, is_optional: bool) -> None:
         """Replaces the column's object, because `convert` needs the old one."""
         text = clauses.rest()
         clauses = Clauses(text)
@@ -146,7 +152,8 @@ class SourceTable:
                 raise not_importable(f"ALTER TABLE {self.name} {verb} {text}")
             order.insert([_FIRST, *order].index(place) if place else at, new.name.lower())
             self.columns = {key: new if key == new.name.lower() else self.columns[key] for key in order}
-        convert(old, new)
+        if convert:
+            convert(old, new)
 
     def _rename_in_keys(self, old: str, new: str | None) -> None:
         """Without a new name, the column leaves its indexes, and its constraints are dropped."""
@@ -172,9 +179,9 @@ class SourceTable:
     def _set_options(self, clauses: Clauses) -> None:
         unknown = []
         while clauses:
-            if clauses.accept("SELECT") or re.match(r"\(\s*SELECT\b", clauses.peek()):
-                raise not_importable(f"CREATE TABLE {self.name} ... SELECT")
-            if clauses.accept("AUTO_INCREMENT"):
+            if re.match(r"\(?\s*SELECT\b", clauses.peek()):
+                self.query = clauses.rest()
+            elif clauses.accept("AUTO_INCREMENT"):
                 self.next_value = max(self.next_value, clauses.integer())
             elif clauses.accept("COMMENT"):
                 self.comment = clauses.value()
@@ -182,7 +189,7 @@ class SourceTable:
                 self.collation = clauses.value()
             elif clauses.accept(*_STORAGE_OPTIONS):
                 clauses.value()
-            elif not clauses.accept("DEFAULT", ","):
+            elif not clauses.accept("DEFAULT", ",", "AS"):
                 unknown.append(clauses.take())
         if unknown:
             self.unknown.append(" ".join(unknown))

@@ -7,11 +7,12 @@ from textwrap import shorten
 from typing import IO, Final, NamedTuple, TypeAlias
 
 from exdbsql.shell.importing.mysql.clauses import TOKEN, Clauses
-from exdbsql.shell.importing.mysql.constants import CODECS, decode
+from exdbsql.shell.importing.mysql.constants import decode
 from exdbsql.shell.importing.mysql.definitions import Key, SourceTable
 from exdbsql.shell.importing.mysql.evaluation import Evaluator
 from exdbsql.shell.importing.mysql.rows import Reading, Rows
 from exdbsql.shell.importing.mysql.script import DumpError, Script, not_importable
+from exdbsql.shell.importing.mysql.variables import SAVED_FOR_DEFINITION, SAVED_FOR_DUMP, Variables
 from exdbsql.shell.importing.steps import Omission
 
 SourceName: TypeAlias = tuple[str, str]  # the database and the object
@@ -23,21 +24,21 @@ _WITHOUT_EFFECT: Final = (
     *("FLUSH", "ALTER DATABASE"),
     *(f"DROP {kind}" for kind in ("SEQUENCE", *_PROGRAMS)),
 )
-_CHANGING_ROWS: Final = (
-    *("UPDATE", "DELETE", "LOAD", "ROLLBACK", "RENAME TABLE", "RENAME TABLES"),
-    *("ALTER IGNORE", "ALTER SEQUENCE", "SET STATEMENT", "XA"),
+_CHANGING_ROWS: Final = ("UPDATE", "DELETE", "LOAD", "ROLLBACK", "XA ROLLBACK")
+_CLOSED_BY: Final = {
+    "LOCK": "UNLOCK",
+    **dict.fromkeys(["START TRANSACTION", "BEGIN"], "COMMIT"),
+    **dict.fromkeys(["XA START", "XA BEGIN"], "XA COMMIT"),
+}
+# Such a query gives no rows if its table has none, or if its ending excludes them.
+_PLAIN_QUERY: Final = re.compile(
+    r"(?is)SELECT\s[\w\s.,*`]+?\sFROM\s+(`[^`]+`|\w+)(\s+(?:WHERE\s+(?:0|FALSE|1\s*=\s*[02]|0\s*=\s*1)|LIMIT\s+0))?"
 )
-_KEY_SETTINGS: Final = ("insert_id", "auto_increment_increment", "auto_increment_offset")
-_CLOSED_BY: Final = {"LOCK": "UNLOCK", "START TRANSACTION": "COMMIT", "BEGIN": "COMMIT"}
 _PLACEHOLDER: Final = re.compile(r"SELECT\s+(?:1|NULL) AS ")  # A real definition has "select" in lower case.
 _UNCHECKED: Final = Omission(
     "completeness", "the dump has no end marker, so missing rows or tables at its end cannot be detected"
 )
 _SYSTEM_DATABASES: Final = frozenset({"mysql", "sys", "performance_schema", "information_schema"})
-
-# A dump saves settings in these variables and restores them: around the whole dump, and around each definition.
-SAVED_FOR_DUMP: Final = frozenset({"@old_sql_mode", "@old_character_set_client"})
-SAVED_FOR_DEFINITION: Final = "@saved_cs_client"
 
 
 class SourceView(NamedTuple):
@@ -90,6 +91,9 @@ class Dump:
                 self._insert[1].add(self._script, self._insert[2])
         self._end_insert()
         self._check_completeness()
+        for table in self.tables.values():
+            if table.query:  # A table that the script has dropped again needs no rows.
+                raise not_importable(f"CREATE TABLE {table.name} ... SELECT")
         if not (self.tables or self.views or self.sequences or self.omissions):
             raise DumpError("the dump has no tables")
         if not self._has_end_marker:
@@ -113,7 +117,9 @@ class Dump:
             raise not_importable(text.partition("'")[0])
         if clauses.peek() in {"INSERT", "REPLACE"}:
             self._start_insert(statement, clauses)
-        elif clauses.accept("BEGIN NOT ATOMIC") or (clauses.peek() == "SET" and self._calls_function(text)):
+        elif clauses.accept("BEGIN NOT ATOMIC", "SET STATEMENT") or (
+            clauses.peek() == "SET" and self._calls_function(text)
+        ):
             self._omit(text)
         elif clauses.accept("SET"):
             self._variables.assign(clauses)
@@ -150,10 +156,14 @@ class Dump:
     def _define(self, clauses: Clauses) -> bool:
         if clauses.accept("CREATE"):
             return self._create(clauses)
-        if clauses.accept("ALTER TABLE", "ALTER ONLINE TABLE"):
+        if verb := clauses.accept("ALTER TABLE", "ALTER ONLINE TABLE", "ALTER IGNORE TABLE"):
             is_optional, name = clauses.accept("IF EXISTS"), clauses.path(self._database)
             if name in self.tables or not is_optional:
-                self._table(name).alter(clauses, self.rows[name].alter if name in self.rows else lambda *_: None)
+                return self._alter(verb, name, clauses)
+        elif clauses.accept("RENAME TABLE", "RENAME TABLES"):
+            clauses.accept("IF EXISTS")
+            renamed = [self._rename(item.path(self._database), item) for item in clauses.split()]
+            return all(renamed)
         elif clauses.accept("TRUNCATE TABLE", "TRUNCATE"):
             self.rows.pop(name := clauses.path(self._database), None)
             if name not in self.tables or not (table := self.tables[name]).columns:
@@ -177,6 +187,43 @@ class Dump:
             return False
         return True
 
+    def _alter(self, verb: str, name: SourceName, clauses: Clauses) -> bool:
+        actions = clauses.split()
+        renames = [
+            each for each in actions if each.peek() == "RENAME" and each.peek(1) not in ("COLUMN", "INDEX", "KEY")
+        ]
+        if actions := [each for each in actions if each not in renames]:
+            table, rows = self._table(name), self.rows.get(name)
+            if "IGNORE" in verb:
+                table.merging = f"{self.file_name}, line {self._script.line}: {verb} {table.name} needs the "
+            table.alter(actions, rows.alter if rows else None)
+        return not renames or (bool(renames[-1].take()) and self._rename(name, renames[-1]))
+
+    def _rename(self, old: SourceName, clauses: Clauses) -> bool:
+        """Reads the new name. Returns False if the script has not created the old one."""
+        clauses.accept("TO", "AS")
+        new = clauses.path(self._database)
+        if old == new or not (old in self.views or (old in self.tables and self.tables[old].columns)):
+            return old == new
+        if new in self.tables or new in self.views:
+            raise DumpError(f'cannot rename "{old[1]}": "{new[1]}" already exists')
+        if old in self.views:
+            self.views[new] = self.views.pop(old)
+            return True
+        for table in self.tables.values():
+            table.follow_rename(old, new)
+        self.tables[new] = self.tables.pop(old)
+        if old in self.rows:
+            self.rows[new] = self.rows.pop(old)
+        self._insert_triggers = {key: new if each == old else each for key, each in self._insert_triggers.items()}
+        return True
+
+    def _gives_no_rows(self, query: str) -> bool:
+        if not (found := _PLAIN_QUERY.fullmatch(query)) or "UNION" in query.upper().split():
+            return False
+        name = Clauses(found[1]).path(self._database)
+        return bool(found[2]) or (name in self.tables and not self.tables[name].query and name not in self.rows)
+
     def _create(self, clauses: Clauses) -> bool:
         modifiers = []
         while not (kind := clauses.accept(*_OBJECTS)):
@@ -190,7 +237,10 @@ class Dump:
             if name in self.rows and "REPLACE" not in modifiers:
                 raise DumpError(f'table "{name[1]}" is created after its rows')
             self._drop(name)
-            self._table(name).create(clauses)
+            (table := self._table(name)).create(clauses)
+            if self._gives_no_rows(table.query):
+                table.unknown.append(table.query)
+                table.query = ""
         elif kind == "VIEW":
             self._create_view(name, modifiers, clauses)
         elif kind == "SEQUENCE":
@@ -244,9 +294,8 @@ class Dump:
             if table.columns and column.lower() not in table.columns:
                 raise DumpError(f'table "{table.name}" has no column "{column}"')
         if name not in self.rows:
-            self.rows[name] = Rows(
-                self.file_name, self._spool, table, names, len(names) or self._script.row_width(), self._evaluator
-            )
+            width = len(names) or self._script.row_width()
+            self.rows[name] = Rows(self.file_name, self._spool, table, names, width, self._evaluator, self._variables)
         elif self.rows[name].names != names and not table.columns:
             raise DumpError(f'the INSERT statements of table "{table.name}" name different columns')
         for trigger in [trigger for trigger, each in self._insert_triggers.items() if each == name]:
@@ -257,7 +306,7 @@ class Dump:
             self.omissions.append(Omission(f'table "{table.name}"', reason))
         self.lacks_zone |= not self._variables.zone
         encoding, zone = self._encoding or self._variables.encoding, self._variables.zone or "+00:00"
-        reading = Reading(encoding, zone, tuple(names), self._variables.has_mode("NO_AUTO_VALUE_ON_ZERO"))
+        reading = Reading(encoding, zone, tuple(names))
         self._insert = statement, self.rows[name], reading
 
     def _end_insert(self) -> None:
@@ -282,6 +331,9 @@ class Dump:
 
 def _changes_rows(clauses: Clauses) -> bool:
     """Whether skipping the statement would leave wrong rows. A call is only listed, because its effect is unknown."""
+    if clauses.accept("SET STATEMENT"):
+        clauses.rest("FOR")
+        return not clauses.accept("FOR SELECT", "FOR SHOW", "FOR ANALYZE TABLE", "FOR OPTIMIZE")
     if clauses.accept("WITH"):
         while clauses and clauses.peek() not in {"SELECT", "UPDATE", "DELETE"}:
             clauses.take()
@@ -296,50 +348,3 @@ def _sequence_options(clauses: Clauses) -> str:
         elif clauses.take().upper() == "CYCLE":
             options += " CYCLE"
     return options
-
-
-class Variables:
-    """The variables of the session that would load the dump."""
-
-    def __init__(self) -> None:
-        self._values: dict[str, str] = {}
-        self.unrestored: set[str] = set()
-
-    def assign(self, clauses: Clauses) -> None:
-        """Reads what follows SET."""
-        for item in clauses.split():
-            name = "character_set_client" if item.accept("NAMES", "CHARACTER SET") else _variable(item)
-            item.accept("=", ": =")
-            value = Clauses(item.group()) if item.accept("IFNULL") else item
-            if value.peek().startswith("@"):
-                source = _variable(value)
-                self.unrestored.discard(source)
-                self._values[name] = self._values.get(source, "")
-            else:
-                self._values[name] = value.value()
-            if name in _KEY_SETTINGS and self._values[name].upper() not in {"1", "DEFAULT", ""}:
-                raise not_importable(f"SET {name}")
-            self.unrestored |= {*SAVED_FOR_DUMP, SAVED_FOR_DEFINITION} & {name}
-
-    def has_mode(self, mode: str) -> bool:
-        """Whether a part of sql_mode contains `mode`."""
-        return mode in self._values.get("sql_mode", "").upper()
-
-    @property
-    def encoding(self) -> str:
-        """The codec of the statements."""
-        name = self._values.get("character_set_client", "").lower()
-        if name not in CODECS:
-            raise DumpError(f'character set "{name}" is not supported; dump with --default-character-set=utf8mb4')
-        return CODECS[name]
-
-    @property
-    def zone(self) -> str:
-        """The time zone of timestamps, or "" if the dump names none."""
-        zone = self._values.get("time_zone", "")
-        return "" if zone.upper() == "SYSTEM" else zone
-
-
-def _variable(clauses: Clauses) -> str:
-    clauses.accept("SESSION", "@@SESSION .")
-    return clauses.take().lower().removeprefix("@@")

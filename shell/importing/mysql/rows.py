@@ -7,6 +7,7 @@ created. The file saves parsing it twice.
 import marshal
 import os
 import re
+import struct
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from itertools import product
@@ -28,6 +29,7 @@ from exdbsql.shell.importing.mysql.constants import (
 from exdbsql.shell.importing.mysql.definitions import SourceColumn, SourceTable
 from exdbsql.shell.importing.mysql.evaluation import Evaluator
 from exdbsql.shell.importing.mysql.script import DumpError, Script, not_importable
+from exdbsql.shell.importing.mysql.variables import Variables
 from exdbsql.shell.importing.steps import Chunk
 
 _NULLS: Final = frozenset(map(bytes, product(b"Nn", b"Uu", b"Ll", b"Ll")))
@@ -46,6 +48,15 @@ _CONVERSIONS: Final = (
     ({"time"}, {"time"}),
     ({"float"}, {"float"}),
 )
+# How MySQL prints the values of other types, without their fractions.
+_PRINTED: Final = {
+    "date": rb"\d{4}-\d\d-\d\d",
+    "datetime": rb"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d",
+    "time": rb"\d\d:\d\d:\d\d",
+    "decimal": rb"(?!-[0.]*$)-?(?:0|[1-9]\d*)",
+    "json": rb"(?s:.*)",
+    **dict.fromkeys(_BLOBS, rb"[\0-\x7f]*"),
+}
 # What ADD COLUMN gives the existing rows, if the column has NOT NULL and no default.
 _ZEROS: Final = {
     **dict.fromkeys([*_NUMBERS, "bit", "year", "time"], b"0"),
@@ -60,20 +71,26 @@ class Reading(NamedTuple):
     encoding: str
     zone: str
     names: tuple[str, ...] = ()  # the columns of the INSERT
-    keeps_zero: bool = False  # in an AUTO_INCREMENT column
 
 
 class Rows:
     """The rows of one table. `names` has the columns of all its INSERTs, if the dump names them."""
 
     def __init__(
-        self, file_name: str, spool: IO[bytes], table: SourceTable, names: list[str], width: int, evaluator: Evaluator
+        self,
+        file_name: str,
+        spool: IO[bytes],
+        table: SourceTable,
+        names: list[str],
+        width: int,
+        evaluator: Evaluator,
+        variables: Variables,
     ) -> None:
         self.names, self.width = names, width
         self.count = 0
         self.omitted: set[str] = set()  # the columns for which some row has no value
         self.differences: set[tuple[str, str]] = set()  # a column and what differs for it
-        self._evaluator = evaluator
+        self._evaluator, self._variables = evaluator, variables  # The caller flushes before a variable changes.
         self.largest: dict[str, int] = {}  # of each column that has AUTO_INCREMENT, or may get it with its key
         self._file_name, self._spool, self._table = file_name, spool, table
         self._batches: list[tuple[int, int, Reading]] = []
@@ -140,21 +157,27 @@ class Rows:
     def _altered(
         self, old: SourceColumn | None, new: SourceColumn, constants: Sequence[bytes], reading: Reading
     ) -> Sequence[bytes]:
-        if old is None and new.auto_increment:
-            if sum(key.kind in ("PRIMARY", "UNIQUE") for key in self._table.keys) > 1:
-                raise ConstantError("another key orders the rows")
-            return self._numbered(new, constants)
         if old and old.generated:
             raise ConstantError("it is generated")
         origin = old or new
-        zero = _ZEROS.get(new.type, b"NULL") if old is None and new.not_null else b"NULL"
+        zero = _ZEROS.get(new.type, b"NULL") if old is None and new.not_null and not new.auto_increment else b"NULL"
         constants = [
             (self._default_constant(origin, reading.zone) or zero) if each[0] in b"dD" else each for each in constants
         ]
-        lacking = (each in _NULLS or (content(each) == b"0" and not reading.keeps_zero) for each in constants)
-        if new.auto_increment and not origin.auto_increment and any(lacking):
-            raise ConstantError("rows lack a key")
+        if new.auto_increment and not (old and old.auto_increment):
+            if not self._keeps_zero and b"0" in map(content, constants):
+                raise ConstantError("the key 0 needs NO_AUTO_VALUE_ON_ZERO")
+            if (
+                not _NULLS.isdisjoint(constants)
+                and sum(key.kind in ("PRIMARY", "UNIQUE") for key in self._table.keys) > 1
+            ):
+                raise ConstantError("another key orders the rows")
+            return self._numbered(new, _retyped(origin, new, constants, reading))
         return _retyped(origin, new, constants, reading)
+
+    @property
+    def _keeps_zero(self) -> bool:
+        return self._variables.has_mode("NO_AUTO_VALUE_ON_ZERO")
 
     def _store(
         self, lines: list[int], columns: dict[str, Sequence[bytes]], reading: Reading
@@ -211,12 +234,12 @@ class Rows:
         keys, last = list(constants), max(self.largest.get(column.name.lower(), 0), self._table.next_value - 1)
         for at, key in enumerate(keys):
             is_missing, digits = key.upper() in {b"NULL", _DEFAULT}, key if key.isdigit() else content(key)
-            if digits == b"0" and not self._reading.keeps_zero:
+            if digits == b"0" and not self._keeps_zero:
                 is_missing = self._table.next_value == 1
                 outcome = "gets the next value" if is_missing else "is kept"
                 self.differences.add((column.name, f"the key 0 {outcome}; the dump lacks NO_AUTO_VALUE_ON_ZERO"))
             if is_missing:
-                keys[at] = b"%d" % (last := last + 1)
+                keys[at] = b"%d" % (last := self._variables.next_key(last))
             elif digits.isdigit():
                 last = max(last, int(digits))
         if keys != list(constants) and not set(keys).isdisjoint(constants):
@@ -283,6 +306,8 @@ def _retyped(old: SourceColumn, new: SourceColumn, constants: Sequence[bytes], r
     )
 
     def stored(constant: bytes) -> bytes:
+        if not is_known and _is_kept(old, new, constant):
+            return constant
         if not is_known or (rounded and re.search(rounded, convert(constant) or "")):
             raise ConstantError(f"{old.type} to {new.type}")
         text = str(int(convert(constant) or "")) if old.type in _INTEGERS else convert(constant) or ""
@@ -291,6 +316,19 @@ def _retyped(old: SourceColumn, new: SourceColumn, constants: Sequence[bytes], r
 
     is_date = old.type in DATES
     return [each if each in _NULLS or (is_date and each.startswith(ZERO_DATE)) else stored(each) for each in constants]
+
+
+def _is_kept(old: SourceColumn, new: SourceColumn, constant: bytes) -> bool:
+    """Whether the old column stores and prints a constant as it is written, so that it also suits the new one."""
+    text = content(constant)
+    if (old.type, new.type) == ("float", "double") and not old.arguments:
+        return struct.unpack("f", struct.pack("f", float(text))) == (float(text),)
+    if new.type == "year":
+        return old.type in _INTEGERS and bool(re.fullmatch(rb"190[1-9]|19[1-9]\d|20\d\d", text))
+    if new.type not in TEXTS or old.type not in _PRINTED:
+        return False
+    places = 0 if old.type in _BLOBS else int((old.arguments[old.type == "decimal" :] or ["0"])[0])
+    return bool(re.fullmatch(_PRINTED[old.type] + (rb"\.\d{%d}" % places if places else b""), text))
 
 
 def _usual_type(column: SourceColumn | None) -> str:

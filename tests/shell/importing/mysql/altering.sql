@@ -52,3 +52,31 @@ INSERT INTO t VALUES (3);
 INSERT INTO t SET id = 3, `s` = concat('a=', ',;');
 INSERT t SET k := 2,
   id = 4, s = DEFAULT; INSERT INTO `t` SET id=5,s='values';
+
+CREATE TABLE u (id int, s text);
+INSERT INTO u VALUES (8, 'u');
+RENAME TABLE t TO old, u TO t;
+INSERT INTO t VALUES (9, 't');
+
+ALTER TABLE t RENAME TO u, ADD z int DEFAULT 3;
+INSERT INTO u (id) VALUES (3);
+ALTER IGNORE TABLE u ADD UNIQUE (k), RENAME t;
+
+ALTER TABLE t MODIFY id int AUTO_INCREMENT;
+SET auto_increment_increment = 5, auto_increment_offset = 2;
+INSERT INTO t (id) VALUES (3);
+SET auto_increment_increment = 1, auto_increment_offset = 1, insert_id = 4;
+INSERT INTO t (k) VALUES (4), (5);
+
+INSERT INTO t (id) VALUES (0);
+SET sql_mode = 'NO_AUTO_VALUE_ON_ZERO';
+ALTER TABLE t MODIFY id int NOT NULL AUTO_INCREMENT, AUTO_INCREMENT = 3;
+
+CREATE OR REPLACE TABLE t (id int, s text);
+INSERT INTO t (s) VALUES ('b'), ('a');
+ALTER TABLE t MODIFY id int AUTO_INCREMENT PRIMARY KEY, AUTO_INCREMENT = 50;
+
+CREATE OR REPLACE TABLE t (a date, b datetime(1), c time, d decimal(5,2), e json, f blob, g float, h int);
+INSERT INTO t VALUES ('2024-03-04', '2024-03-04 05:06:07.8', '05:06:07', -0.50, '[1]', x'6162', 1.5, 2024);
+ALTER TABLE t MODIFY a text, MODIFY b text, MODIFY c text, MODIFY d text, MODIFY e text, MODIFY f text,
+  MODIFY g double, MODIFY h year;

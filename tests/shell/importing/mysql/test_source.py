@@ -11,6 +11,7 @@ from exdbsql.shell.importing.mysql import script
 
 HERE = Path(__file__).parent
 TABLE = "CREATE TABLE t (id int PRIMARY KEY, v text);\n"
+NUMBERED = b"CREATE TABLE u (k serial); INSERT INTO u VALUES (NULL), (NULL);"
 
 
 def complete(statements):
@@ -181,9 +182,41 @@ def test_a_dropped_database_loses_its_tables(importer):
     assert importer.rows("SELECT * FROM t") == [(2, None)]
 
 
+def test_a_renamed_table_keeps_its_rows_and_references(importer):
+    omissions = importer.load(f"""RENAME TABLE t TO backup; {TABLE} INSERT INTO t VALUES (1, 'a');
+        CREATE TABLE c (k int, FOREIGN KEY (k) REFERENCES t (id) ON DELETE CASCADE); INSERT INTO c VALUES (1);
+        CREATE VIEW v AS SELECT k FROM c; RENAME TABLE t TO u, v TO w;""")
+    assert omissions["line 1"] == "not run: RENAME TABLE t TO backup"
+    assert importer.rows("TABLE w") == [(1,)]
+    assert importer.rows("DELETE FROM u RETURNING *") == [(1, "a")]
+    assert importer.rows("TABLE w") == []
+
+
+@pytest.mark.parametrize(
+    "statements",
+    [
+        "CREATE TABLE u (id int) SELECT id FROM t;",
+        "INSERT INTO t VALUES (2, ''); CREATE TABLE u (id int) AS SELECT id FROM t WHERE 1 = 0; TRUNCATE t;",
+        "CREATE TABLE u (id int) SELECT max(id) AS id FROM t; DROP TABLE u;",
+        "ALTER TABLE t DROP PARTITION p;",
+        "CREATE SEQUENCE s; ALTER SEQUENCE s RESTART 5;",
+        "SET STATEMENT max_statement_time = 9 FOR SELECT 1;",
+        "XA START 'x'; XA END 'x'; XA COMMIT 'x' ONE PHASE;",
+    ],
+)
+def test_statements_that_leave_no_rows_stop_nothing(importer, statements):
+    importer.load(f"{TABLE}{statements} INSERT INTO t VALUES (1, 'a');")
+    assert importer.rows("TABLE t") == [(1, "a")]
+
+
 def test_rows_that_mysql_would_skip_stop_the_import(importer):
     with pytest.raises(exdbsql.IntegrityError, match="line 1: INSERT IGNORE INTO t needs the index"):
         importer.load("CREATE TABLE t (k int UNIQUE); INSERT IGNORE INTO t VALUES (1), (1);")
+
+
+def test_rows_that_alter_ignore_would_delete_stop_the_import(importer):
+    with pytest.raises(exdbsql.IntegrityError, match="line 1: ALTER IGNORE TABLE t needs the index"):
+        importer.load("CREATE TABLE t (k int); INSERT INTO t VALUES (1), (1); ALTER IGNORE TABLE t ADD UNIQUE (k);")
 
 
 def test_numbers_keep_their_values(importer):
@@ -279,15 +312,21 @@ def test_skipped_statements_and_unknown_clauses_are_listed(importer):
         (b"INSERT INTO u VALUES (1);", "does not define that table"),
         (b"DELETE FROM t;", "line 2: DELETE FROM t cannot be imported"),
         (b"WITH a AS (SELECT 1) DELETE FROM t;", "DELETE FROM t cannot"),
-        (b"SET auto_increment_increment = 2;", "SET auto_increment_increment cannot"),
-        (b"RENAME TABLE t TO u;", "RENAME TABLE t TO u cannot"),
-        (b"ALTER TABLE t RENAME u;", "RENAME u cannot"),
-        (b"ALTER TABLE t TRUNCATE PARTITION p;", "TRUNCATE PARTITION p cannot"),
+        (b"SET auto_increment_increment = 2;" + NUMBERED, "under SET auto_increment_increment cannot"),
+        (b"SET insert_id = 7;" + NUMBERED, "under SET insert_id cannot"),
+        (b"CREATE TABLE u (k int); RENAME TABLE t TO u;", '"u" already exists'),
+        (b"INSERT INTO t VALUES (1,''); ALTER TABLE t TRUNCATE PARTITION p;", "TRUNCATE PARTITION p cannot"),
+        (b"XA START 'x'; XA END 'x'; XA ROLLBACK 'x';", "XA ROLLBACK cannot"),
+        (b"XA START 'x'; INSERT INTO t VALUES (1,'');", "its last XA COMMIT"),
+        (b"SET STATEMENT sql_mode = '' FOR DELETE FROM t;", "SET STATEMENT"),
+        (b"CREATE TABLE u (k float); INSERT INTO u VALUES (0.1); ALTER TABLE u MODIFY k double;", "float to double"),
+        (b"CREATE TABLE u (k date); INSERT INTO u VALUES (240304); ALTER TABLE u MODIFY k text;", "date to text"),
+        (b"CREATE TABLE u (k int) SELECT count(*) AS k FROM t;", "CREATE TABLE u ... SELECT cannot"),
         (b"ALTER TABLE t CHANGE v id int;", "CHANGE v id int cannot"),
         (b"ALTER TABLE t MODIFY w int;", 'no column "w"'),
-        (b"CREATE TABLE u (k int) SELECT id FROM t;", "CREATE TABLE u ... SELECT cannot"),
+        (b"INSERT INTO t VALUES (1,''); CREATE TABLE u (k int) SELECT id FROM t;", "CREATE TABLE u ... SELECT cannot"),
         (b"INSERT INTO t VALUES (1.5,''); ALTER TABLE t MODIFY id double;", 'column "t.id" .int to double'),
-        (b"INSERT INTO t VALUES (0,''); ALTER TABLE t MODIFY id int AUTO_INCREMENT;", "rows lack a key"),
+        (b"INSERT INTO t VALUES (0,''); ALTER TABLE t MODIFY id int AUTO_INCREMENT;", "needs NO_AUTO_VALUE_ON_ZERO"),
         (b"INSERT INTO t SET id = 1 ON DUPLICATE KEY UPDATE v = 1;", "only rows of constants"),
         (b"INSERT INTO t SET id = 1,\nv = '';\nINSERT INTO t SET id = 'x';", "line 4"),
         (b"START TRANSACTION; INSERT INTO t VALUES (1,'a');", "incomplete: its last COMMIT"),
