@@ -1,11 +1,11 @@
 """Finds the object that a statement creates, without parsing the rest, which the target may not support."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import takewhile
 from typing import Final, NamedTuple
 
 from exdbsql.schema.lexer.statements import first_keywords
-from exdbsql.schema.lexer.tokens import Token, scan
+from exdbsql.schema.lexer.tokens import Token, TokenKind, scan
 from exdbsql.shell.importing.steps import Definition, Name
 from exdbsql.shell.importing.translation.names import qualified
 
@@ -47,9 +47,7 @@ def refreshed_view(definition: Definition) -> Name | None:
 
 def written_tables(sql: str) -> Iterator[Name]:
     """Yields the names that follow INTO, UPDATE, DELETE FROM, TRUNCATE and ALTER, also in DO. Not all are tables."""
-    tokens = list(scan(sql))
-    if tokens and tokens[0].is_word("do"):
-        tokens = [each for token in tokens for each in scan(token.value)]
+    tokens = tokens_with_body(sql)
     for at, token in enumerate(tokens[:-1]):
         is_alter = token.is_word("alter") and tokens[at + 1].is_word("table", "view", "sequence", "type")
         if is_alter or token.is_word("into", "update", "delete", "truncate"):
@@ -58,6 +56,17 @@ def written_tables(sql: str) -> Iterator[Name]:
             while token.is_word("truncate") and rest[1:] and rest[0].is_symbol(",", "*"):
                 name, rest = read_name(rest[1 + rest[1].is_symbol(",") :], None)
                 yield name
+
+
+def tokens_with_body(sql: str) -> list[Token]:
+    """Returns the tokens of a statement. The body of DO gives its own tokens."""
+    tokens = list(scan(sql))
+    return [each for token in tokens for each in scan(token.value)] if tokens and tokens[0].is_word("do") else tokens
+
+
+def words_of(tokens: Iterable[Token]) -> str:
+    """Returns a statement in lower case, with an underscore for each constant and quoted name."""
+    return " ".join(token.value if token.kind in (TokenKind.WORD, TokenKind.SYMBOL) else "_" for token in tokens)
 
 
 def read_name(tokens: Sequence[Token], schema: str | None) -> tuple[Name, Sequence[Token]]:

@@ -12,6 +12,7 @@ from exdbsql.schema.errors import DataError
 from exdbsql.shell.importing.loading import data_only, existing
 from exdbsql.shell.importing.loading.data_only import match_name, match_table
 from exdbsql.shell.importing.loading.ownership import Ownership
+from exdbsql.shell.importing.loading.refusals import Refusals
 from exdbsql.shell.importing.loading.target import Target
 from exdbsql.shell.importing.objects import created_object, refreshed_view
 from exdbsql.shell.importing.steps import Definition, Name, Omission, Plan, Step, Table, Writes
@@ -127,6 +128,7 @@ def _run(
 ) -> dict[Name, int]:
     rows: Counter[Name] = Counter()
     places: dict[Name, Name] = {}  # A script can change its search path after it has created a table.
+    refusals = Refusals(target)
     with progress_bar("import", unit=" steps") as report:
         for done, step in enumerate(steps, 1):
             if ownership and not isinstance(step, Definition) and step.name:
@@ -139,7 +141,9 @@ def _run(
             elif isinstance(step, Definition) and step.is_confined and ownership:
                 ownership.run(step)
             elif isinstance(step, Definition):
-                target.define(step)
+                error = target.define(step)
+                if plan.script:
+                    refusals.note(step, error)
                 if (
                     plan.script
                     and (item := created_object(replace(step, schema=None)))
@@ -151,9 +155,11 @@ def _run(
                     )
             elif isinstance(step, Table):
                 table = replace(step, name=places.get(step.name, step.name))
-                rows[step.name] += target.copy(table) if step.name in rows_before else target.copy_into_new(table)
+                with refusals.guarding_defaults(table.name):
+                    rows[step.name] += target.copy(table) if step.name in rows_before else target.copy_into_new(table)
             else:
-                count = sum(map(target.require, step.read()))
+                with refusals.guarding_defaults(step.name):
+                    count = sum(refusals.insert(step.name, each) for each in step.read())
                 if step.name is not None:
                     rows[step.name] += count
             report(done, len(steps))

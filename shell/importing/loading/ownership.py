@@ -5,14 +5,16 @@ routine or dynamic SQL writes. Only the privileges of the importing role confine
 """
 
 from collections.abc import Iterable
+from dataclasses import replace
 from typing import Final
 
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import DataError, Error
 from exdbsql.schema.lexer.statements import first_keywords
+from exdbsql.schema.lexer.tokens import scan
 from exdbsql.schema.model.entries.oids import FIRST_USER_OID
 from exdbsql.shell.importing.loading.target import RELATIONS_SQL, Target
-from exdbsql.shell.importing.objects import written_tables
+from exdbsql.shell.importing.objects import read_name, written_tables
 from exdbsql.shell.importing.steps import Definition, Name, Omission
 from exdbsql.shell.importing.translation.names import qualified
 
@@ -46,11 +48,13 @@ class Ownership:
             self._target.omissions.append(Omission(step.subject, "the script does not create this object"))
             return
         if first_keywords(step.sql, 1) not in (("DROP",), ("DO",), ("CALL",), ("SELECT",)):
-            self._target.define(step)
-        elif (error := self._attempt(step.sql)) and step.required:
+            self._target.define(replace(step, required=step.required and not self._finds_no_rows(step.sql)))
+        elif self._drops_nothing(step.sql) or not (error := self._attempt(step.sql)):
+            return
+        elif step.required and error.sqlstate != states.DEPENDENT_OBJECTS_STILL_EXIST:  # PostgreSQL refuses that too.
             error.message = f"{step.subject}: {error.message}"
             raise error
-        elif error:
+        else:
             self._target.omissions.append(Omission(step.subject, error.message))
 
     def counts(self) -> dict[Name, int]:
@@ -61,6 +65,22 @@ class Ownership:
         )
         names = [Name(schema, name) for oid, schema, name in rows if ("class", oid) not in self._others]
         return {name: self._target.value(f"SELECT count(*) FROM ONLY {qualified(name)}") for name in names}
+
+    def _drops_nothing(self, sql: str) -> bool:
+        """Whether the statement drops one absent relation. Even that would make the target rebuild its catalogs."""
+        if first_keywords(sql, 2) not in [("DROP", kind) for kind in ("TABLE", "VIEW", "INDEX", "SEQUENCE")]:
+            return False
+        name, rest = read_name(list(scan(sql))[2:], None)
+        return all(token.is_word("cascade", "restrict") for token in rest) and not self._target.oid(name)
+
+    def _finds_no_rows(self, sql: str) -> bool:
+        """Whether the statement only changes the rows of tables that are absent or empty."""
+        if first_keywords(sql, 1) not in (("UPDATE",), ("DELETE",), ("TRUNCATE",)):
+            return False
+        names = [name for name in written_tables(sql) if self._target.oid(name)]
+        if not names:  # The script may write through a view that the target has refused.
+            return not any(each.subject.startswith("view ") for each in self._target.omissions)
+        return not any(self._target.query(f"SELECT FROM {qualified(name)} LIMIT 1") for name in names)
 
     def _attempt(self, sql: str) -> Error | None:
         """Runs a statement, and undoes it if it changes roles or drops other objects. Returns the reason for a refusal.

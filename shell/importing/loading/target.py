@@ -94,21 +94,21 @@ class Target:
             error.message = f"{definition.subject}: {error.message}"
             raise
 
-    def define(self, definition: Definition) -> None:
-        """Runs a definition. One that is refused and not required becomes an omission."""
+    def define(self, definition: Definition) -> Error | None:
+        """Runs a definition. One that is refused and not required becomes an omission, and returns its error."""
         if definition.required:
             self.require(definition)
-            return
+            return None
         error = self.attempt(definition.sql)
         if error is None or error.sqlstate == states.DUPLICATE_SCHEMA:
-            return
+            return None
         if (
             error.sqlstate == states.UNDEFINED_OBJECT
             and error.message.startswith("role ")
             and _names_role(definition.sql)
         ):
             self.omissions.append(Omission("owners and grants", error.message))
-            return
+            return error
         reason = error.message + (f" ({error.detail.rstrip('.')})" if error.detail else "")
         is_violated = error.sqlstate in (states.FOREIGN_KEY_VIOLATION, states.CHECK_VIOLATION)
         if is_violated and self.attempt(f"{definition.sql} NOT VALID") is None:
@@ -119,6 +119,7 @@ class Target:
         elif definition.sql.startswith("CREATE "):
             reason = f"not created: {reason}"
         self.omissions.append(Omission(definition.subject, reason))
+        return error
 
     def copy_into_new(self, table: Table) -> int:
         """Like `copy`. A column stays generated only if its translated expression gives the source's values."""

@@ -7,6 +7,7 @@ skipped, because the loader decides what to replace.
 
 import os
 import re
+from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import islice, pairwise, takewhile
@@ -21,8 +22,9 @@ from exdbsql.schema.lexer.tokens import Token, TokenKind, scan
 from exdbsql.shell.commands.scripts import inputs, with_dump_settings
 from exdbsql.shell.execution.script_lines import Lines, ScriptEncodingError
 from exdbsql.shell.importing.copy_text import encode_lines
-from exdbsql.shell.importing.objects import RELATIONS, created_object, read_name
-from exdbsql.shell.importing.postgresql.settings import SearchPath, read_setting
+from exdbsql.shell.importing.objects import RELATIONS, created_object, read_name, tokens_with_body, words_of
+from exdbsql.shell.importing.postgresql.branches import Branches
+from exdbsql.shell.importing.postgresql.settings import SearchPath, dependent_types, read_setting
 from exdbsql.shell.importing.steps import Chunk, Definition, Name, Omission, Plan, Step, Table, Writes
 from exdbsql.shell.importing.translation.names import qualified, quote
 from exdbsql.shell.render.progress import progress_bar
@@ -48,14 +50,15 @@ _GUARDED_DEFINITION: Final = re.compile(  # as in the output of exdbsql dump
     r"\s*EXCEPTION[^;]*;\s*END\W*$"
 )
 _INSERT_CLAUSE: Final = re.compile(r"(?i)\b(?:SELECT|TABLE|CONFLICT)\b")
-# This also finds the statements in the body of DO.
+# These patterns match the result of `words_of`.
 _WRITES: Final = re.compile(
-    r"(?i)\b(?:(?:INSERT|MERGE)\s+INTO|DELETE\s+FROM|TRUNCATE|UPDATE\s+(?:(?!ON\b)\S+\s+){1,4}SET)\b|^EXECUTE\b"
+    r"(?:^|^prepare .*? as |[;()] |\b(?:begin|then|else|loop|in|analy[sz]e|verbose) )"
+    r"(?:(?:insert|merge) into|delete from|truncate|update)\b"
 )
-# These patterns match the result of `_words`.
 _WITHOUT_EFFECT: Final = re.compile(
     r"(?:analy[sz]e|vacuum|cluster|reindex|checkpoint|listen|unlisten|notify|show|lock|load|security|reassign|table)\b"
-    r"|discard |explain (?!.*analy)|update (?:pg_catalog \. )?pg_(?:class|database) "
+    r"|discard |explain (?!.*analy)"
+    r"|update (?:pg_catalog \. )?pg_(?:class|constraint|database|extension|index|language|proc|settings) "
     r"|select \* from pg_catalog \. pg_restore_"
     r"|select (?!(?:.* )?(?:into |(?!(?:count|sum|min|max|avg|now|version|in|from|exists) )\w+ \())"
 )
@@ -69,8 +72,6 @@ _RESHAPES: Final = re.compile(
     r"|(?:add|drop) (?!(?:constraint|primary|unique|foreign|check|exclude|not)\b))"
 )
 _INSERT_TRIGGER: Final = re.compile(r"create [\w ]*?trigger .* insert ")
-_DEFAULT: Final = re.compile(r"alter table .* (?:default|identity)\b")
-_UNIQUE_KEY: Final = re.compile(r"create unique index |alter table .* (?:unique|primary key|exclude)\b")
 
 
 class _Savepoint(NamedTuple):
@@ -150,7 +151,11 @@ class _Reader:
         self._has_counts, self._has_objects, self._has_rows = True, False, False
         self._knows_relations = True  # until a statement may have created or renamed one that `_relations` lacks
         self._reads_rows = False
-        self._optional: dict[int, tuple[str, set[str]]] = {}  # the words and names of defaults and keys, by step
+        self._branches = Branches()
+        self._defining_words: set[str] = set()  # They include the names of all types that the script uses.
+        self._prepared: dict[str, str] = {}
+        self._needed: set[str] = set()  # the PREPARE statements of executed writes
+        self._emptied: set[str] = set()  # the temporary tables with ON COMMIT DELETE ROWS
         self._triggered: set[str] = set()  # the names in the definitions of INSERT triggers
         self._settings: dict[str, str] = {}  # the last statement for each setting, except SET LOCAL
         self._local: list[str] = []
@@ -164,17 +169,25 @@ class _Reader:
     def read(self) -> Plan:
         for item in with_dump_settings(inputs(self._lines)):
             self._place, self._line = f"{self._lines.name}, line {item.line}", item.line
-            if copy := _COPY_COMMAND.fullmatch(item.text):
-                self._copy(copy[1])
-            elif item.text.split() in (["\\q"], ["\\quit"]):
+            is_active = self._branches.state == "active"
+            if is_active and item.text.split() in (["\\q"], ["\\quit"]):
                 break
-            elif item.text.lstrip().startswith("\\"):
+            if is_active and (copy := _COPY_COMMAND.fullmatch(item.text)):
+                self._copy(copy[1])
+            elif item.text.lstrip().startswith("\\") and not _COPY_COMMAND.fullmatch(item.text):
                 self._command(item.text)
-            else:
+            elif is_active:
                 for sql in self._split(item.text):
                     self._statement(sql)
+            elif self._branches.state == "unknown":
+                hint = "exdbsql shell -f runs it."
+                raise DataError(f"{self._place}: an import cannot compute the condition of this \\if", hint=hint)
+            elif re.search(r"\bcopy .* from stdin\b", words_of(scan(item.text))):
+                deque(self._lines.copy_rows(keeps_returns=False), maxlen=0)
+        if self._branches.state != "active":
+            raise DataError(f"{self._lines.name} is incomplete: its last \\if has no \\endif")
         if self._savepoints:
-            raise DataError(f"{self._lines.name} is incomplete: its last transaction has no COMMIT")
+            self._abandon(self._savepoints[0])
         if self._lines.has_guessed:
             reason = "backslashes start escapes, as before PostgreSQL 8.2; SET standard_conforming_strings decides"
             self._omissions.append(Omission("strings", reason))
@@ -183,7 +196,7 @@ class _Reader:
         elif self._lines.is_unfinished:
             raise DataError(f"{self._lines.name} is incomplete: the closing comment of pg_dump is missing")
         return Plan(
-            script=self._steps,
+            script=list(map(self._with_need, self._steps)),
             has_counts=self._has_counts,
             reads_rows=self._reads_rows,
             positions=self._positions,
@@ -192,6 +205,23 @@ class _Reader:
             locale=self._locale,
         )
 
+    def _abandon(self, start: _Savepoint) -> None:
+        """Rolls back the open transaction, as psql does. One that loads data is the sign of a truncated file."""
+        steps, has_earlier_work = self._steps[start.at :], start.state[2] or self._has_rows
+        if not has_earlier_work or any(map(_loads_data, steps)):
+            raise DataError(f"{self._lines.name} is incomplete: its last transaction has no COMMIT")
+        if steps:
+            del self._steps[start.at :]
+            self._omissions.append(Omission("the last transaction", "it has no COMMIT, so it is not run"))
+
+    def _with_need(self, step: Step) -> Step:
+        """Makes a setting or a PREPARE required if rows depend on it."""
+        if not isinstance(step, Definition):
+            return step
+        types = dependent_types(step.sql) if first_keywords(step.sql, 1) == ("SET",) else ()
+        is_needed = step.sql in self._needed or not self._defining_words.isdisjoint(types)
+        return replace(step, required=True) if is_needed else step
+
     def _split(self, text: str) -> list[str]:
         try:
             return [statement.text for statement in split_statements(text)]
@@ -199,13 +229,16 @@ class _Reader:
             raise DataError(f"{self._place}: {error.message}") from None
 
     def _command(self, text: str) -> None:
-        command = text.split()[0]
+        command, *arguments = text.split()
+        self._branches.follow(command, arguments)
+        if self._branches.state in ("waiting", "done"):
+            if command in ("\\if", "\\elif", "\\else"):
+                self._omissions.append(Omission(f"line {self._line}: {_subject(text)}", "this branch is skipped"))
+            return
         if text.split()[:2] == ["\\connect", "-"]:
             self._omissions.append(Omission("owners and grants", "\\connect does not change the role"))
         elif command in ("\\c", "\\connect") and self._relations:
             raise DataError(f"{self._place}: the dump has more than one database", hint="Dump each with pg_dump.")
-        elif command == "\\if":  # All of its branches would run.
-            raise DataError(f"{self._place}: an import does not run {command}", hint="exdbsql shell -f runs it.")
         precedes_connect = text.split() == ["\\encoding", "SQL_ASCII"]
         if command not in ("\\c", "\\connect", "\\restrict", "\\unrestrict") and not precedes_connect:
             self._omit(text, "an import runs no backslash commands")
@@ -214,8 +247,10 @@ class _Reader:
         if "\\" in sql and any(token.is_symbol("\\") for token in scan(sql)):
             raise DataError(f"{self._place}: an import runs no backslash commands")
         match first_keywords(sql, 3):
-            case ("PREPARE", "TRANSACTION") | ("COMMIT" | "ROLLBACK", "PREPARED"):
+            case ("PREPARE", "TRANSACTION"):
                 raise DataError(f"{self._place}: an import does not run {_subject(sql)}")
+            case ("COMMIT" | "ROLLBACK", "PREPARED"):
+                self._omit(sql, "the script has not prepared this transaction")
             case ("BEGIN" | "START" | "COMMIT" | "END" | "ROLLBACK" | "ABORT" | "SAVEPOINT" | "RELEASE", *_):
                 self._control(sql)
             case ("CREATE", "DATABASE", *_):
@@ -235,7 +270,7 @@ class _Reader:
                 self._omit(sql, "an import changes only the contents of the database")
             case ("CREATE" | "ALTER" | "DROP", "DATABASE" | "ROLE" | "USER" | "GROUP" | "SYSTEM" | "CLUSTER", *_):
                 self._omit(sql, "an import changes only the contents of the database")
-            case ("GRANT" | "REVOKE", *_) if " on " not in _words(scan(sql)):
+            case ("GRANT" | "REVOKE", *_) if " on " not in words_of(scan(sql)):
                 self._omit(sql, "an import does not change roles")
             case ("CREATE" | "ALTER" | "COMMENT" | "GRANT" | "REVOKE" | "REFRESH", *_):
                 self._define(sql)
@@ -251,6 +286,8 @@ class _Reader:
                 self._set(sql)
             case ("INSERT", "INTO", *_):
                 self._insert(sql)
+            case ("PREPARE" | "EXECUTE" as word, *_):
+                self._prepared_statement(word, sql)
             case ("COPY", *_):
                 self._copy(sql)
             case _:
@@ -266,7 +303,9 @@ class _Reader:
     def _control(self, sql: str) -> None:
         word, *rest = [token.value for token in scan(sql)]
         names, is_named = [each.name for each in self._savepoints], word == "release" or "to" in rest
-        if word == "savepoint" or (word in ("begin", "start") and not names):
+        if not names and (is_named or word == "savepoint"):
+            self._omit(sql, "it is not in a transaction")
+        elif word == "savepoint" or (word in ("begin", "start") and not names):
             self._save(rest[-1] if word == "savepoint" and rest else None)
         elif is_named and (not rest or rest[-1] not in names):
             raise DataError(f"{self._place}: {_subject(sql)}: the savepoint does not exist")
@@ -291,11 +330,13 @@ class _Reader:
         self._settings, self._local, self._relations, self._path, self._lines.encoding, self._lines.escapes = (
             point.state
         )
+        for at, each in enumerate(self._steps[point.at :], point.at):
+            if isinstance(each, Definition) and each.is_confined:
+                self._steps[at] = replace(each, required=False)
         if point.at < len(self._steps):
             step = Definition(f"{self._place}: {_subject(sql)}", "SAVEPOINT script", required=True, changes_rows=True)
             self._steps.insert(point.at, step)
             self._steps += [replace(step, sql=f"{action} script") for action in ("ROLLBACK TO", "RELEASE")]
-            self._optional = {at: each for at, each in self._optional.items() if at < point.at}
             self._has_counts = False
 
     def _run(self, sql: str, *, writes: bool = False, may_write: bool = False) -> None:
@@ -306,36 +347,29 @@ class _Reader:
         subject = f"line {self._line}: {_subject(sql)}"  # The report would show the name of a temporary file.
         self._steps.append(Definition(subject, sql, required=writes, is_confined=True, changes_rows=changes_rows))
 
-    def _require(self, table: Name, kind: re.Pattern[str]) -> None:
-        """Makes the table's earlier definitions of this kind required, because its next rows depend on them."""
-        for at in [at for at, (words, names) in self._optional.items() if table.name in names and kind.match(words)]:
-            step = self._steps[at]
-            assert isinstance(step, Definition)
-            self._steps[at] = replace(step, required=True)
-            del self._optional[at]
-
     def _receive(self, table: Name) -> None:
         """Notes that a table gets rows."""
         self._has_rows = True
         self._has_counts &= table.name not in self._triggered
-        if not self._lines.is_unfinished:  # The rows of pg_dump have all columns.
-            self._require(table, _DEFAULT)
+        if table.name in self._emptied:
+            raise DataError(f"{self._place}: an import is one transaction, so it has no ON COMMIT DELETE ROWS")
 
     def _insert(self, sql: str) -> None:
         name = self._find(list(islice(scan(sql), 2, 8)))
         if _INSERT_CLAUSE.search(sql):
-            words = _words(scan(sql))
-            if " on conflict " in words:
-                self._require(name, _UNIQUE_KEY)
+            words = words_of(scan(sql))
             self._reads_rows |= bool(re.search(" (?:select|table) ", words))
             self._has_counts &= " do update " not in words
         self._write(name, sql)
 
     def _define(self, sql: str) -> None:
         definition, tokens = Definition(_subject(sql), sql, schema=self._path.first), list(scan(sql))
-        words, self._has_objects = _words(_outside_parentheses(tokens)), True
-        if words.startswith("create ") and " on commit delete rows" in words:
-            raise DataError(f"{self._place}: an import is one transaction, so it has no ON COMMIT DELETE ROWS")
+        words, self._has_objects = words_of(_outside_parentheses(tokens)), True
+        self._defining_words.update(token.value for token in tokens)
+        if re.match(r"create (?:\w+ )*table .* on commit delete rows", words):
+            self._emptied.add(read_name(tokens[words.split().index("table") + 1 :], None)[0].name)
+            self._omit(sql, "an import is one transaction, so it has no ON COMMIT DELETE ROWS")
+            return
         if words.startswith("create function ") and self._lines.escapes and "\\" in sql:
             self._omit(sql, "a backslash in the body's strings now starts an escape only in E'...'")
         if _TEMPORARY.match(words):
@@ -360,7 +394,7 @@ class _Reader:
         elif _MOVES.match(words) or _RESHAPES.match(words):
             if _MOVES.match(words):
                 self._has_counts = self._knows_relations = False
-            self._run(sql, writes=self._has_rows and " using " in words)
+            self._run(sql, writes=self._has_rows and bool(re.search(" using (?!index )", words)))
             return
         elif words.startswith("alter table "):
             definition = replace(definition, required=" row level security" in words or " attach partition " in words)
@@ -370,8 +404,6 @@ class _Reader:
             definition = replace(definition, fallback=Definition("a policy that hides all rows", denial, required=True))
         if _INSERT_TRIGGER.match(words):
             self._triggered |= {token.value for token in tokens}
-        elif _DEFAULT.match(words) or _UNIQUE_KEY.match(words):
-            self._optional[len(self._steps)] = words, {token.value for token in tokens}
         self._steps.append(definition)
 
     def _set(self, sql: str) -> None:
@@ -394,8 +426,6 @@ class _Reader:
             case "search_path":
                 self._path = SearchPath(values)
                 self._steps.append(Definition(_subject(sql), sql, required=True))
-            case "datestyle" | "intervalstyle" | "timezone":
-                self._steps.append(Definition(_subject(sql), sql, required=True))
             case "transaction_timeout" | "default_with_oids" | "client_min_messages":
                 pass
             case _:
@@ -406,6 +436,15 @@ class _Reader:
         if encoding is None:
             raise DataError(f'{self._place}: the encoding "{name}" is unknown')
         return encoding
+
+    def _prepared_statement(self, word: str, sql: str) -> None:
+        """A prepared write must succeed only if the script executes it."""
+        name = read_name(list(islice(scan(sql), 1, 2)), None)[0].name
+        if word == "PREPARE":
+            self._prepared[name] = sql
+        elif _is_write(prepared := self._prepared.get(name, "")):
+            self._needed.add(prepared)
+        self._run(sql, writes=word == "EXECUTE" and self._prepared.get(name) in self._needed, may_write=True)
 
     def _call(self, sql: str) -> None:
         call = _CALL.match(sql)
@@ -423,10 +462,10 @@ class _Reader:
             if function == "lo_create":
                 self._large_objects += map(int, re.findall(r"\d+", arguments))
             self._write(None, sql)
-        elif _WITHOUT_EFFECT.match(_words(scan(sql))):
+        elif _WITHOUT_EFFECT.match(words_of(scan(sql))):
             self._omit(sql, "an import does not run such statements; exdbsql shell -f does")
         elif function != "lo_unlink" or self._large_objects:  # An earlier call is from --clean.
-            self._run(sql, writes=bool(_WRITES.search(sql)), may_write=not _GUARDED_DEFINITION.match(sql))
+            self._run(sql, writes=_is_write(sql), may_write=not _GUARDED_DEFINITION.match(sql))
 
     def _write(self, name: Name | None, sql: str) -> None:
         last = self._steps[-1] if self._steps else None
@@ -465,9 +504,16 @@ class _Reader:
         self._omissions.append(Omission(_subject(sql), reason))
 
 
-def _words(tokens: Iterable[Token]) -> str:
-    """Returns a statement in lower case, with an underscore for each constant and quoted name."""
-    return " ".join(token.value if token.kind in (TokenKind.WORD, TokenKind.SYMBOL) else "_" for token in tokens)
+def _loads_data(step: Step) -> bool:
+    return not isinstance(step, Definition) or step.subject.startswith("table ")
+
+
+def _is_write(sql: str) -> bool:
+    """Whether the statement's text writes rows. Strings count only if a block can pass them to EXECUTE."""
+    tokens = tokens_with_body(sql)
+    is_dynamic = any(token.is_word("execute") for token in tokens)
+    strings = [scan(token.value) for token in tokens if is_dynamic and token.kind is TokenKind.STRING]
+    return any(_WRITES.search(words_of(each)) for each in (tokens, *strings))
 
 
 def _outside_parentheses(tokens: Iterable[Token]) -> Iterator[Token]:

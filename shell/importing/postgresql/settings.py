@@ -1,5 +1,6 @@
 """Follows the settings of a script, which decide how its text and its names are read."""
 
+import re
 from collections.abc import Collection, Sequence
 from typing import Final
 
@@ -21,6 +22,18 @@ def read_setting(sql: str) -> tuple[str, list[str], bool]:
         name, tokens = f"{name}.{tokens[1].value}", tokens[2:]
     values = [each.value for each in tokens if each.kind is not TokenKind.SYMBOL and not each.is_word("to", "default")]
     return _ALIASES.get(name, name), values, is_local
+
+
+def dependent_types(sql: str) -> tuple[str, ...]:
+    """Returns the words of the types whose values would be wrong if the target refused this SET.
+
+    These are the values that only PostgreSQL accepts. After an invalid value, psql goes on with the former setting.
+    """
+    name, values, _ = read_setting(sql)
+    value = " ".join(values).lower()
+    if name == "timezone" and re.search(r"\d|\b(?:posix|right/|localtime)", value):
+        return "zone", "timestamptz", "timetz", "tstzrange", "tstzmultirange", "now", "current_timestamp"
+    return ("interval",) if (name, value) == ("intervalstyle", "sql_standard") else ()
 
 
 class SearchPath:

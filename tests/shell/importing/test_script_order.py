@@ -47,6 +47,43 @@ SCRIPTS = {
     "CREATE TEMP TABLE u AS TABLE t; DROP TABLE t; CREATE TABLE t AS SELECT n FROM u;": [("a",)],
     "COPY t FROM stdin USING DELIMITERS ',' WITH NULL AS '';\n2,\n\\.\n": [(1, "a"), (2, None)],
     f"\\q\n{B}": [(1, "a")],
+    f"BEGIN; {B} COMMIT AND CHAIN;": [(1, "a"), (2, "b")],
+    f"DROP INDEX IF EXISTS k; CREATE UNIQUE INDEX k ON t ((1)); DROP INDEX IF EXISTS absent, k; {B}": [
+        (1, "a"),
+        (2, "b"),
+    ],
+}
+DEFAULT = "ALTER TABLE t ALTER n SET DEFAULT textcat(chr(120), chr(121));"  # Only PostgreSQL has this function.
+KEY = "CREATE UNIQUE INDEX k ON t (textcat(n, n));"
+# The import lists a part of each script, and gives the rows (1, 'a') and (2, 'b'). psql does too, after any errors.
+LISTED = {
+    f"{DEFAULT} {B}": "SET DEFAULT",
+    f"{DEFAULT} INSERT INTO t VALUES (DEFAULT, 'b');": "SET DEFAULT",
+    f"{DEFAULT} INSERT INTO t SELECT * FROM (VALUES (2, 'b')) v;": "SET DEFAULT",
+    f"{DEFAULT}\nCOPY t FROM stdin;\n2\tb\n\\.\n": "SET DEFAULT",
+    f"{DEFAULT} ALTER TABLE t ALTER n SET DEFAULT 'b'; INSERT INTO t DEFAULT VALUES;": "SET DEFAULT",
+    f"ALTER TABLE t ALTER id ADD GENERATED ALWAYS AS IDENTITY; {B}": "already has a default",
+    f"{KEY} {B[:-1]} ON CONFLICT (id) DO NOTHING;": "CREATE UNIQUE INDEX",
+    f"ALTER TABLE t ADD PRIMARY KEY (id); {B[:-1]} ON CONFLICT DO NOTHING;": "multiple primary keys",
+    f"{B} BEGIN; DELETE FROM t; ALTER TABLE t DROP n;": "the last transaction: it has no COMMIT",
+    f"SAVEPOINT s; {B} ROLLBACK TO s;": "it is not in a transaction",
+    f"{B} COMMIT PREPARED 'x';": "has not prepared",
+    f"{B} BEGIN; UPDATE t SET n = textcat(n, n); ROLLBACK;": "UPDATE t",
+    f"CREATE TEMP TABLE u (k int) ON COMMIT DELETE ROWS; {B}": "ON COMMIT DELETE ROWS",
+    f"\\if :{{?help}}\n\\quit\n\\endif\n{B}": "line 2: \\if :{?help}: this branch is skipped",
+    f"\\if `echo on`\n\\echo loading\n\\endif\n{B}": "\\echo loading",
+    f"\\if :{{?seed}}\n\\else\n\\set seed on\n\\endif\n\\if :seed\n{B}\n\\else\n{C}\n\\endif": "line 8: \\else",
+    f"\\if no\n\\if 1\n{C}\n\\else\n{C}\n\\endif\n\\elif t\n{B}\n\\elif t\n{C}\n\\endif": "line 10: \\elif t",
+    f"\\set a 1\n\\unset a\n\\if :{{?a}}\nCOPY t FROM stdin;\n3\tc\n\\.\n\\endif\n{B}": "this branch is skipped",
+    f"SET TIME ZONE 'Nowhere'; SET datestyle = 'none'; CREATE TABLE u (k timestamptz); {B}": "SET TIME ZONE",
+    f"SET TIME ZONE 'posix/UTC'; SET intervalstyle = sql_standard; {B}": "SET intervalstyle",
+    f"SELECT textcat('DELETE FROM t', ''); {B}": "SELECT textcat",
+    f"DO $$BEGIN /* ; TRUNCATE t */ RAISE NOTICE '%', textcat('INSERT INTO t', ''); END$$; {B}": "line 2: DO",
+    f"DO $$BEGIN ALTER TABLE t ADD k int REFERENCES absent ON UPDATE CASCADE, ALTER n SET NOT NULL; END$$; {B}": "DO",
+    f"PREPARE p AS SELECT textcat('', ''); EXECUTE p; PREPARE q AS UPDATE t SET n = textcat(n, n); {B}": "EXECUTE p",
+    f"DELETE FROM absent; CREATE TABLE u (n text); UPDATE u SET n = textcat(n, n); {B}": "DELETE FROM absent",
+    f"UPDATE pg_index SET indisvalid = true WHERE false; {B}": "UPDATE pg_index",
+    f"CREATE TABLE u (k int REFERENCES t); DROP TABLE t; {B}": "DROP TABLE t",
 }
 
 
@@ -73,6 +110,21 @@ def test_statements_run_in_their_order(script):
     assert query("TABLE t ORDER BY 1") == SCRIPTS[script]
 
 
+@pytest.mark.parametrize("script", LISTED, ids=range(len(LISTED)))
+def test_a_refusal_that_changes_no_rows_is_listed(script):
+    assert LISTED[script] in run(TABLE + script)
+    assert query("TABLE t ORDER BY 1") == [(1, "a"), (2, "b")]
+
+
+def test_a_refused_default_leaves_the_former_one():
+    run(f"{TABLE} {DEFAULT} ALTER TABLE t ALTER id SET DEFAULT textlen('x'); INSERT INTO t VALUES (5, 'b');")
+    assert query("INSERT INTO t DEFAULT VALUES RETURNING *") == [(2, None)]
+
+
+def test_a_script_that_ends_in_its_first_transaction_is_incomplete():
+    assert "has no COMMIT" in run("BEGIN; CREATE SCHEMA s;", code=1)
+
+
 @pytest.mark.slow
 @pytest.mark.skipif(not (os.environ.get("EXDBSQL_POSTGRESQL") and shutil.which("psql")), reason="needs PostgreSQL")
 def test_postgresql_gives_the_same_rows():
@@ -81,8 +133,9 @@ def test_postgresql_gives_the_same_rows():
     with psycopg.connect(server, autocommit=True) as admin:
         admin.execute(f"CREATE DATABASE {name}")
         try:
-            for script, rows in SCRIPTS.items():
-                subprocess.run(["psql", "-Xq", "-vON_ERROR_STOP=1", place], input=TABLE + script, text=True, check=True)
+            for script, rows in (SCRIPTS | {each: [(1, "a"), (2, "b")] for each in LISTED}).items():
+                command = ["psql", "-Xq", f"-vON_ERROR_STOP={script in SCRIPTS}", place]
+                subprocess.run(command, input=TABLE + script, text=True, check=True)
                 with psycopg.connect(place) as source:
                     assert source.execute("TABLE t ORDER BY 1").fetchall() == rows, script
                     source.execute("DROP SCHEMA public CASCADE; CREATE SCHEMA public")
@@ -103,16 +156,27 @@ def test_the_report_counts_the_rows_that_statements_make():
 @pytest.mark.parametrize(
     ("script", "message"),
     [
-        ("SET TIME ZONE 'Nowhere';", "SET TIME ZONE"),
+        ("SET TIME ZONE 'posix/Europe/Berlin'; CREATE TABLE u (k timestamptz);", "SET TIME ZONE"),
+        ("CREATE TABLE u (k interval); SET intervalstyle = sql_standard;", "SET intervalstyle"),
+        ("DO $$BEGIN EXECUTE format('UPDATE %I SET n = missing()', 't'); END$$;", "line 2: DO "),
+        ("DO $$BEGIN IF true THEN UPDATE ONLY public.t AS x SET n = missing(); END IF; END$$;", "line 2: DO "),
+        ("PREPARE p AS DELETE FROM t WHERE missing(); EXECUTE p;", "function missing does not exist"),
+        ("CREATE VIEW v AS SELECT id, missing() FROM t; DELETE FROM v;", "line 2: DELETE FROM v: "),
+        ("TRUNCATE absent, t;", "line 2: TRUNCATE absent, t: "),
         ("UPDATE t SET n = missing();", "line 2: UPDATE t SET n = missing(): "),
         ("DO $$BEGIN INSERT INTO t VALUES (missing()); END$$;", "line 2: DO "),
-        (f"ALTER TABLE t ALTER n SET DEFAULT missing(); {B}", "SET DEFAULT missing(): "),
+        (f"{DEFAULT} INSERT INTO t VALUES (2);", "SET DEFAULT textcat(chr(120), chr(121)): function textcat"),
+        (f"{DEFAULT} {B} INSERT INTO t VALUES (7, DEFAULT);", "SET DEFAULT textcat"),
+        (f"{DEFAULT} ALTER TABLE t RENAME n TO m;\nCOPY t (id) FROM stdin;\n2\n\\.\n", "SET DEFAULT textcat"),
         (f"CREATE UNIQUE INDEX ON t (missing(n)); {B[:-1]} ON CONFLICT DO NOTHING;", "CREATE UNIQUE INDEX"),
-        ("CREATE TEMP TABLE u (k int) ON COMMIT DELETE ROWS;", "ON COMMIT DELETE ROWS"),
+        ("CREATE TEMP TABLE u (k int) ON COMMIT DELETE ROWS; INSERT INTO u VALUES (1);", "ON COMMIT DELETE ROWS"),
         (f"BEGIN; {B}", "has no COMMIT"),
+        ("BEGIN; CREATE TABLE u ();", "has no COMMIT"),
         ("BEGIN; ROLLBACK TO s; COMMIT;", "ROLLBACK TO s: the savepoint does not exist"),
         ("BEGIN; PREPARE TRANSACTION 'x';", "does not run PREPARE TRANSACTION"),
-        ("\\if false", "line 2: an import does not run \\if"),
+        ("\\if false", "its last \\if has no \\endif"),
+        (f"\\if `true`\n{B}\n\\endif", "line 3: an import cannot compute the condition"),
+        (f"\\i settings.sql\n\\if :seed\n\\else\n{B}\n\\endif", "line 5: an import cannot compute the condition"),
         ("DO $$BEGIN DELETE FROM other; END$$;", "does not create the table other"),
         ("UPDATE other SET k = 2;", "UPDATE other SET k = 2: the script does not create the table other"),
         ("WITH d AS (DELETE FROM ONLY public.other) SELECT 1;", "does not create the table public.other"),
