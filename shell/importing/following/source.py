@@ -17,7 +17,7 @@ try:
     import asyncpg
 except ImportError as error:
     raise NotSupportedError(
-        "following PostgreSQL needs the package asyncpg", hint="Install exdbsql with the extra follow."
+        "following PostgreSQL needs the package asyncpg", hint="Run: pip install asyncpg"
     ) from error
 
 T = TypeVar("T")
