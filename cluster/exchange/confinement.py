@@ -182,7 +182,8 @@ class Confinement:
 def without_values(error: Error) -> Error:
     """Apply rule 4. These errors can quote rows that the site has not sent."""
     if isinstance(error, ConflictError) and error.retryable:
-        return ConflictError("a table or row of the exchange is being changed", table=error.table, hint="Run it again.")
+        hint = "Run it again. If the error stays, let the voters exchange their rows."
+        return ConflictError("a table or row of the exchange is being changed", table=error.table, hint=hint)
     if error.sqlstate == FOREIGN_KEY_VIOLATION or isinstance(error, OperationalError):
         error.detail = None
     return error

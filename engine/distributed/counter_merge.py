@@ -8,12 +8,14 @@ These rules replace rules 2 to 4 of row_merge.py:
 4. Otherwise different edits conflict (resolution.py). A row that beats a delete keeps its counters.
 5. A result that equals one version keeps that dot, unless a node that lacks the result could skip it.
 6. Voters keep different foreign totals of a confined site's change (`with_own_totals`), so the result needs a new dot.
+   So does a delete that beats the site's row, because the site must get it again.
 7. A confined site does not make a change of its own by combining what voters have delivered.
-8. Without DELETE, a confined site cannot clear foreign totals on a voter. It therefore takes back what it has cleared.
-9. A confined site keeps no tombstone of the hub, so its next insert of that key clears nothing. That row must not be
-   joined with the deleted one, which would then beat its delete and keep its counters.
+8. Without DELETE, a confined site cannot clear foreign totals on a voter. The site therefore restores the totals that it
+   has cleared and the voter has not.
+9. A confined site keeps no tombstone from the hub, so its next insert of that key clears nothing. A lagging voter must
+   not join that insert with the deleted row, because the result would beat the delete and keep the deleted amounts.
 
-A voter *lags* if it lacks changes that the site has got from other voters. Rules 8 and 9 wait until it has caught up.
+A voter *lags* if the site has heard of later changes from other voters. Rule 8 then waits, except in a reload.
 
 Under "newest_column", column_merge.py takes the place of rules 2 to 4.
 """
@@ -31,6 +33,7 @@ from exdbsql.engine.mvcc.dots.column_times import ColumnTimes
 from exdbsql.engine.mvcc.dots.conflict_log import DELETE
 from exdbsql.engine.mvcc.dots.origins import node_of
 from exdbsql.engine.mvcc.dots.pn_counters import NO_RUN, Counters, PnCounter, Run, Total
+from exdbsql.engine.mvcc.dots.version_vectors import covers
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.distribution.shipment import Change
@@ -166,7 +169,7 @@ def _edit_of(side: _Side) -> tuple[int, Run]:
 
 def submitted(made: Merged, mine: Dot | None, sent: Row | None, site: int) -> Merged:
     """Apply rule 6."""
-    if sent and not made.row:  # The site has kept its row when it got this delete, so it must get it again.
+    if sent and not made.row:
         return made._replace(dot=SETTLED_HERE)
     if mine and PnCounter.of(mine) == made.pn_counter:
         return made._replace(dot=mine[:2])
@@ -183,24 +186,24 @@ def delivered(made: Merged, mine: Dot, dot: Dot, site: int) -> Merged:
 
 
 def as_on_hub(own: Version, delivered: Dot, site: int) -> Version:
-    """Apply rule 8 to a site's version. One with news stays, because the hub delivers the row again after it has those."""
+    """Apply rule 8. A version with changes that the voter lacks stays as it is, because they make the row come again."""
     ours, sent = PnCounter.of(own.dot), PnCounter.of(delivered).totals
     restored: dict[Run, Total] = {}
     for run, total in ours.totals.items():
-        known = sent.get(run)
-        if node_of(run[0]) == site:
-            if known is None or known.version < total.version:
-                return own
-        elif known and total[2:] > known[2:]:
+        if (known := sent.get(run)) is None or known.version < total.version:
+            return own
+        if node_of(run[0]) != site and total[2:] > known[2:]:
             restored[run] = Total._make(total[:2] + known[2:])
     if not restored:
         return own
     return Version(own.row, (*own.dot[:2], ours._replace(totals={**ours.totals, **restored}).to_bytes()))
 
 
-def has_lost(site: Causality, on_hub: Version) -> bool:
+def has_seen_removal(site: Causality, on_hub: Version) -> bool:
     """Whether a confined site that lacks a row of a voter has had it, and has not evicted it (rule 9)."""
-    return on_hub.row is not None and any(site.holds(run, on_hub.row) for run in PnCounter.of(on_hub.dot).totals)
+    if on_hub.row is None or covers(site.knowledge.evicted, on_hub.dot):
+        return False
+    return any(site.holds(run, on_hub.row) for run in PnCounter.of(on_hub.dot).totals)
 
 
 def by_author(version: Version) -> Version:

@@ -37,7 +37,14 @@ from typing import TYPE_CHECKING, Final, Protocol
 from exdbsql.engine.distributed import due_changes, shipments
 from exdbsql.engine.distributed.causality import Causality, without_unseen
 from exdbsql.engine.distributed.column_merge import ColumnMerge, Joined, by_insert, has_news
-from exdbsql.engine.distributed.counter_merge import CounterMerge, as_on_hub, by_author, delivered, has_lost, submitted
+from exdbsql.engine.distributed.counter_merge import (
+    CounterMerge,
+    as_on_hub,
+    by_author,
+    delivered,
+    has_seen_removal,
+    submitted,
+)
 from exdbsql.engine.distributed.merge_target import Conflicts, MergeTarget
 from exdbsql.engine.distributed.missed_changes import doubtful_dots, evicted_unheard
 from exdbsql.engine.distributed.pieces import cost_of, piece_rows, pieces
@@ -45,7 +52,7 @@ from exdbsql.engine.distributed.prepared_exchange import SETTLED_HERE, Incoming,
 from exdbsql.engine.distributed.quarantine import Withholding
 from exdbsql.engine.distributed.resolution import Resolution, Resolver, Version, are_separate_writes, row_of_key
 from exdbsql.engine.distributed.sites.rights import SiteRights
-from exdbsql.engine.distributed.sites.submissions import Preview, Submission, too_early
+from exdbsql.engine.distributed.sites.submissions import Preview, Submission, voter_lags_error
 from exdbsql.engine.distributed.spilled_changes import Piece
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots.column_times import ColumnTimes, check_times
@@ -562,23 +569,24 @@ class RowMerge:
 
     def _merge_counters(self, counting: CounterMerge, changes: ChangeColumns, ours: Causality) -> Sequence[Key]:
         """Apply rule 10. Return the keys that get a new row or dot."""
-        incoming, taken, absent, early = self._incoming, [], list[Dot](), list[Dot]()
+        incoming, taken, absent, due = self._incoming, [], list[Dot](), list[Dot]()
         follows_hub = is_site_filter(self._filter) and not self._rights.may_clear_totals(self._store)
         is_lagging = cache(partial(self._voter_lags, ours))
         for key, own, theirs in self._versions(changes, ours, absent):
             mine, dot = own.dot if own else None, theirs.dot
-            if own and follows_hub and (undone := as_on_hub(own, dot, ours.node_id)) != own:
-                if is_lagging():  # Another voter may have cleared those totals.
-                    early.append(dot)
-                else:
-                    own = undone
+            if own and follows_hub and (restored := as_on_hub(own, dot, ours.node_id)) != own:
+                if self._is_reload or not is_lagging():
+                    own = restored
+                else:  # Another voter may have cleared those totals.
+                    due.append(dot)
             if own and counting.are_unrelated(own.dot, dot):
-                if self._submission and theirs.row and has_lost(self._theirs, own) and is_lagging():
-                    self._pending.rejections.refuse(self._source, self._store, {key: too_early(self._store, key)})
+                if self._submission and theirs.row and has_seen_removal(self._theirs, own) and is_lagging():
+                    self._pending.rejections.refuse(
+                        self._source, self._store, {key: voter_lags_error(self._store, key)}
+                    )
                     continue
-                if is_site_filter(self._filter) and own.row and has_lost(ours, theirs) and is_lagging():
-                    early.append(dot)
-                    continue
+                if is_site_filter(self._filter) and own.row and has_seen_removal(ours, theirs) and is_lagging():
+                    continue  # The row comes again when the hub has merged the site's insert.
                 authored = by_author(own)
                 if (winner := self._protected(authored, by_author(theirs))) is not None:
                     incoming.settled += own.dot[:2] != SETTLED_HERE
@@ -604,8 +612,8 @@ class RowMerge:
                 incoming.size += len(new[2])
                 self._log_amounts(key, own.dot if own else mine, dot, made.pn_counter)
                 taken.append((key, self._summed(counting, key, made.row, made.pn_counter), new))
-        if early:
-            incoming.gained |= Knowledge(due={self._filter or "": DotSet.of(early)})
+        if due and self._filter:
+            incoming.gained |= Knowledge(due={self._filter: DotSet.of(due)})
         return self._take(taken, absent, ours)
 
     def _summed(self, counting: CounterMerge, key: Key, row: Row | None, pn_counter: PnCounter) -> Row | None:
@@ -624,8 +632,8 @@ class RowMerge:
         admission = self._rights.admission(site.node_id)
         if self._pending.rejections.is_retry or admission is None or admission.relays:
             return False
-        lacking = site.knowledge.offered - voter.knowledge.received
-        return any(node_of(origin) != site.node_id for origin in lacking.edges)
+        foreign = {origin: last for origin, last in site.knowledge.bound.items() if node_of(origin) != site.node_id}
+        return not covers_all(voter.knowledge.bound, foreign)
 
     def _may_miss_delete(self, mine: Dot) -> bool:
         """Whether the source may have deleted this version, and has removed the tombstone."""

@@ -68,10 +68,6 @@ def test_a_broken_rule_for_deletes_is_found(monkeypatch, bug):
         [ChainDeletes(seed).run() for seed in range(14)]
 
 
-def only_for_renewed_rows(merge, ours, voter_lags=row_merge.RowMerge._voter_lags):
-    return merge._store.name == "renewed" and voter_lags(merge, ours)
-
-
 def always_overriding(total, kept, counting_as=Total.counting_as):
     made = counting_as(total, kept)
     return made if made is total else made._replace(overrides=total.overrides + 1)
@@ -86,9 +82,8 @@ def keeping_the_dot_of_a_delete(made, mine, sent, site):
     ("bug", "seed", "says"),
     [
         ((row_merge, "as_on_hub", lambda own, delivered, site: own), 0, "differ"),
-        ((row_merge.RowMerge, "_voter_lags", only_for_renewed_rows), 99, "differ"),
         ((submissions, "with_joined_totals", lambda table, row, mine, sent: row), 7, "a site has changed"),
-        ((row_merge, "has_lost", lambda site, on_hub: False), 11, "has returned"),
+        ((row_merge, "has_seen_removal", lambda site, on_hub: False), 11, "has returned"),
         ((Total, "counting_as", always_overriding), 227, "a site has changed"),
         ((row_merge, "submitted", keeping_the_dot_of_a_delete), 426, "differ"),
     ],

@@ -145,7 +145,7 @@ class SiteRights:
         return False
 
     def may_clear_totals(self, store: StoredTable) -> bool:
-        """Whether the hub lets this node clear the counter totals of other nodes."""
+        """Whether the hub lets this node clear the counter totals of other nodes, as `Submission` decides there."""
         site = self.admission(node_of(self._database.origin))
         return (
             not site

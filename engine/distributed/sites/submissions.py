@@ -250,7 +250,7 @@ class Submission:
                     continue
                 inserted[key] = row
                 if dot and key in without_edit:  # This voter has yet to get the new row of a deleted key.
-                    errors[key] = too_early(self._store, key)
+                    errors[key] = voter_lags_error(self._store, key)
             elif old is not None and row is not None:
                 if preview is not None and dot:
                     made = preview(key, Version(old, dot), Version(row, sent))
@@ -437,7 +437,7 @@ def _refused(right: Right, view: Transaction, rows: dict[Key, Row]) -> dict[Key,
     return {key: right.refusal() for key in compress(rows, map(not_, right.allows(view, list(rows.values()))))}
 
 
-def too_early(store: StoredTable, key: Key) -> Error:
+def voter_lags_error(store: StoredTable, key: Key) -> Error:
     """The error for a change that builds on what the site has got from another voter."""
     named = key_text(store, key)
     return ConflictError(

@@ -285,15 +285,17 @@ def test_a_site_without_delete_agrees_on_a_row_that_it_inserts_again(policy, val
         assert [net.run(node, "SELECT n FROM t") for node in (0, 1)] == [[(value,)]] * 2
 
 
-def test_a_lagging_voter_waits_for_the_delete_that_precedes_the_insert_of_a_site():
-    table = TABLE.format("int", ", on_conflict = newest")
+@pytest.mark.parametrize("policy", ["newest", "newest_column"])
+def test_a_lagging_voter_waits_for_the_delete_that_precedes_the_insert_of_a_site(policy):
+    table = TABLE.format("int", f", on_conflict = {policy}")
     with closing(ConfinedNetwork(table, "GRANT ALL ON t TO sites", voters=(0, 10))) as net:
         net.run(0, "INSERT INTO t VALUES (1, 'a', 10)")
         net.scatter(0, 1, 10)
         net.run(10, "DELETE FROM t")
         net.gather(1, 10)
         net.run(1, "INSERT INTO t VALUES (1, 'b', 2)")
-        with pytest.raises(exdbsql.ConflictError, match="is being changed"):
+        net.gather(1, 0)
+        with pytest.raises(exdbsql.ConflictError, match="let the voters exchange"):
             net.scatter(1, 0)
         net.gather(0, 10)
         net.scatter(1, 0, 10)
@@ -303,14 +305,49 @@ def test_a_lagging_voter_waits_for_the_delete_that_precedes_the_insert_of_a_site
 def test_a_lagging_voter_adds_the_insert_of_a_site_that_has_evicted_the_row():
     table = TABLE.format("int", ", on_conflict = newest")
     with closing(ConfinedNetwork(table, "GRANT ALL ON t TO sites", voters=(0, 10))) as net:
-        net.run(1, "INSERT INTO t VALUES (1, 'a', 10)")
-        net.scatter(1, 0, 10)
+        net.run(0, "INSERT INTO t VALUES (1, 'a', 11)")
+        net.scatter(0, 1, 10)
+        net.run(1, SELL)
+        net.scatter(1, 0)
+        net.scatter(0, 1, 10)
         net.evict(1, 0)
         net.run(10, "INSERT INTO t VALUES (2, 'a', 0)")
         net.gather(1, 10)
         net.run(1, "INSERT INTO t VALUES (1, 'a', 2)")
         net.scatter(1, 0)
         assert net.run(0, "SELECT n FROM t") == [(12,)]
+
+
+def test_a_lagging_voter_does_not_restore_a_sale_that_another_voter_has_dropped():
+    table = TABLE.format("int", ", on_conflict = newest")
+    with closing(ConfinedNetwork(table, "GRANT SELECT, INSERT, UPDATE ON t TO sites", voters=(0, 10))) as net:
+        net.run(0, "INSERT INTO t VALUES (1, 'a', 10)")
+        net.scatter(0, 1, 2, 10)
+        net.run(2, SELL)
+        net.run(10, DELETE)
+        net.gather(0, 10)
+        net.run(0, "INSERT INTO t VALUES (1, 'b', 5)")
+        for link in ((10, 2), (10, 0), (0, 2), (1, 10), (1, 0), (0, 10), (10, 0), (1, 0), (1, 10)):
+            net.gather(*link)
+        assert [net.run(node, "SELECT n FROM t") for node in (0, 1, 10)] == [[(5,)]] * 3
+        assert not net.gather(1, 0, 10).travelled
+
+
+@pytest.mark.parametrize(("source", "keep"), [(0, None), (10, "reload")], ids=["filtered", "lost"])
+def test_a_site_agrees_with_a_voter_that_will_never_have_all_changes(source, keep):
+    table = TABLE.format("int", ", on_conflict = newest")
+    with closing(ConfinedNetwork(table, "GRANT SELECT, UPDATE ON t TO sites", voters=(0, 10))) as net:
+        net.run(0, "INSERT INTO t VALUES (1, 'a', 10)")
+        net.run(10, "INSERT INTO t VALUES (2, 'a', 0)")
+        if source == 0:
+            net.gather(0, 10, where="name = 'a'")
+        net.gather(1, source)
+        net.gather(1, 0)
+        net.run(1, "DELETE FROM t WHERE n = 10", "INSERT INTO t VALUES (1, 'b', 3)")
+        net.scatter(1, 0)
+        net.gather(1, 0, keep=keep)
+        assert net.run(1, "SELECT n FROM t WHERE name = 'b'") == [(13,)]
+        assert not net.gather(1, 0).travelled
 
 
 def test_the_scale_of_a_counter_needs_no_grant():

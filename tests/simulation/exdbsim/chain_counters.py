@@ -94,19 +94,20 @@ class ChainCounters(ChainDeletes):
             values = [int(n) for _, _, n in self.rows(voter)[0]]
             self.require(not any(value & self.of_sites for value in values), "a site has changed a counter")
 
-    def converge(self):
+    def exchange_all(self):
+        """Return whether a row has travelled."""
         net, links = self.net, [(voter, site) for voter in VOTERS for site in HONEST]
-        for _ in range(4):
-            for voter, site in self.rng.sample(links, len(links)):
-                net.gather(voter, site)
-                net.gather(site, voter)
-            net.gather(0, 3)
-            net.hosts[0].do("resolve_quarantined", {"stock": None}, None, keep="discard")
-            net.scatter(0, 3, *HONEST)
+        reports = [net.gather(*nodes) for link in self.rng.sample(links, len(links)) for nodes in (link, link[::-1])]
+        reports.append(net.gather(0, 3))
+        net.hosts[0].do("resolve_quarantined", {"stock": None}, None, keep="discard")
+        reports.append(net.scatter(0, 3, *HONEST))
+        self.counts["rounds"] += 1
+        return any(one.travelled for one in reports)
+
+    def converge(self):
+        self.require(not all(self.exchange_all() for _ in range(12)), "rows keep travelling")
         self.check()
         stock, renewed = hub = self.rows(0)
-        self.require(all(self.rows(node) == hub for node in net.hosts), "the counters differ")
-        reports = [net.gather(*nodes) for link in links for nodes in (link, link[::-1])]
-        self.require(not any(one.travelled for one in reports), "rows keep travelling")
+        self.require(all(self.rows(node) == hub for node in self.net.hosts), "the counters differ")
         self.require(int(stock[0][2]) & self.kept == self.kept, "a refused delete has taken a sale")
         self.require(not any(note and int(n) & 1 for _, note, n in renewed), "a deleted amount has returned")
