@@ -1,5 +1,6 @@
 """Finds the object that a statement creates, without parsing the rest, which the target may not support."""
 
+import re
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import takewhile
 from typing import Final, NamedTuple
@@ -13,6 +14,9 @@ RELATIONS: Final = ("table", "view", "materialized view", "sequence")
 TYPES: Final = ("type", "domain")
 _ROUTINES: Final = ("function", "procedure", "aggregate")
 _MODIFIERS: Final = ("or", "replace", "unlogged", "recursive", "materialized", "replicated", "distributed", "local")
+_ATTACHING: Final = re.compile(
+    r"\b(?:create|alter) (?:or replace |unique |constraint )*(?:index|trigger|policy) [^;]*?\bon "
+)
 
 
 class SchemaObject(NamedTuple):
@@ -46,16 +50,26 @@ def refreshed_view(definition: Definition) -> Name | None:
 
 
 def written_tables(sql: str) -> Iterator[Name]:
-    """Yields the names that follow INTO, UPDATE, DELETE FROM, TRUNCATE and ALTER, also in DO. Not all are tables."""
+    """Yields the names that follow INTO, UPDATE, DELETE FROM, TRUNCATE and ALTER, and the `attached_tables`.
+
+    It also reads the body of DO. Not all names are tables.
+    """
     tokens = tokens_with_body(sql)
+    yield from attached_tables(tokens)
     for at, token in enumerate(tokens[:-1]):
-        is_alter = token.is_word("alter") and tokens[at + 1].is_word("table", "view", "sequence", "type")
+        is_alter = token.is_word("alter") and tokens[at + 1].is_word("table", "view", "sequence", "type", "index")
         if is_alter or token.is_word("into", "update", "delete", "truncate"):
             name, rest = read_name(tokens[at + 1 + (is_alter or tokens[at + 1].is_word("from", "table")) :], None)
             yield name
             while token.is_word("truncate") and rest[1:] and rest[0].is_symbol(",", "*"):
                 name, rest = read_name(rest[1 + rest[1].is_symbol(",") :], None)
                 yield name
+
+
+def attached_tables(tokens: Sequence[Token]) -> list[Name]:
+    """Returns the tables whose indexes, triggers or policies the tokens define."""
+    words = words_of(tokens)
+    return [read_name(tokens[words.count(" ", 0, found.end()) :], None)[0] for found in _ATTACHING.finditer(words)]
 
 
 def tokens_with_body(sql: str) -> list[Token]:

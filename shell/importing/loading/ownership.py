@@ -31,6 +31,7 @@ class Ownership:
     def __init__(self, target: Target) -> None:
         self._target = target
         self._others = self._objects(_CATALOGS)
+        self._prepared: set[Name] = set()  # what prepared statements write; the search path of EXECUTE finds it
 
     def require_own(self, name: Name, subject: str) -> None:
         """Raises `DataError` if the target had this table before the import."""
@@ -39,14 +40,17 @@ class Ownership:
 
     def run(self, step: Definition) -> None:
         """Runs a confined statement. If it is refused and not required, it becomes an omission."""
+        names, executes = list(written_tables(step.sql)), any(token.is_word("execute") for token in scan(step.sql))
         try:
-            for name in written_tables(step.sql):
+            for name in [*names, *self._prepared] if executes else names:
                 self.require_own(name, step.subject)
         except DataError:
             if step.required:
                 raise
             self._target.omissions.append(Omission(step.subject, "the script does not create this object"))
             return
+        if first_keywords(step.sql, 1) == ("PREPARE",):
+            self._prepared.update(names)
         if first_keywords(step.sql, 1) not in (("DROP",), ("DO",), ("CALL",), ("SELECT",)):
             self._target.define(replace(step, required=step.required and not self._finds_no_rows(step.sql)))
         elif self._drops_nothing(step.sql) or not (error := self._attempt(step.sql)):

@@ -22,7 +22,14 @@ from exdbsql.schema.lexer.tokens import Token, TokenKind, scan
 from exdbsql.shell.commands.scripts import inputs, with_dump_settings
 from exdbsql.shell.execution.script_lines import Lines, ScriptEncodingError
 from exdbsql.shell.importing.copy_text import encode_lines
-from exdbsql.shell.importing.objects import RELATIONS, created_object, read_name, tokens_with_body, words_of
+from exdbsql.shell.importing.objects import (
+    RELATIONS,
+    attached_tables,
+    created_object,
+    read_name,
+    tokens_with_body,
+    words_of,
+)
 from exdbsql.shell.importing.postgresql.branches import Branches
 from exdbsql.shell.importing.postgresql.settings import SearchPath, dependent_types, read_setting
 from exdbsql.shell.importing.steps import Chunk, Definition, Name, Omission, Plan, Step, Table, Writes
@@ -384,7 +391,7 @@ class _Reader:
                 self._relations.add(item.name)
             if _FILLS_TABLE.match(words) and not words.endswith(" with no data"):
                 self._has_counts, self._has_rows = False, True
-                definition = replace(definition, changes_rows=True)
+                definition = replace(definition, changes_rows=True, is_confined=True)  # Its query can write.
         elif words.startswith("alter table ") and self._find(tokens[2:]) not in self._relations:
             if not self._knows_relations and " owner to " not in words:
                 self._run(sql, may_write=True)
@@ -402,6 +409,9 @@ class _Reader:
             table = qualified(self._find(tokens[4:]))
             denial = f"CREATE POLICY {quote(tokens[2].value)} ON {table} AS RESTRICTIVE USING (false)"
             definition = replace(definition, fallback=Definition("a policy that hides all rows", denial, required=True))
+        attached = {self._path.find(name, self._relations) for name in attached_tables(tokens)}
+        if words.startswith("alter index ") or not attached <= self._relations:
+            definition = replace(definition, is_confined=True)
         if _INSERT_TRIGGER.match(words):
             self._triggered |= {token.value for token in tokens}
         self._steps.append(definition)

@@ -180,6 +180,12 @@ def test_the_report_counts_the_rows_that_statements_make():
         ("DO $$BEGIN DELETE FROM other; END$$;", "does not create the table other"),
         ("UPDATE other SET k = 2;", "UPDATE other SET k = 2: the script does not create the table other"),
         ("WITH d AS (DELETE FROM ONLY public.other) SELECT 1;", "does not create the table public.other"),
+        ("CREATE TABLE u AS WITH d AS (DELETE FROM other RETURNING k) TABLE d;", "does not create the table other"),
+        (
+            "CREATE SCHEMA s; SET search_path = s; CREATE TABLE s.u (); ALTER TABLE u RENAME TO other; "
+            "PREPARE p AS DELETE FROM other; RESET search_path; EXECUTE p;",
+            "EXECUTE p: the script does not create the table other",
+        ),
         ("TRUNCATE TABLE t, other;", "does not create the table other"),
         ("DROP TABLE t, other;", "DROP TABLE t, other: it would also drop"),
         ("DROP SCHEMA public CASCADE;", "it would also drop"),
@@ -203,6 +209,10 @@ def test_a_statement_that_cannot_have_its_effect_stops_the_import(script, messag
         ("DISCARD ALL;", "DISCARD ALL: "),
         ("\\i more.sql", "more.sql: an import runs no backslash commands"),
         ("DELETE FROM t WHERE false; ALTER TABLE other DROP k;", "does not create this object"),
+        ("CREATE UNIQUE INDEX ON ONLY public.other (k);", "does not create this object"),
+        ("DO $$BEGIN CREATE POLICY p ON other USING (false); END$$;", "does not create this object"),
+        ("CREATE TRIGGER g BEFORE UPDATE OF k ON other EXECUTE FUNCTION f();", "does not create this object"),
+        ("ALTER INDEX other_k_key RENAME TO mine;", "does not create this object"),
         ("ALTER TYPE pair DROP ATTRIBUTE a CASCADE;", "does not create this object"),
         ("DO $$BEGIN EXECUTE 'DROP TABLE other'; END$$;", "it would also drop"),
         ("DO $$BEGIN CREATE ROLE more SUPERUSER; END$$;", "does not change roles"),
@@ -212,7 +222,7 @@ def test_a_statement_that_cannot_have_its_effect_stops_the_import(script, messag
     ],
 )
 def test_other_refused_statements_are_listed(script, note, tmp_path):
-    run("CREATE TYPE pair AS (a int, b int); CREATE TABLE other (k pair); INSERT INTO other VALUES ('(1,2)');")
+    run("CREATE TYPE pair AS (a int, b int); CREATE TABLE other (k pair UNIQUE); INSERT INTO other VALUES ('(1,2)');")
     with closing(exdbsql.connect("./db")) as connection:
         connection.execute("CREATE ROLE app")
         connection.commit()
