@@ -129,7 +129,7 @@ def _run(
     rows: Counter[Name] = Counter()
     places: dict[Name, Name] = {}  # A script can change its search path after it has created a table.
     refusals = Refusals(target)
-    with progress_bar("import", unit=" steps") as report:
+    with progress_bar("import", unit=" steps") as report, refusals.guarding_defaults():
         for done, step in enumerate(steps, 1):
             if ownership and not isinstance(step, Definition) and step.name:
                 ownership.require_own(step.name, "COPY" if isinstance(step, Table) else "INSERT")
@@ -138,11 +138,9 @@ def _run(
                 target.query("RESET TimeZone")  # the view gets the rows that a later refresh would give it
                 target.define(step)
                 target.query(f"SET TimeZone = {literal(zone)}")
-            elif isinstance(step, Definition) and step.is_confined and ownership:
-                ownership.run(step)
             elif isinstance(step, Definition):
-                error = target.define(step)
-                if plan.script:
+                run = ownership.run if step.is_confined and ownership else target.define
+                if (error := run(refusals.check_keys(step))) and plan.script:
                     refusals.note(step, error)
                 if (
                     plan.script
@@ -155,11 +153,9 @@ def _run(
                     )
             elif isinstance(step, Table):
                 table = replace(step, name=places.get(step.name, step.name))
-                with refusals.guarding_defaults(table.name):
-                    rows[step.name] += target.copy(table) if step.name in rows_before else target.copy_into_new(table)
+                rows[step.name] += target.copy(table) if step.name in rows_before else target.copy_into_new(table)
             else:
-                with refusals.guarding_defaults(step.name):
-                    count = sum(refusals.insert(step.name, each) for each in step.read())
+                count = sum(target.require(refusals.check_keys(each)) for each in step.read())
                 if step.name is not None:
                     rows[step.name] += count
             report(done, len(steps))

@@ -38,8 +38,8 @@ class Ownership:
         if name.name and ("class", self._target.oid(name)) in self._others:
             raise DataError(f"{subject}: the script does not create the table {qualified(name)}")
 
-    def run(self, step: Definition) -> None:
-        """Runs a confined statement. If it is refused and not required, it becomes an omission."""
+    def run(self, step: Definition) -> Error | None:
+        """Like `Target.define`, for a confined statement. One that names another's table does not run."""
         names, executes = list(written_tables(step.sql)), any(token.is_word("execute") for token in scan(step.sql))
         try:
             for name in [*names, *self._prepared] if executes else names:
@@ -48,18 +48,18 @@ class Ownership:
             if step.required:
                 raise
             self._target.omissions.append(Omission(step.subject, "the script does not create this object"))
-            return
+            return None
         if first_keywords(step.sql, 1) == ("PREPARE",):
             self._prepared.update(names)
         if first_keywords(step.sql, 1) not in (("DROP",), ("DO",), ("CALL",), ("SELECT",)):
-            self._target.define(replace(step, required=step.required and not self._finds_no_rows(step.sql)))
-        elif self._drops_nothing(step.sql) or not (error := self._attempt(step.sql)):
-            return
-        elif step.required and error.sqlstate != states.DEPENDENT_OBJECTS_STILL_EXIST:  # PostgreSQL refuses that too.
+            return self._target.define(replace(step, required=step.required and not self._finds_no_rows(step.sql)))
+        if self._drops_nothing(step.sql) or not (error := self._attempt(step.sql)):
+            return None
+        if step.required and error.sqlstate != states.DEPENDENT_OBJECTS_STILL_EXIST:  # PostgreSQL refuses that too.
             error.message = f"{step.subject}: {error.message}"
             raise error
-        else:
-            self._target.omissions.append(Omission(step.subject, error.message))
+        self._target.omissions.append(Omission(step.subject, error.message))
+        return error
 
     def counts(self) -> dict[Name, int]:
         """Counts the rows of the script's tables. The rows of a partitioned table count for its partitions."""
@@ -83,7 +83,7 @@ class Ownership:
             return False
         names = [name for name in written_tables(sql) if self._target.oid(name)]
         if not names:  # The script may write through a view that the target has refused.
-            return not any(each.subject.startswith("view ") for each in self._target.omissions)
+            return not any("view" in each.subject.lower().split() for each in self._target.omissions)
         return not any(self._target.query(f"SELECT FROM {qualified(name)} LIMIT 1") for name in names)
 
     def _attempt(self, sql: str) -> Error | None:

@@ -5,81 +5,85 @@ those that violate its key.
 """
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from typing import Final
+from typing import Any, Final
 
 from exdbsql.schema.errors import Error
 from exdbsql.schema.lexer.tokens import scan
 from exdbsql.shell.importing.loading.target import Target
-from exdbsql.shell.importing.objects import read_name, words_of
+from exdbsql.shell.importing.objects import tokens_with_body, words_of, written_tables
 from exdbsql.shell.importing.steps import Definition, Name
 from exdbsql.shell.importing.translation.names import literal, qualified, quote
 
 # PostgreSQL also refuses these: a violated constraint, a duplicate name, a second primary key or default.
 _ALSO_IN_POSTGRESQL: Final = ("23", "42P07", "42710", "42P16", "55000")
-_DEFAULT: Final = re.compile(r" alter (?:column )?\S+(?= (?:set default|drop default|add generated)\b)")
-_UNIQUE_KEY: Final = re.compile(r"create unique index .*?\bon |alter table (?=.* (?:unique|primary key|exclude)\b)")
+_DEFAULT: Final = re.compile(r" alter (?:column )?\S+(?= (?:set default|add generated)\b)")
+_UNIQUE_KEY: Final = re.compile(r"create unique index |alter table .* (?:unique|primary key|exclude)\b")
 _TRAP: Final = "a refused default"  # No setting has this name, so reading it fails.
+_TRAP_NUMBER: Final = re.compile(rf"{_TRAP} (\d+)")
 
 
 class Refusals:
-    """The errors of refused defaults and unique keys. Tables and columns have numbers, which survive a new name."""
+    """Replaces each refused default by a trap: a default that fails, so that the target finds the rows that need it.
+
+    Like the real default, a trap also serves triggers and routines, and follows renames, rollbacks and LIKE.
+    """
 
     def __init__(self, target: Target) -> None:
         self._target = target
-        self._defaults: dict[tuple[int | None, int], Error] = {}
-        self._keys: dict[int | None, Error] = {}
+        self._traps: list[tuple[Error, str | None]] = []  # the refusal, and the column's former default
+        self._keys: dict[int | None, Error] = {}  # by the table's OID, which survives a new name
 
-    def note(self, step: Definition, error: Error | None) -> None:
-        """Takes note of a definition that has run, and of its error."""
-        if error.sqlstate.startswith(_ALSO_IN_POSTGRESQL) if error else not self._defaults:
+    def note(self, step: Definition, error: Error) -> None:
+        """Takes note of a definition that the target has refused."""
+        if error.sqlstate.startswith(_ALSO_IN_POSTGRESQL):
             return
         tokens = list(scan(step.sql))
-        words = words_of(tokens)
-        if error:
-            error.message = f"{step.subject}: {error.message}"
-            if key := _UNIQUE_KEY.match(words):
-                self._keys[self._target.oid(read_name(tokens[key[0].count(" ") :], None)[0])] = error
+        words, table = words_of(tokens), next(written_tables(step.sql), Name(None, ""))
+        error.message = f"{step.subject}: {error.message}"
+        if _UNIQUE_KEY.match(words):
+            self._keys[self._target.oid(table)] = error
         for default in _DEFAULT.finditer(words) if words.startswith("alter table ") else ():
-            table = self._target.oid(read_name(tokens[2:], None)[0])
             column = tokens[words.count(" ", 0, default.end())].value
-            for number, *_ in self._columns(table, f"attname = {literal(column)}"):
-                self._defaults.pop((table, number), None)
-                if error:
-                    self._defaults[table, number] = error
+            where = f"attrelid = {self._target.oid(table) or 0} AND attname = {literal(column)}"
+            for _, _, kind, former in self._columns(where):
+                alter = f"ALTER TABLE {'ONLY ' * (' table only ' in words)}{qualified(table)} ALTER {quote(column)}"
+                self._target.attempt(f"{alter} SET DEFAULT current_setting('{_TRAP} {len(self._traps)}')::{kind}")
+                self._traps.append((error, self._without_trap(former)))
 
-    def insert(self, name: Name | None, step: Definition) -> int:
-        """Runs a write, and returns its row count. ON CONFLICT depends on all keys if it names none."""
-        error = name and self._keys and self._keys.get(self._target.oid(name))
-        if error and " on conflict do " in words_of(scan(step.sql)):
-            raise error
-        return self._target.require(step)
+    def check_keys(self, step: Definition) -> Definition:
+        """Returns the step, unless it needs a refused key. ON CONFLICT depends on all keys if it names none."""
+        if self._keys and " on conflict do " in words_of(tokens_with_body(step.sql)):
+            for name in written_tables(step.sql):
+                if error := self._keys.get(self._target.oid(name)):
+                    raise error
+        return step
 
     @contextmanager
-    def guarding_defaults(self, name: Name | None) -> Iterator[None]:
-        """Replaces the table's refused defaults by failing ones, so that the target finds the rows that need them."""
-        oid, errors, restoring = self._target.oid(name) if name and self._defaults else None, {}, []
-        for (table, number), error in self._defaults.items():
-            for _, column, kind, former in self._columns(oid, f"attnum = {number}") if table == oid else ():
-                assert name
-                alter, trap = f"ALTER TABLE ONLY {qualified(name)} ALTER {quote(column)}", f"{_TRAP} {number}"
-                if not self._target.attempt(f"{alter} SET DEFAULT current_setting('{trap}')::{kind}"):
-                    errors[f'"{trap}"'] = error
-                    restoring.append(f"{alter} SET DEFAULT {former}" if former else f"{alter} DROP DEFAULT")
+    def guarding_defaults(self) -> Iterator[None]:
+        """Raises the refusal of a default if the block has met its trap. Otherwise, it restores the former defaults."""
         try:
             yield
         except Error as failure:
-            for trap, error in errors.items():
-                if trap in failure.message:
-                    raise error from None
+            self._raise_refusal(failure.message)
             raise
-        for sql in restoring:
-            self._target.query(sql)
+        if self._traps:
+            self._raise_refusal(" ".join(each.reason for each in self._target.omissions))
+            for table, column, _, trap in self._columns(f"pg_get_expr(adbin, adrelid) LIKE '%{_TRAP}%'"):
+                action = f"SET DEFAULT {former}" if (former := self._without_trap(trap)) else "DROP DEFAULT"
+                self._target.query(f"ALTER TABLE ONLY {table} ALTER {quote(column)} {action}")
 
-    def _columns(self, table: int | None, condition: str) -> Iterator[tuple[int, str, str, str | None]]:
-        yield from self._target.query(
-            "SELECT attnum, attname, format_type(atttypid, atttypmod), pg_get_expr(adbin, adrelid) FROM pg_attribute "
-            "LEFT JOIN pg_attrdef ON adrelid = attrelid AND adnum = attnum "
-            f"WHERE attrelid = {table or 0} AND NOT attisdropped AND {condition}"
+    def _raise_refusal(self, message: str) -> None:
+        if self._traps and (found := _TRAP_NUMBER.search(message)):
+            raise self._traps[int(found[1])][0] from None
+
+    def _without_trap(self, default: str | None) -> str | None:
+        return self._traps[int(found[1])][1] if (found := _TRAP_NUMBER.search(default or "")) else default
+
+    def _columns(self, condition: str) -> Sequence[tuple[Any, ...]]:
+        """Returns the table, name, type and default of columns."""
+        return self._target.query(
+            "SELECT attrelid::regclass::text, attname, format_type(atttypid, atttypmod), pg_get_expr(adbin, adrelid) "
+            f"FROM pg_attribute LEFT JOIN pg_attrdef ON adrelid = attrelid AND adnum = attnum WHERE {condition}"
         )

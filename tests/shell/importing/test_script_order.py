@@ -62,6 +62,7 @@ LISTED = {
     f"{DEFAULT} INSERT INTO t SELECT * FROM (VALUES (2, 'b')) v;": "SET DEFAULT",
     f"{DEFAULT}\nCOPY t FROM stdin;\n2\tb\n\\.\n": "SET DEFAULT",
     f"{DEFAULT} ALTER TABLE t ALTER n SET DEFAULT 'b'; INSERT INTO t DEFAULT VALUES;": "SET DEFAULT",
+    f"BEGIN; {DEFAULT} ROLLBACK; INSERT INTO t DEFAULT VALUES; UPDATE t SET n = 'b' WHERE id = 2;": "SET DEFAULT",
     f"ALTER TABLE t ALTER id ADD GENERATED ALWAYS AS IDENTITY; {B}": "already has a default",
     f"{KEY} {B[:-1]} ON CONFLICT (id) DO NOTHING;": "CREATE UNIQUE INDEX",
     f"ALTER TABLE t ADD PRIMARY KEY (id); {B[:-1]} ON CONFLICT DO NOTHING;": "multiple primary keys",
@@ -121,6 +122,13 @@ def test_a_refused_default_leaves_the_former_one():
     assert query("INSERT INTO t DEFAULT VALUES RETURNING *") == [(2, None)]
 
 
+def test_the_former_default_survives_copies_and_new_names():
+    run(f"""CREATE TABLE t (n text DEFAULT 'a'); {DEFAULT} {DEFAULT} CREATE TABLE u (LIKE t INCLUDING ALL);
+        ALTER TABLE t RENAME n TO "M m"; ALTER TABLE t RENAME TO "V v"; SET search_path = '';""")
+    for table in ("u", '"V v"'):
+        assert query(f"INSERT INTO {table} DEFAULT VALUES RETURNING *") == [("a",)]
+
+
 def test_a_script_that_ends_in_its_first_transaction_is_incomplete():
     assert "has no COMMIT" in run("BEGIN; CREATE SCHEMA s;", code=1)
 
@@ -168,6 +176,15 @@ def test_the_report_counts_the_rows_that_statements_make():
         (f"{DEFAULT} INSERT INTO t VALUES (2);", "SET DEFAULT textcat(chr(120), chr(121)): function textcat"),
         (f"{DEFAULT} {B} INSERT INTO t VALUES (7, DEFAULT);", "SET DEFAULT textcat"),
         (f"{DEFAULT} ALTER TABLE t RENAME n TO m;\nCOPY t (id) FROM stdin;\n2\n\\.\n", "SET DEFAULT textcat"),
+        (f"{DEFAULT} UPDATE t SET n = DEFAULT;", "SET DEFAULT textcat"),
+        (f"{DEFAULT} CREATE PROCEDURE p() LANGUAGE sql AS 'INSERT INTO t VALUES (2)'; CALL p();", "DEFAULT textcat"),
+        (f"{DEFAULT} CREATE TABLE u (LIKE t INCLUDING DEFAULTS); INSERT INTO u VALUES (2);", "SET DEFAULT textcat"),
+        (
+            f"ALTER TABLE t RENAME TO u; {DEFAULT.replace(' t ', ' u ')} INSERT INTO u VALUES (2);",
+            "SET DEFAULT textcat",
+        ),
+        (f"{KEY} DO $$BEGIN {B[:-1]} ON CONFLICT DO NOTHING; END$$;", "CREATE UNIQUE INDEX"),
+        ("CREATE TEMP VIEW v AS SELECT id, missing() FROM t; DELETE FROM v;", "line 2: DELETE FROM v: "),
         (f"CREATE UNIQUE INDEX ON t (missing(n)); {B[:-1]} ON CONFLICT DO NOTHING;", "CREATE UNIQUE INDEX"),
         ("CREATE TEMP TABLE u (k int) ON COMMIT DELETE ROWS; INSERT INTO u VALUES (1);", "ON COMMIT DELETE ROWS"),
         (f"BEGIN; {B}", "has no COMMIT"),
