@@ -1,12 +1,27 @@
 r"""Follows ``\if`` as psql does if its command line sets no variables."""
 
 import re
+from collections.abc import Iterator
 from typing import Final, Literal
 
-# No branch of a block has run while it is "waiting". One has if it is "done", or the whole block is skipped.
+from exdbsql.shell.connection.words import command_place
+
+# "waiting" skips this branch, and "done" skips the rest of the block. "unknown" follows a condition that needs psql.
 _State = Literal["active", "waiting", "done", "unknown"]
 _TRUE: Final = re.compile(r"(?i)t(r(ue?)?)?|y(es?)?|on|1")
 _ASSIGNING: Final = ("\\gset", "\\getenv", "\\prompt", "\\i", "\\ir", "\\include", "\\include_relative")
+_BUILT_IN: Final = (
+    *("AUTOCOMMIT", "DBNAME", "ENCODING", "ERROR", "HOST", "PORT", "QUIET", "ROW_COUNT", "SQLSTATE", "USER"),
+    *("SERVER_VERSION_NAME", "SERVER_VERSION_NUM", "VERSION", "VERSION_NAME", "VERSION_NUM"),
+)
+
+
+def split_commands(text: str) -> Iterator[str]:
+    r"""Separates the commands of a line. ``\!`` and ``\copy`` take the rest of it."""
+    while not text.startswith(("\\!", "\\copy")) and (place := command_place(text[1:])) is not None:
+        yield text[: place + 1]
+        text = text[place + 1 :]
+    yield text
 
 
 class Branches:
@@ -14,7 +29,7 @@ class Branches:
 
     def __init__(self) -> None:
         self._blocks: list[_State] = []
-        self._variables: dict[str, str | None] = dict.fromkeys(["DBNAME", "USER", "PORT", "ENCODING"])
+        self._variables: dict[str, str | None] = dict.fromkeys(_BUILT_IN)
         self._knows_variables = True
 
     @property
@@ -33,18 +48,17 @@ class Branches:
         elif command == "\\endif":
             del self._blocks[-1:]
         elif state == "active" and command == "\\set" and arguments:
-            self._variables[arguments[0]] = self._value(arguments[1:])
+            self._variables[arguments[0]] = self._value("".join(arguments[1:]))
         elif state == "active" and command == "\\unset" and arguments:
             self._variables.pop(arguments[0], None)
         elif (state == "active" and command in _ASSIGNING) or state == "unknown":
             self._variables, self._knows_variables = {}, False
 
     def _choose(self, arguments: list[str]) -> _State:
-        value = self._value(arguments)
+        value = self._value(" ".join(arguments))
         return "unknown" if value is None else "active" if _TRUE.fullmatch(value) else "waiting"
 
-    def _value(self, arguments: list[str]) -> str | None:
-        text = " ".join(arguments)
+    def _value(self, text: str) -> str | None:
         if found := re.fullmatch(r":(\{\?)?(\w+)\}?", text):
             if found[2] not in self._variables:
                 return "" if self._knows_variables else None

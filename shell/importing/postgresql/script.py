@@ -20,6 +20,7 @@ from exdbsql.schema.files.encodings import python_encoding
 from exdbsql.schema.lexer.statements import first_keywords, split_statements
 from exdbsql.schema.lexer.tokens import Token, TokenKind, scan
 from exdbsql.shell.commands.scripts import inputs, with_dump_settings
+from exdbsql.shell.connection.words import command_place
 from exdbsql.shell.execution.script_lines import Lines, ScriptEncodingError
 from exdbsql.shell.importing.copy_text import encode_lines
 from exdbsql.shell.importing.objects import (
@@ -30,7 +31,7 @@ from exdbsql.shell.importing.objects import (
     tokens_with_body,
     words_of,
 )
-from exdbsql.shell.importing.postgresql.branches import Branches
+from exdbsql.shell.importing.postgresql.branches import Branches, split_commands
 from exdbsql.shell.importing.postgresql.settings import SearchPath, dependent_types, read_setting
 from exdbsql.shell.importing.steps import Chunk, Definition, Name, Omission, Plan, Step, Table, Writes
 from exdbsql.shell.importing.translation.names import qualified, quote
@@ -174,22 +175,21 @@ class _Reader:
         self._writes = Records(spool)
 
     def read(self) -> Plan:
-        for item in with_dump_settings(inputs(self._lines)):
-            self._place, self._line = f"{self._lines.name}, line {item.line}", item.line
-            is_active = self._branches.state == "active"
-            if is_active and item.text.split() in (["\\q"], ["\\quit"]):
+        for text in self._inputs():
+            is_active, copy = self._branches.state == "active", _COPY_COMMAND.fullmatch(text)
+            if is_active and text.split() in (["\\q"], ["\\quit"]):
                 break
-            if is_active and (copy := _COPY_COMMAND.fullmatch(item.text)):
+            if is_active and copy:
                 self._copy(copy[1])
-            elif item.text.lstrip().startswith("\\") and not _COPY_COMMAND.fullmatch(item.text):
-                self._command(item.text)
+            elif text.startswith("\\") and not copy:
+                self._command(text)
             elif is_active:
-                for sql in self._split(item.text):
+                for sql in self._split(text):
                     self._statement(sql)
             elif self._branches.state == "unknown":
                 hint = "exdbsql shell -f runs it."
                 raise DataError(f"{self._place}: an import cannot compute the condition of this \\if", hint=hint)
-            elif re.search(r"\bcopy .* from stdin\b", words_of(scan(item.text))):
+            elif re.search(r"\bcopy .* from stdin\b", words_of(scan(text))):
                 deque(self._lines.copy_rows(keeps_returns=False), maxlen=0)
         if self._branches.state != "active":
             raise DataError(f"{self._lines.name} is incomplete: its last \\if has no \\endif")
@@ -211,6 +211,13 @@ class _Reader:
             omissions=self._omissions,
             locale=self._locale,
         )
+
+    def _inputs(self) -> Iterator[str]:
+        for item in with_dump_settings(inputs(self._lines)):
+            self._place, self._line, text = f"{self._lines.name}, line {item.line}", item.line, item.text.lstrip()
+            if self._branches.state in ("waiting", "done"):  # A command can follow a skipped statement.
+                text = text[command_place(text) or 0 :]
+            yield from split_commands(text) if text.startswith("\\") else [text]
 
     def _abandon(self, start: _Savepoint) -> None:
         """Rolls back the open transaction, as psql does. One that loads data is the sign of a truncated file."""
