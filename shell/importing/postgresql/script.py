@@ -39,7 +39,7 @@ from exdbsql.shell.render.progress import progress_bar
 
 _CALL: Final = re.compile(r"SELECT (?:pg_catalog\.)?(\w+) ?\(", re.IGNORECASE)
 _SETVAL: Final = re.compile(r"'((?:[^']|'')+)', *(-?\d+)(?:, *(true|false|'[tf]'))?\)", re.IGNORECASE)
-_SET_CONFIG: Final = re.compile(r"'search_path', *'((?:[^']|'')*)', *(true|false)\)", re.IGNORECASE)
+_SET_CONFIG: Final = re.compile(r"'(search_path|timezone)', *'((?:[^']|'')*)', *(true|false)\)", re.IGNORECASE)
 _LISTED: Final = re.compile(r'"[^"]*"|[^\s,]+')
 _COPY_COMMAND: Final = re.compile(r"\s*\\(copy\s.*\sfrom\s+stdin\b.*?)[;\s]*", re.IGNORECASE)
 _LOCALE: Final = re.compile(r"\b(ICU_LOCALE|LC_COLLATE|LOCALE)\s*=?\s*'([^']*)'", re.IGNORECASE)
@@ -221,8 +221,8 @@ class _Reader:
 
     def _abandon(self, start: _Savepoint) -> None:
         """Rolls back the open transaction, as psql does. One that loads data is the sign of a truncated file."""
-        steps, has_earlier_work = self._steps[start.at :], start.state[2] or self._has_rows
-        if not has_earlier_work or any(map(_loads_data, steps)):
+        steps, (_, _, earlier_relations, *_) = self._steps[start.at :], start.state
+        if not (earlier_relations or self._has_rows) or any(map(_loads_data, steps)):
             raise DataError(f"{self._lines.name} is incomplete: its last transaction has no COMMIT")
         if steps:
             del self._steps[start.at :]
@@ -379,9 +379,12 @@ class _Reader:
     def _define(self, sql: str) -> None:
         definition, tokens = Definition(_subject(sql), sql, schema=self._path.first), list(scan(sql))
         words, self._has_objects = words_of(_outside_parentheses(tokens)), True
-        self._defining_words.update(token.value for token in tokens)
+        self._defining_words.update(words_of(tokens).replace("without time zone", "").split())
         if re.match(r"create (?:\w+ )*table .* on commit delete rows", words):
-            self._emptied.add(read_name(tokens[words.split().index("table") + 1 :], None)[0].name)
+            hidden = self._find(tokens[words.split().index("table") + 1 :])
+            self._emptied.add(hidden.name)
+            if hidden in self._relations:  # Later statements would reach the table that this one hides.
+                self._receive(hidden)
             self._omit(sql, "an import is one transaction, so it has no ON COMMIT DELETE ROWS")
             return
         if words.startswith("create function ") and self._lines.escapes and "\\" in sql:
@@ -470,9 +473,10 @@ class _Reader:
             name = self._find(list(scan(found[1].replace("''", "'"))))
             self._positions[qualified(name)] = int(found[2]), str(found[3]).lower() not in ("false", "'f'")
             self._steps.append(Definition(f"sequence {qualified(name)}", sql))
-        elif function == "set_config" and (found := _SET_CONFIG.fullmatch(arguments)) and found[1]:
-            schemas = [quote(name.strip('"') if '"' in name else name.lower()) for name in _LISTED.findall(found[1])]
-            self._set(f"SET {'LOCAL ' * (found[2].lower() == 'true')}search_path = {', '.join(schemas)}")
+        elif function == "set_config" and (found := _SET_CONFIG.fullmatch(arguments)) and found[2]:
+            schemas = [quote(name.strip('"') if '"' in name else name.lower()) for name in _LISTED.findall(found[2])]
+            value = ", ".join(schemas) if found[1].lower() == "search_path" else f"'{found[2]}'"
+            self._set(f"SET {'LOCAL ' * (found[3].lower() == 'true')}{found[1]} = {value}")
         elif function in ("setval", "set_config"):
             self._steps.append(Definition(_subject(sql), sql))
         elif function in ("lo_create", "lo_open", "lowrite", "lo_close", "lo_put"):

@@ -25,9 +25,9 @@ def read_setting(sql: str) -> tuple[str, list[str], bool]:
 
 
 def dependent_types(sql: str) -> tuple[str, ...]:
-    """Returns the words of the types whose values would be wrong if the target refused this SET.
+    """Returns the types and functions whose values would be wrong if the target refused this SET.
 
-    These are the values that only PostgreSQL accepts. After an invalid value, psql goes on with the former setting.
+    Only a setting that PostgreSQL may accept has any. After an invalid one, psql also keeps the former setting.
     """
     name, values, _ = read_setting(sql)
     value = " ".join(values).lower()

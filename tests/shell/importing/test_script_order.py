@@ -82,6 +82,7 @@ LISTED = {
     f"\\set a 1\n\\unset a\n\\if :{{?a}}\nCOPY t FROM stdin;\n3\tc\n\\.\n\\endif\n{B}": "this branch is skipped",
     f"SET TIME ZONE 'Nowhere'; SET datestyle = 'none'; CREATE TABLE u (k timestamptz); {B}": "SET TIME ZONE",
     f"SET TIME ZONE 'posix/UTC'; SET intervalstyle = sql_standard; {B}": "SET intervalstyle",
+    f"SET TIME ZONE 'posix/UTC'; CREATE TABLE u (k timestamp without time zone); {B}": "SET TIME ZONE",
     f"SELECT textcat('DELETE FROM t', ''); {B}": "SELECT textcat",
     f"DO $$BEGIN /* ; TRUNCATE t */ RAISE NOTICE '%', textcat('INSERT INTO t', ''); END$$; {B}": "line 2: DO",
     f"DO $$BEGIN ALTER TABLE t ADD k int REFERENCES absent ON UPDATE CASCADE, ALTER n SET NOT NULL; END$$; {B}": "DO",
@@ -169,6 +170,8 @@ def test_the_report_counts_the_rows_that_statements_make():
     ("script", "message"),
     [
         ("SET TIME ZONE 'posix/Europe/Berlin'; CREATE TABLE u (k timestamptz);", "SET TIME ZONE"),
+        ("SELECT set_config('TimeZone', 'posix/CET', false); CREATE TABLE u (k time with time zone);", "posix/CET"),
+        ("CREATE TEMP TABLE t (k int) ON COMMIT DELETE ROWS; DELETE FROM t;", "ON COMMIT DELETE ROWS"),
         ("CREATE TABLE u (k interval); SET intervalstyle = sql_standard;", "SET intervalstyle"),
         ("DO $$BEGIN EXECUTE format('UPDATE %I SET n = missing()', 't'); END$$;", "line 2: DO "),
         ("DO $$BEGIN IF true THEN UPDATE ONLY public.t AS x SET n = missing(); END IF; END$$;", "line 2: DO "),
