@@ -179,7 +179,7 @@ class SourceTable:
     def _set_options(self, clauses: Clauses) -> None:
         unknown = []
         while clauses:
-            if re.match(r"\(?\s*SELECT\b", clauses.peek()):
+            if re.match(r"\(?\s*(?:SELECT|VALUES|TABLE)\b", clauses.peek()):
                 self.query = clauses.rest()
             elif clauses.accept("AUTO_INCREMENT"):
                 self.next_value = max(self.next_value, clauses.integer())

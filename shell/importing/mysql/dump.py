@@ -32,7 +32,8 @@ _CLOSED_BY: Final = {
 }
 # Such a query gives no rows if its table has none, or if its ending excludes them.
 _PLAIN_QUERY: Final = re.compile(
-    r"(?is)SELECT\s[\w\s.,*`]+?\sFROM\s+(`[^`]+`|\w+)(\s+(?:WHERE\s+(?:0|FALSE|1\s*=\s*[02]|0\s*=\s*1)|LIMIT\s+0))?"
+    r"(?is)SELECT\s(?P<columns>[\w\s.,*`]+?)\sFROM\s+(?P<table>`[^`]+`|\w+)"
+    r"(?:\s+(?P<never>WHERE\s+(?:0|FALSE|1\s*=\s*[02]|0\s*=\s*1)|LIMIT\s+0)|\s+(?:WHERE|ORDER|LIMIT)\s[^()]*)?"
 )
 _PLACEHOLDER: Final = re.compile(r"SELECT\s+(?:1|NULL) AS ")  # A real definition has "select" in lower case.
 _UNCHECKED: Final = Omission(
@@ -92,7 +93,7 @@ class Dump:
         self._end_insert()
         self._check_completeness()
         for table in self.tables.values():
-            if table.query:  # A table that the script has dropped again needs no rows.
+            if table.query:  # Until here, the script could still drop or truncate the table.
                 raise not_importable(f"CREATE TABLE {table.name} ... SELECT")
         if not (self.tables or self.views or self.sequences or self.omissions):
             raise DumpError("the dump has no tables")
@@ -159,16 +160,17 @@ class Dump:
         if verb := clauses.accept("ALTER TABLE", "ALTER ONLINE TABLE", "ALTER IGNORE TABLE"):
             is_optional, name = clauses.accept("IF EXISTS"), clauses.path(self._database)
             if name in self.tables or not is_optional:
-                return self._alter(verb, name, clauses)
+                self._alter(verb, name, clauses)
         elif clauses.accept("RENAME TABLE", "RENAME TABLES"):
             clauses.accept("IF EXISTS")
-            renamed = [self._rename(item.path(self._database), item) for item in clauses.split()]
-            return all(renamed)
+            for item in clauses.split():
+                old, _ = item.path(self._database), item.rest("TO")  # NOWAIT or WAIT n
+                self._rename(old, item)
         elif clauses.accept("TRUNCATE TABLE", "TRUNCATE"):
             self.rows.pop(name := clauses.path(self._database), None)
             if name not in self.tables or not (table := self.tables[name]).columns:
                 return False
-            table.next_value, table.misfits = 1, Counter()
+            table.next_value, table.misfits, table.query = 1, Counter(), ""
         elif clauses.accept("DROP DATABASE", "DROP SCHEMA"):
             clauses.accept("IF EXISTS")
             database = clauses.value()
@@ -187,7 +189,7 @@ class Dump:
             return False
         return True
 
-    def _alter(self, verb: str, name: SourceName, clauses: Clauses) -> bool:
+    def _alter(self, verb: str, name: SourceName, clauses: Clauses) -> None:
         actions = clauses.split()
         renames = [
             each for each in actions if each.peek() == "RENAME" and each.peek(1) not in ("COLUMN", "INDEX", "KEY")
@@ -197,32 +199,38 @@ class Dump:
             if "IGNORE" in verb:
                 table.merging = f"{self.file_name}, line {self._script.line}: {verb} {table.name} needs the "
             table.alter(actions, rows.alter if rows else None)
-        return not renames or (bool(renames[-1].take()) and self._rename(name, renames[-1]))
+        if renames:
+            self._rename(name, renames[-1])
 
-    def _rename(self, old: SourceName, clauses: Clauses) -> bool:
-        """Reads the new name. Returns False if the script has not created the old one."""
-        clauses.accept("TO", "AS")
+    def _rename(self, old: SourceName, clauses: Clauses) -> None:
+        clauses.accept("RENAME TO", "RENAME AS", "RENAME", "TO")
         new = clauses.path(self._database)
-        if old == new or not (old in self.views or (old in self.tables and self.tables[old].columns)):
-            return old == new
-        if new in self.tables or new in self.views:
+        if not (old in self.views or (old in self.tables and self.tables[old].columns)):
+            self._omit(f"RENAME TABLE {old[1]} TO {new[1]}")
+        elif new != old and (new in self.tables or new in self.views):
             raise DumpError(f'cannot rename "{old[1]}": "{new[1]}" already exists')
-        if old in self.views:
+        elif old in self.views:
             self.views[new] = self.views.pop(old)
-            return True
-        for table in self.tables.values():
-            table.follow_rename(old, new)
-        self.tables[new] = self.tables.pop(old)
-        if old in self.rows:
-            self.rows[new] = self.rows.pop(old)
-        self._insert_triggers = {key: new if each == old else each for key, each in self._insert_triggers.items()}
-        return True
+        else:
+            for table in self.tables.values():
+                table.follow_rename(old, new)
+            self.tables[new] = self.tables.pop(old)
+            if old in self.rows:
+                self.rows[new] = self.rows.pop(old)
+            self._insert_triggers = {key: new if each == old else each for key, each in self._insert_triggers.items()}
 
-    def _gives_no_rows(self, query: str) -> bool:
-        if not (found := _PLAIN_QUERY.fullmatch(query)) or "UNION" in query.upper().split():
-            return False
-        name = Clauses(found[1]).path(self._database)
-        return bool(found[2]) or (name in self.tables and not self.tables[name].query and name not in self.rows)
+    def _skip_empty_query(self, table: SourceTable) -> None:
+        """Leaves out the query of CREATE TABLE if it gives no rows. MySQL puts the columns that it selects last."""
+        if not (found := _PLAIN_QUERY.fullmatch(table.query)) or "UNION" in table.query.upper().split():
+            return
+        source = self.tables.get(name := Clauses(found["table"]).path(self._database))
+        if found["never"] or (source and not source.query and name not in self.rows):
+            for last_word in re.findall(r"(`[^`]+`|\w+|\*)\s*(?:,|$)", found["columns"].lower()):
+                for key in list(source.columns) if source and last_word == "*" else [last_word.strip("`")]:
+                    if key in table.columns:
+                        table.columns[key] = table.columns.pop(key)
+            table.unknown.append(table.query)
+            table.query = ""
 
     def _create(self, clauses: Clauses) -> bool:
         modifiers = []
@@ -238,9 +246,7 @@ class Dump:
                 raise DumpError(f'table "{name[1]}" is created after its rows')
             self._drop(name)
             (table := self._table(name)).create(clauses)
-            if self._gives_no_rows(table.query):
-                table.unknown.append(table.query)
-                table.query = ""
+            self._skip_empty_query(table)
         elif kind == "VIEW":
             self._create_view(name, modifiers, clauses)
         elif kind == "SEQUENCE":

@@ -55,7 +55,7 @@ INSERT t SET k := 2,
 
 CREATE TABLE u (id int, s text);
 INSERT INTO u VALUES (8, 'u');
-RENAME TABLE t TO old, u TO t;
+RENAME TABLE t WAIT 5 TO old, u TO t;
 INSERT INTO t VALUES (9, 't');
 
 ALTER TABLE t RENAME TO u, ADD z int DEFAULT 3;

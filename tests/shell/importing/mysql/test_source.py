@@ -185,7 +185,8 @@ def test_a_dropped_database_loses_its_tables(importer):
 def test_a_renamed_table_keeps_its_rows_and_references(importer):
     omissions = importer.load(f"""RENAME TABLE t TO backup; {TABLE} INSERT INTO t VALUES (1, 'a');
         CREATE TABLE c (k int, FOREIGN KEY (k) REFERENCES t (id) ON DELETE CASCADE); INSERT INTO c VALUES (1);
-        CREATE VIEW v AS SELECT k FROM c; RENAME TABLE t TO u, v TO w;""")
+        CREATE VIEW v AS SELECT k FROM c; RENAME TABLE t TO u, absent TO x, v TO w;""")
+    assert omissions["line 4"] == "not run: RENAME TABLE absent TO x"
     assert omissions["line 1"] == "not run: RENAME TABLE t TO backup"
     assert importer.rows("TABLE w") == [(1,)]
     assert importer.rows("DELETE FROM u RETURNING *") == [(1, "a")]
@@ -198,6 +199,8 @@ def test_a_renamed_table_keeps_its_rows_and_references(importer):
         "CREATE TABLE u (id int) SELECT id FROM t;",
         "INSERT INTO t VALUES (2, ''); CREATE TABLE u (id int) AS SELECT id FROM t WHERE 1 = 0; TRUNCATE t;",
         "CREATE TABLE u (id int) SELECT max(id) AS id FROM t; DROP TABLE u;",
+        "CREATE TABLE u (id int) SELECT max(id) AS id FROM t; TRUNCATE u;",
+        "CREATE TABLE u (id int) SELECT id FROM t WHERE id > 5 ORDER BY v;",
         "ALTER TABLE t DROP PARTITION p;",
         "CREATE SEQUENCE s; ALTER SEQUENCE s RESTART 5;",
         "SET STATEMENT max_statement_time = 9 FOR SELECT 1;",
@@ -207,6 +210,12 @@ def test_a_renamed_table_keeps_its_rows_and_references(importer):
 def test_statements_that_leave_no_rows_stop_nothing(importer, statements):
     importer.load(f"{TABLE}{statements} INSERT INTO t VALUES (1, 'a');")
     assert importer.rows("TABLE t") == [(1, "a")]
+
+
+@pytest.mark.parametrize(("selected", "row"), [("t.`id`", (3, 2)), ("*", (2, 3)), ("v, 1 AS ID", (3, 2))])
+def test_the_columns_of_an_empty_query_come_last(importer, selected, row):
+    importer.load(f"{TABLE}CREATE TABLE u (id int, z int, v int) SELECT {selected} FROM t; INSERT u VALUES (1, 2, 3);")
+    assert importer.rows("SELECT z, id, v FROM u") == [(1, *row)]
 
 
 def test_rows_that_mysql_would_skip_stop_the_import(importer):
@@ -322,6 +331,7 @@ def test_skipped_statements_and_unknown_clauses_are_listed(importer):
         (b"CREATE TABLE u (k float); INSERT INTO u VALUES (0.1); ALTER TABLE u MODIFY k double;", "float to double"),
         (b"CREATE TABLE u (k date); INSERT INTO u VALUES (240304); ALTER TABLE u MODIFY k text;", "date to text"),
         (b"CREATE TABLE u (k int) SELECT count(*) AS k FROM t;", "CREATE TABLE u ... SELECT cannot"),
+        (b"CREATE TABLE u (k int) AS VALUES (1);", "CREATE TABLE u ... SELECT cannot"),
         (b"ALTER TABLE t CHANGE v id int;", "CHANGE v id int cannot"),
         (b"ALTER TABLE t MODIFY w int;", 'no column "w"'),
         (b"INSERT INTO t VALUES (1,''); CREATE TABLE u (k int) SELECT id FROM t;", "CREATE TABLE u ... SELECT cannot"),
