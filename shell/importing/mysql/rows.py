@@ -167,10 +167,8 @@ class Rows:
         if new.auto_increment and not (old and old.auto_increment):
             if not self._keeps_zero and b"0" in map(content, constants):
                 raise ConstantError("the key 0 needs NO_AUTO_VALUE_ON_ZERO")
-            if (
-                not _NULLS.isdisjoint(constants)
-                and sum(key.kind in ("PRIMARY", "UNIQUE") for key in self._table.keys) > 1
-            ):
+            unique = {key.body.strip("` ").lower() for key in self._table.keys if key.kind in ("PRIMARY", "UNIQUE")}
+            if unique - {new.name.lower()} and not _NULLS.isdisjoint(constants):
                 raise ConstantError("another key orders the rows")
             return self._numbered(new, _retyped(origin, new, constants, reading))
         return _retyped(origin, new, constants, reading)
@@ -242,7 +240,11 @@ class Rows:
                 keys[at] = b"%d" % (last := self._variables.next_key(last))
             elif digits.isdigit():
                 last = max(last, int(digits))
-        if keys != list(constants) and not set(keys).isdisjoint(constants):
+        if keys == list(constants):
+            return keys
+        if (reserved := self._variables.next_in_series(last)) > last + 1:  # InnoDB keeps it if the settings change.
+            self._table.next_value = reserved
+        if not set(keys).isdisjoint(constants):
             self.differences.add((column.name, "only some rows have keys; MySQL may leave gaps before the others"))
         return keys
 
@@ -304,8 +306,11 @@ def _retyped(old: SourceColumn, new: SourceColumn, constants: Sequence[bytes], r
     rounded = (
         "" if old.type in _STRINGS else r"\d[ T][0:.]*[1-9]" if old.type == "date" else rf"\.\d{{{places[0]}}}0*[1-9]"
     )
+    is_padded = new.type in TEXTS and "zerofill" in map(str.lower, old.unknown)
 
     def stored(constant: bytes) -> bytes:
+        if is_padded and len(content(constant).replace(b".", b"")) < int((old.arguments or ["10"])[0]):
+            raise ConstantError("ZEROFILL adds zeros")
         if not is_known and _is_kept(old, new, constant):
             return constant
         if not is_known or (rounded and re.search(rounded, convert(constant) or "")):

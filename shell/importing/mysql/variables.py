@@ -23,25 +23,35 @@ class Variables:
         for item in clauses.split():
             name = "character_set_client" if item.accept("NAMES", "CHARACTER SET") else _variable(item)
             item.accept("=", ": =")
-            value = Clauses(item.group()) if item.accept("IFNULL") else item
-            if value.peek().startswith("@"):
-                source = _variable(value)
-                self.unrestored.discard(source)
-                self._values[name] = self._values.get(source, "")
-            else:
-                self._values[name] = value.value()
+            self._values[name] = self._value(item)
+            if item and name.startswith(("auto_increment_", "insert_id")):  # `_number` refuses an expression.
+                self._values[name] += f" {item.rest()}"
             self.unrestored |= {*SAVED_FOR_DUMP, SAVED_FOR_DEFINITION} & {name}
+
+    def _value(self, clauses: Clauses) -> str:
+        if function := clauses.accept("IFNULL", "CONCAT"):
+            values = [self._value(each) for each in Clauses(clauses.group()).split()]
+            return "".join(values if function == "CONCAT" else values[:1])
+        if not clauses.peek().startswith("@"):
+            return clauses.value()
+        self.unrestored.discard(source := _variable(clauses))
+        return self._values.get(source, "")
 
     def next_key(self, last: int) -> int:
         """Returns the key that follows `last`. Raises `DumpError` if the settings make MySQL generate another."""
-        step, offset = (self._number(f"auto_increment_{each}") or 1 for each in ("increment", "offset"))
         forced, self._values["insert_id"] = self._number("insert_id"), ""
-        if forced != last + 1 if forced else (last + 1 - offset) % step:
+        if (forced or self.next_in_series(last)) != last + 1:
             raise not_importable(f"a key generated under SET {'insert_id' if forced else 'auto_increment_increment'}")
         return last + 1
 
+    def next_in_series(self, last: int) -> int:
+        """Returns the first key after `last` that auto_increment_increment and auto_increment_offset allow."""
+        step, offset = (self._number(f"auto_increment_{each}") or 1 for each in ("increment", "offset"))
+        return last + 1 + (offset - last - 1) % step
+
     def _number(self, name: str) -> int:
-        value = self._values.get(name, "")
+        if (value := self._values.get(name, "")).upper() not in ("", "DEFAULT") and not value.isdecimal():
+            raise not_importable(f"SET {name} = {value}")
         return int(value) if value.isdecimal() else 0
 
     def has_mode(self, mode: str) -> bool:
@@ -64,5 +74,5 @@ class Variables:
 
 
 def _variable(clauses: Clauses) -> str:
-    clauses.accept("SESSION", "@@SESSION .")
+    clauses.accept("SESSION", "LOCAL", "@@SESSION .", "@@LOCAL .")
     return clauses.take().lower().removeprefix("@@")

@@ -68,8 +68,14 @@ INSERT INTO t (id) VALUES (3);
 SET auto_increment_increment = 1, auto_increment_offset = 1, insert_id = 4;
 INSERT INTO t (k) VALUES (4), (5);
 
+ALTER TABLE t MODIFY id int AUTO_INCREMENT;
+SET auto_increment_increment = 10, auto_increment_offset = 3;
+INSERT INTO t (k) VALUES (3);
+SET auto_increment_increment = DEFAULT, auto_increment_offset = 1;
+INSERT INTO t (k) VALUES (4), (5);
+
 INSERT INTO t (id) VALUES (0);
-SET sql_mode = 'NO_AUTO_VALUE_ON_ZERO';
+SET sql_mode = CONCAT(@@sql_mode, ',NO_AUTO_VALUE_ON_ZERO');
 ALTER TABLE t MODIFY id int NOT NULL AUTO_INCREMENT, AUTO_INCREMENT = 3;
 
 CREATE OR REPLACE TABLE t (id int, s text);
