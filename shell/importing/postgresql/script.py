@@ -419,8 +419,9 @@ class _Reader:
             table = qualified(self._find(tokens[4:]))
             denial = f"CREATE POLICY {quote(tokens[2].value)} ON {table} AS RESTRICTIVE USING (false)"
             definition = replace(definition, fallback=Definition("a policy that hides all rows", denial, required=True))
-        attached = {self._path.find(name, self._relations) for name in attached_tables(tokens)}
-        if words.startswith("alter index ") or not attached <= self._relations:
+        is_alter = words.startswith(("alter table ", "alter index "))
+        changed = [read_name(tokens[2:], None)[0]] if is_alter else attached_tables(tokens)
+        if any(self._path.may_find_other(name, self._relations) for name in changed):
             definition = replace(definition, is_confined=True)
         if _INSERT_TRIGGER.match(words):
             self._triggered |= {token.value for token in tokens}

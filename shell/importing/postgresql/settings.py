@@ -43,6 +43,10 @@ class SearchPath:
         self._schemas = [each for each in schemas if each not in ("", "$user")] or _DEFAULT_PATH
         self.first = self._schemas[0]
 
+    def may_find_other(self, name: Name, created: Collection[Name]) -> bool:
+        """Whether the name can mean a relation of the target. One in an earlier schema hides the script's own."""
+        return self.find(name._replace(schema=name.schema or self.first or "public"), created) not in created
+
     def find(self, name: Name, created: Collection[Name]) -> Name:
         """Returns the name under which the script has created a relation. Without one, the first schema applies."""
         for schema in [name.schema] if name.schema else self._schemas:

@@ -259,6 +259,13 @@ def test_other_refused_statements_are_listed(script, note, tmp_path):
     assert not (tmp_path / "written").exists()
 
 
+def test_a_table_of_the_target_can_hide_that_of_the_script():
+    run("CREATE SCHEMA s; CREATE TABLE s.t (n text);")
+    output = run(f"{TABLE} SET search_path = s, public; CREATE INDEX ON t (n); ALTER TABLE t ADD UNIQUE (n);")
+    assert output.count("does not create this object") == 2
+    assert query("SELECT indexname FROM pg_indexes WHERE schemaname = 's'") == []
+
+
 def test_statements_without_an_effect_on_rows_stop_nothing():
     run("CREATE SCHEMA s; CREATE TABLE s.other (k int);")
     script = f"""{TABLE}DROP SCHEMA IF EXISTS s CASCADE; DROP INDEX absent; DROP TABLE IF EXISTS type; ANALYZE;
