@@ -22,6 +22,8 @@ _DEFAULT: Final = re.compile(r" alter (?:column )?\S+(?= (?:set default|add gene
 _UNIQUE_KEY: Final = re.compile(r"create unique index |alter table .* (?:unique|primary key|exclude)\b")
 _TRAP: Final = "a refused default"  # No setting has this name, so reading it fails.
 _TRAP_NUMBER: Final = re.compile(rf"{_TRAP} (\d+)")
+# A trap contains the column's former default, so that the target keeps the names in it up to date.
+_FORMER: Final = re.compile(rf"(?s){_TRAP} .*? THEN\s(.*)\n +ELSE NULL")
 
 
 class Refusals:
@@ -32,7 +34,7 @@ class Refusals:
 
     def __init__(self, target: Target) -> None:
         self._target = target
-        self._traps: list[tuple[Error, str | None]] = []  # the refusal, and the column's former default
+        self._traps: list[Error] = []  # the refusals, by the number in the trap
         self._keys: dict[int | None, Error] = {}  # by the table's OID, which survives a new name
 
     def note(self, step: Definition, error: Error) -> None:
@@ -49,8 +51,10 @@ class Refusals:
             where = f"attrelid = {self._target.oid(table) or 0} AND attname = {literal(column)}"
             for _, _, kind, former in self._columns(where):
                 alter = f"ALTER TABLE {'ONLY ' * (' table only ' in words)}{qualified(table)} ALTER {quote(column)}"
-                self._target.attempt(f"{alter} SET DEFAULT current_setting('{_TRAP} {len(self._traps)}')::{kind}")
-                self._traps.append((error, self._without_trap(former)))
+                read, former = f"current_setting('{_TRAP} {len(self._traps)}')", _without_trap(former)
+                trap = f"CASE WHEN {read} = '' THEN {former} END" if former else f"{read}::{kind}"
+                self._target.attempt(f"{alter} SET DEFAULT {trap}")
+                self._traps.append(error)
 
     def check_keys(self, step: Definition) -> Definition:
         """Returns the step, unless it needs a refused key. ON CONFLICT depends on all keys if it names none."""
@@ -70,16 +74,14 @@ class Refusals:
             raise
         if self._traps:
             self._raise_refusal(" ".join(each.reason for each in self._target.omissions))
+            self._target.query("RESET SESSION AUTHORIZATION")  # The script's last role may not own the tables.
             for table, column, _, trap in self._columns(f"pg_get_expr(adbin, adrelid) LIKE '%{_TRAP}%'"):
-                action = f"SET DEFAULT {former}" if (former := self._without_trap(trap)) else "DROP DEFAULT"
+                action = f"SET DEFAULT {former}" if (former := _without_trap(trap)) else "DROP DEFAULT"
                 self._target.query(f"ALTER TABLE ONLY {table} ALTER {quote(column)} {action}")
 
     def _raise_refusal(self, message: str) -> None:
         if self._traps and (found := _TRAP_NUMBER.search(message)):
-            raise self._traps[int(found[1])][0] from None
-
-    def _without_trap(self, default: str | None) -> str | None:
-        return self._traps[int(found[1])][1] if (found := _TRAP_NUMBER.search(default or "")) else default
+            raise self._traps[int(found[1])] from None
 
     def _columns(self, condition: str) -> Sequence[tuple[Any, ...]]:
         """Returns the table, name, type and default of columns."""
@@ -87,3 +89,9 @@ class Refusals:
             "SELECT attrelid::regclass::text, attname, format_type(atttypid, atttypmod), pg_get_expr(adbin, adrelid) "
             f"FROM pg_attribute LEFT JOIN pg_attrdef ON adrelid = attrelid AND adnum = attnum WHERE {condition}"
         )
+
+
+def _without_trap(default: str | None) -> str | None:
+    if default is None or _TRAP not in default:
+        return default
+    return found[1] if (found := _FORMER.search(default)) else None

@@ -128,10 +128,30 @@ def test_a_refused_default_leaves_the_former_one():
 
 
 def test_the_former_default_survives_copies_and_new_names():
-    run(f"""CREATE TABLE t (n text DEFAULT 'a'); {DEFAULT} {DEFAULT} CREATE TABLE u (LIKE t INCLUDING ALL);
+    run(f"""CREATE TABLE t (n text DEFAULT CASE WHEN random() < 2 THEN 'a' END); {DEFAULT} {DEFAULT}
+        CREATE TABLE u (LIKE t INCLUDING ALL);
         ALTER TABLE t RENAME n TO "M m"; ALTER TABLE t RENAME TO "V v"; SET search_path = '';""")
     for table in ("u", '"V v"'):
         assert query(f"INSERT INTO {table} DEFAULT VALUES RETURNING *") == [("a",)]
+
+
+@pytest.mark.parametrize(
+    ("ending", "key"),
+    [
+        ("SET search_path = ''", 2),
+        ("SET ROLE app", 2),
+        ("SET SESSION AUTHORIZATION app", 2),
+        ("ALTER SEQUENCE t_id_seq RENAME TO s; ALTER TABLE t ALTER id TYPE numeric", 2),
+        ("DROP SEQUENCE t_id_seq CASCADE", None),
+    ],
+)
+def test_no_trap_outlasts_the_import(ending, key):
+    with closing(exdbsql.connect("./db")) as connection:
+        connection.execute("CREATE ROLE app")
+        connection.commit()
+    run(f"""CREATE TABLE t (id serial, n text); INSERT INTO t DEFAULT VALUES; GRANT SELECT ON t TO app;
+        ALTER TABLE t ALTER id DROP NOT NULL; ALTER TABLE t ALTER id SET DEFAULT textlen('x'); {ending};""")
+    assert query("INSERT INTO t DEFAULT VALUES RETURNING id") == [(key,)]
 
 
 def test_a_script_that_ends_in_its_first_transaction_is_incomplete():
@@ -207,8 +227,8 @@ def test_the_report_counts_the_rows_that_statements_make():
         ("WITH d AS (DELETE FROM ONLY public.other) SELECT 1;", "does not create the table public.other"),
         ("CREATE TABLE u AS WITH d AS (DELETE FROM other RETURNING k) TABLE d;", "does not create the table other"),
         (
-            "CREATE SCHEMA s; SET search_path = s; CREATE TABLE s.u (); ALTER TABLE u RENAME TO other; "
-            "PREPARE p AS DELETE FROM other; RESET search_path; EXECUTE p;",
+            """CREATE SCHEMA s; SET search_path = s; CREATE TABLE s.other ();
+            PREPARE p AS DELETE FROM other; RESET search_path; EXECUTE p;""",
             "EXECUTE p: the script does not create the table other",
         ),
         ("TRUNCATE TABLE t, other;", "does not create the table other"),
