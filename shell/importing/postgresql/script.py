@@ -20,10 +20,18 @@ from exdbsql.schema.files.encodings import python_encoding
 from exdbsql.schema.lexer.statements import first_keywords, split_statements
 from exdbsql.schema.lexer.tokens import Token, TokenKind, scan
 from exdbsql.shell.commands.scripts import inputs, with_dump_settings
+from exdbsql.shell.connection.words import command_place
 from exdbsql.shell.execution.script_lines import Lines, ScriptEncodingError
 from exdbsql.shell.importing.copy_text import encode_lines
-from exdbsql.shell.importing.objects import RELATIONS, created_object, read_name, tokens_with_body, words_of
-from exdbsql.shell.importing.postgresql.branches import Branches
+from exdbsql.shell.importing.objects import (
+    RELATIONS,
+    attached_tables,
+    created_object,
+    read_name,
+    tokens_with_body,
+    words_of,
+)
+from exdbsql.shell.importing.postgresql.branches import Branches, split_commands
 from exdbsql.shell.importing.postgresql.settings import SearchPath, dependent_types, read_setting
 from exdbsql.shell.importing.steps import Chunk, Definition, Name, Omission, Plan, Step, Table, Writes
 from exdbsql.shell.importing.translation.names import qualified, quote
@@ -31,7 +39,7 @@ from exdbsql.shell.render.progress import progress_bar
 
 _CALL: Final = re.compile(r"SELECT (?:pg_catalog\.)?(\w+) ?\(", re.IGNORECASE)
 _SETVAL: Final = re.compile(r"'((?:[^']|'')+)', *(-?\d+)(?:, *(true|false|'[tf]'))?\)", re.IGNORECASE)
-_SET_CONFIG: Final = re.compile(r"'search_path', *'((?:[^']|'')*)', *(true|false)\)", re.IGNORECASE)
+_SET_CONFIG: Final = re.compile(r"'(search_path|timezone)', *'((?:[^']|'')*)', *(true|false)\)", re.IGNORECASE)
 _LISTED: Final = re.compile(r'"[^"]*"|[^\s,]+')
 _COPY_COMMAND: Final = re.compile(r"\s*\\(copy\s.*\sfrom\s+stdin\b.*?)[;\s]*", re.IGNORECASE)
 _LOCALE: Final = re.compile(r"\b(ICU_LOCALE|LC_COLLATE|LOCALE)\s*=?\s*'([^']*)'", re.IGNORECASE)
@@ -167,22 +175,21 @@ class _Reader:
         self._writes = Records(spool)
 
     def read(self) -> Plan:
-        for item in with_dump_settings(inputs(self._lines)):
-            self._place, self._line = f"{self._lines.name}, line {item.line}", item.line
-            is_active = self._branches.state == "active"
-            if is_active and item.text.split() in (["\\q"], ["\\quit"]):
+        for text in self._inputs():
+            is_active, copy = self._branches.state == "active", _COPY_COMMAND.fullmatch(text)
+            if is_active and text.split() in (["\\q"], ["\\quit"]):
                 break
-            if is_active and (copy := _COPY_COMMAND.fullmatch(item.text)):
+            if is_active and copy:
                 self._copy(copy[1])
-            elif item.text.lstrip().startswith("\\") and not _COPY_COMMAND.fullmatch(item.text):
-                self._command(item.text)
+            elif text.startswith("\\") and not copy:
+                self._command(text)
             elif is_active:
-                for sql in self._split(item.text):
+                for sql in self._split(text):
                     self._statement(sql)
             elif self._branches.state == "unknown":
                 hint = "exdbsql shell -f runs it."
                 raise DataError(f"{self._place}: an import cannot compute the condition of this \\if", hint=hint)
-            elif re.search(r"\bcopy .* from stdin\b", words_of(scan(item.text))):
+            elif re.search(r"\bcopy .* from stdin\b", words_of(scan(text))):
                 deque(self._lines.copy_rows(keeps_returns=False), maxlen=0)
         if self._branches.state != "active":
             raise DataError(f"{self._lines.name} is incomplete: its last \\if has no \\endif")
@@ -205,10 +212,17 @@ class _Reader:
             locale=self._locale,
         )
 
+    def _inputs(self) -> Iterator[str]:
+        for item in with_dump_settings(inputs(self._lines)):
+            self._place, self._line, text = f"{self._lines.name}, line {item.line}", item.line, item.text.lstrip()
+            if self._branches.state in ("waiting", "done"):  # A command can follow a skipped statement.
+                text = text[command_place(text) or 0 :]
+            yield from split_commands(text) if text.startswith("\\") else [text]
+
     def _abandon(self, start: _Savepoint) -> None:
         """Rolls back the open transaction, as psql does. One that loads data is the sign of a truncated file."""
-        steps, has_earlier_work = self._steps[start.at :], start.state[2] or self._has_rows
-        if not has_earlier_work or any(map(_loads_data, steps)):
+        steps, (_, _, earlier_relations, *_) = self._steps[start.at :], start.state
+        if not (earlier_relations or self._has_rows) or any(map(_loads_data, steps)):
             raise DataError(f"{self._lines.name} is incomplete: its last transaction has no COMMIT")
         if steps:
             del self._steps[start.at :]
@@ -365,9 +379,12 @@ class _Reader:
     def _define(self, sql: str) -> None:
         definition, tokens = Definition(_subject(sql), sql, schema=self._path.first), list(scan(sql))
         words, self._has_objects = words_of(_outside_parentheses(tokens)), True
-        self._defining_words.update(token.value for token in tokens)
+        self._defining_words.update(words_of(tokens).replace("without time zone", "").split())
         if re.match(r"create (?:\w+ )*table .* on commit delete rows", words):
-            self._emptied.add(read_name(tokens[words.split().index("table") + 1 :], None)[0].name)
+            hidden = self._find(tokens[words.split().index("table") + 1 :])
+            self._emptied.add(hidden.name)
+            if hidden in self._relations:  # Later statements would reach the table that this one hides.
+                self._receive(hidden)
             self._omit(sql, "an import is one transaction, so it has no ON COMMIT DELETE ROWS")
             return
         if words.startswith("create function ") and self._lines.escapes and "\\" in sql:
@@ -384,7 +401,7 @@ class _Reader:
                 self._relations.add(item.name)
             if _FILLS_TABLE.match(words) and not words.endswith(" with no data"):
                 self._has_counts, self._has_rows = False, True
-                definition = replace(definition, changes_rows=True)
+                definition = replace(definition, changes_rows=True, is_confined=True)  # Its query can write.
         elif words.startswith("alter table ") and self._find(tokens[2:]) not in self._relations:
             if not self._knows_relations and " owner to " not in words:
                 self._run(sql, may_write=True)
@@ -402,6 +419,10 @@ class _Reader:
             table = qualified(self._find(tokens[4:]))
             denial = f"CREATE POLICY {quote(tokens[2].value)} ON {table} AS RESTRICTIVE USING (false)"
             definition = replace(definition, fallback=Definition("a policy that hides all rows", denial, required=True))
+        is_alter = words.startswith(("alter table ", "alter index "))
+        changed = [read_name(tokens[2:], None)[0]] if is_alter else attached_tables(tokens)
+        if any(self._path.may_find_other(name, self._relations) for name in changed):
+            definition = replace(definition, is_confined=True)
         if _INSERT_TRIGGER.match(words):
             self._triggered |= {token.value for token in tokens}
         self._steps.append(definition)
@@ -453,9 +474,10 @@ class _Reader:
             name = self._find(list(scan(found[1].replace("''", "'"))))
             self._positions[qualified(name)] = int(found[2]), str(found[3]).lower() not in ("false", "'f'")
             self._steps.append(Definition(f"sequence {qualified(name)}", sql))
-        elif function == "set_config" and (found := _SET_CONFIG.fullmatch(arguments)) and found[1]:
-            schemas = [quote(name.strip('"') if '"' in name else name.lower()) for name in _LISTED.findall(found[1])]
-            self._set(f"SET {'LOCAL ' * (found[2].lower() == 'true')}search_path = {', '.join(schemas)}")
+        elif function == "set_config" and (found := _SET_CONFIG.fullmatch(arguments)) and found[2]:
+            schemas = [quote(name.strip('"') if '"' in name else name.lower()) for name in _LISTED.findall(found[2])]
+            value = ", ".join(schemas) if found[1].lower() == "search_path" else f"'{found[2]}'"
+            self._set(f"SET {'LOCAL ' * (found[3].lower() == 'true')}{found[1]} = {value}")
         elif function in ("setval", "set_config"):
             self._steps.append(Definition(_subject(sql), sql))
         elif function in ("lo_create", "lo_open", "lowrite", "lo_close", "lo_put"):

@@ -25,9 +25,9 @@ def read_setting(sql: str) -> tuple[str, list[str], bool]:
 
 
 def dependent_types(sql: str) -> tuple[str, ...]:
-    """Returns the words of the types whose values would be wrong if the target refused this SET.
+    """Returns the types and functions whose values would be wrong if the target refused this SET.
 
-    These are the values that only PostgreSQL accepts. After an invalid value, psql goes on with the former setting.
+    Only a setting that PostgreSQL may accept has any. After an invalid one, psql also keeps the former setting.
     """
     name, values, _ = read_setting(sql)
     value = " ".join(values).lower()
@@ -42,6 +42,10 @@ class SearchPath:
     def __init__(self, schemas: Sequence[str] = ()) -> None:
         self._schemas = [each for each in schemas if each not in ("", "$user")] or _DEFAULT_PATH
         self.first = self._schemas[0]
+
+    def may_find_other(self, name: Name, created: Collection[Name]) -> bool:
+        """Whether the name can mean a relation of the target. One in an earlier schema hides the script's own."""
+        return self.find(name._replace(schema=name.schema or self.first or "public"), created) not in created
 
     def find(self, name: Name, created: Collection[Name]) -> Name:
         """Returns the name under which the script has created a relation. Without one, the first schema applies."""

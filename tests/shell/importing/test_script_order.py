@@ -62,6 +62,7 @@ LISTED = {
     f"{DEFAULT} INSERT INTO t SELECT * FROM (VALUES (2, 'b')) v;": "SET DEFAULT",
     f"{DEFAULT}\nCOPY t FROM stdin;\n2\tb\n\\.\n": "SET DEFAULT",
     f"{DEFAULT} ALTER TABLE t ALTER n SET DEFAULT 'b'; INSERT INTO t DEFAULT VALUES;": "SET DEFAULT",
+    f"BEGIN; {DEFAULT} ROLLBACK; INSERT INTO t DEFAULT VALUES; UPDATE t SET n = 'b' WHERE id = 2;": "SET DEFAULT",
     f"ALTER TABLE t ALTER id ADD GENERATED ALWAYS AS IDENTITY; {B}": "already has a default",
     f"{KEY} {B[:-1]} ON CONFLICT (id) DO NOTHING;": "CREATE UNIQUE INDEX",
     f"ALTER TABLE t ADD PRIMARY KEY (id); {B[:-1]} ON CONFLICT DO NOTHING;": "multiple primary keys",
@@ -74,9 +75,14 @@ LISTED = {
     f"\\if `echo on`\n\\echo loading\n\\endif\n{B}": "\\echo loading",
     f"\\if :{{?seed}}\n\\else\n\\set seed on\n\\endif\n\\if :seed\n{B}\n\\else\n{C}\n\\endif": "line 8: \\else",
     f"\\if no\n\\if 1\n{C}\n\\else\n{C}\n\\endif\n\\elif t\n{B}\n\\elif t\n{C}\n\\endif": "line 10: \\elif t",
+    f"\\if false \\echo '\\else' \\q \\endif\n{B}\n  \\if true \\q \\endif\n{C}": "this branch is skipped",
+    f"\\if false\n{C} \\else\n{B}\n\\endif": "this branch is skipped",
+    f"\\set a off \\set b o n\n\\if :b\n{B}\n\\endif": "\\set b o n",
+    f"\\if :{{?SERVER_VERSION_NUM}}\n{B}\n\\endif": "\\endif",
     f"\\set a 1\n\\unset a\n\\if :{{?a}}\nCOPY t FROM stdin;\n3\tc\n\\.\n\\endif\n{B}": "this branch is skipped",
     f"SET TIME ZONE 'Nowhere'; SET datestyle = 'none'; CREATE TABLE u (k timestamptz); {B}": "SET TIME ZONE",
     f"SET TIME ZONE 'posix/UTC'; SET intervalstyle = sql_standard; {B}": "SET intervalstyle",
+    f"SET TIME ZONE 'posix/UTC'; CREATE TABLE u (k timestamp without time zone); {B}": "SET TIME ZONE",
     f"SELECT textcat('DELETE FROM t', ''); {B}": "SELECT textcat",
     f"DO $$BEGIN /* ; TRUNCATE t */ RAISE NOTICE '%', textcat('INSERT INTO t', ''); END$$; {B}": "line 2: DO",
     f"DO $$BEGIN ALTER TABLE t ADD k int REFERENCES absent ON UPDATE CASCADE, ALTER n SET NOT NULL; END$$; {B}": "DO",
@@ -121,6 +127,33 @@ def test_a_refused_default_leaves_the_former_one():
     assert query("INSERT INTO t DEFAULT VALUES RETURNING *") == [(2, None)]
 
 
+def test_the_former_default_survives_copies_and_new_names():
+    run(f"""CREATE TABLE t (n text DEFAULT CASE WHEN random() < 2 THEN 'a' END); {DEFAULT} {DEFAULT}
+        CREATE TABLE u (LIKE t INCLUDING ALL);
+        ALTER TABLE t RENAME n TO "M m"; ALTER TABLE t RENAME TO "V v"; SET search_path = '';""")
+    for table in ("u", '"V v"'):
+        assert query(f"INSERT INTO {table} DEFAULT VALUES RETURNING *") == [("a",)]
+
+
+@pytest.mark.parametrize(
+    ("ending", "key"),
+    [
+        ("SET search_path = ''", 2),
+        ("SET ROLE app", 2),
+        ("SET SESSION AUTHORIZATION app", 2),
+        ("ALTER SEQUENCE t_id_seq RENAME TO s; ALTER TABLE t ALTER id TYPE numeric", 2),
+        ("DROP SEQUENCE t_id_seq CASCADE", None),
+    ],
+)
+def test_no_trap_outlasts_the_import(ending, key):
+    with closing(exdbsql.connect("./db")) as connection:
+        connection.execute("CREATE ROLE app")
+        connection.commit()
+    run(f"""CREATE TABLE t (id serial, n text); INSERT INTO t DEFAULT VALUES; GRANT SELECT ON t TO app;
+        ALTER TABLE t ALTER id DROP NOT NULL; ALTER TABLE t ALTER id SET DEFAULT textlen('x'); {ending};""")
+    assert query("INSERT INTO t DEFAULT VALUES RETURNING id") == [(key,)]
+
+
 def test_a_script_that_ends_in_its_first_transaction_is_incomplete():
     assert "has no COMMIT" in run("BEGIN; CREATE SCHEMA s;", code=1)
 
@@ -157,6 +190,8 @@ def test_the_report_counts_the_rows_that_statements_make():
     ("script", "message"),
     [
         ("SET TIME ZONE 'posix/Europe/Berlin'; CREATE TABLE u (k timestamptz);", "SET TIME ZONE"),
+        ("SELECT set_config('TimeZone', 'posix/CET', false); CREATE TABLE u (k time with time zone);", "posix/CET"),
+        ("CREATE TEMP TABLE t (k int) ON COMMIT DELETE ROWS; DELETE FROM t;", "ON COMMIT DELETE ROWS"),
         ("CREATE TABLE u (k interval); SET intervalstyle = sql_standard;", "SET intervalstyle"),
         ("DO $$BEGIN EXECUTE format('UPDATE %I SET n = missing()', 't'); END$$;", "line 2: DO "),
         ("DO $$BEGIN IF true THEN UPDATE ONLY public.t AS x SET n = missing(); END IF; END$$;", "line 2: DO "),
@@ -168,6 +203,15 @@ def test_the_report_counts_the_rows_that_statements_make():
         (f"{DEFAULT} INSERT INTO t VALUES (2);", "SET DEFAULT textcat(chr(120), chr(121)): function textcat"),
         (f"{DEFAULT} {B} INSERT INTO t VALUES (7, DEFAULT);", "SET DEFAULT textcat"),
         (f"{DEFAULT} ALTER TABLE t RENAME n TO m;\nCOPY t (id) FROM stdin;\n2\n\\.\n", "SET DEFAULT textcat"),
+        (f"{DEFAULT} UPDATE t SET n = DEFAULT;", "SET DEFAULT textcat"),
+        (f"{DEFAULT} CREATE PROCEDURE p() LANGUAGE sql AS 'INSERT INTO t VALUES (2)'; CALL p();", "DEFAULT textcat"),
+        (f"{DEFAULT} CREATE TABLE u (LIKE t INCLUDING DEFAULTS); INSERT INTO u VALUES (2);", "SET DEFAULT textcat"),
+        (
+            f"ALTER TABLE t RENAME TO u; {DEFAULT.replace(' t ', ' u ')} INSERT INTO u VALUES (2);",
+            "SET DEFAULT textcat",
+        ),
+        (f"{KEY} DO $$BEGIN {B[:-1]} ON CONFLICT DO NOTHING; END$$;", "CREATE UNIQUE INDEX"),
+        ("CREATE TEMP VIEW v AS SELECT id, missing() FROM t; DELETE FROM v;", "line 2: DELETE FROM v: "),
         (f"CREATE UNIQUE INDEX ON t (missing(n)); {B[:-1]} ON CONFLICT DO NOTHING;", "CREATE UNIQUE INDEX"),
         ("CREATE TEMP TABLE u (k int) ON COMMIT DELETE ROWS; INSERT INTO u VALUES (1);", "ON COMMIT DELETE ROWS"),
         (f"BEGIN; {B}", "has no COMMIT"),
@@ -176,10 +220,17 @@ def test_the_report_counts_the_rows_that_statements_make():
         ("BEGIN; PREPARE TRANSACTION 'x';", "does not run PREPARE TRANSACTION"),
         ("\\if false", "its last \\if has no \\endif"),
         (f"\\if `true`\n{B}\n\\endif", "line 3: an import cannot compute the condition"),
+        (f"SELECT 1 / 0;\n\\if :ERROR\n{B}\n\\endif", "line 4: an import cannot compute the condition"),
         (f"\\i settings.sql\n\\if :seed\n\\else\n{B}\n\\endif", "line 5: an import cannot compute the condition"),
         ("DO $$BEGIN DELETE FROM other; END$$;", "does not create the table other"),
         ("UPDATE other SET k = 2;", "UPDATE other SET k = 2: the script does not create the table other"),
         ("WITH d AS (DELETE FROM ONLY public.other) SELECT 1;", "does not create the table public.other"),
+        ("CREATE TABLE u AS WITH d AS (DELETE FROM other RETURNING k) TABLE d;", "does not create the table other"),
+        (
+            """CREATE SCHEMA s; SET search_path = s; CREATE TABLE s.other ();
+            PREPARE p AS DELETE FROM other; RESET search_path; EXECUTE p;""",
+            "EXECUTE p: the script does not create the table other",
+        ),
         ("TRUNCATE TABLE t, other;", "does not create the table other"),
         ("DROP TABLE t, other;", "DROP TABLE t, other: it would also drop"),
         ("DROP SCHEMA public CASCADE;", "it would also drop"),
@@ -203,6 +254,10 @@ def test_a_statement_that_cannot_have_its_effect_stops_the_import(script, messag
         ("DISCARD ALL;", "DISCARD ALL: "),
         ("\\i more.sql", "more.sql: an import runs no backslash commands"),
         ("DELETE FROM t WHERE false; ALTER TABLE other DROP k;", "does not create this object"),
+        ("CREATE UNIQUE INDEX ON ONLY public.other (k);", "does not create this object"),
+        ("DO $$BEGIN CREATE POLICY p ON other USING (false); END$$;", "does not create this object"),
+        ("CREATE TRIGGER g BEFORE UPDATE OF k ON other EXECUTE FUNCTION f();", "does not create this object"),
+        ("ALTER INDEX other_k_key RENAME TO mine;", "does not create this object"),
         ("ALTER TYPE pair DROP ATTRIBUTE a CASCADE;", "does not create this object"),
         ("DO $$BEGIN EXECUTE 'DROP TABLE other'; END$$;", "it would also drop"),
         ("DO $$BEGIN CREATE ROLE more SUPERUSER; END$$;", "does not change roles"),
@@ -212,7 +267,7 @@ def test_a_statement_that_cannot_have_its_effect_stops_the_import(script, messag
     ],
 )
 def test_other_refused_statements_are_listed(script, note, tmp_path):
-    run("CREATE TYPE pair AS (a int, b int); CREATE TABLE other (k pair); INSERT INTO other VALUES ('(1,2)');")
+    run("CREATE TYPE pair AS (a int, b int); CREATE TABLE other (k pair UNIQUE); INSERT INTO other VALUES ('(1,2)');")
     with closing(exdbsql.connect("./db")) as connection:
         connection.execute("CREATE ROLE app")
         connection.commit()
@@ -222,6 +277,13 @@ def test_other_refused_statements_are_listed(script, note, tmp_path):
     assert query("TABLE t ORDER BY 1") == [(1, "a"), (2, "b")]
     assert query(kept) == before
     assert not (tmp_path / "written").exists()
+
+
+def test_a_table_of_the_target_can_hide_that_of_the_script():
+    run("CREATE SCHEMA s; CREATE TABLE s.t (n text);")
+    output = run(f"{TABLE} SET search_path = s, public; CREATE INDEX ON t (n); ALTER TABLE t ADD UNIQUE (n);")
+    assert output.count("does not create this object") == 2
+    assert query("SELECT indexname FROM pg_indexes WHERE schemaname = 's'") == []
 
 
 def test_statements_without_an_effect_on_rows_stop_nothing():

@@ -55,7 +55,7 @@ INSERT t SET k := 2,
 
 CREATE TABLE u (id int, s text);
 INSERT INTO u VALUES (8, 'u');
-RENAME TABLE t TO old, u TO t;
+RENAME TABLE t WAIT 5 TO old, u TO t;
 INSERT INTO t VALUES (9, 't');
 
 ALTER TABLE t RENAME TO u, ADD z int DEFAULT 3;
@@ -68,8 +68,14 @@ INSERT INTO t (id) VALUES (3);
 SET auto_increment_increment = 1, auto_increment_offset = 1, insert_id = 4;
 INSERT INTO t (k) VALUES (4), (5);
 
+ALTER TABLE t MODIFY id int AUTO_INCREMENT;
+SET auto_increment_increment = 10, auto_increment_offset = 3;
+INSERT INTO t (k) VALUES (3);
+SET auto_increment_increment = DEFAULT, auto_increment_offset = 1;
+INSERT INTO t (k) VALUES (4), (5);
+
 INSERT INTO t (id) VALUES (0);
-SET sql_mode = 'NO_AUTO_VALUE_ON_ZERO';
+SET sql_mode = CONCAT(@@sql_mode, ',NO_AUTO_VALUE_ON_ZERO');
 ALTER TABLE t MODIFY id int NOT NULL AUTO_INCREMENT, AUTO_INCREMENT = 3;
 
 CREATE OR REPLACE TABLE t (id int, s text);
