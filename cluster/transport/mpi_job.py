@@ -62,8 +62,7 @@ class MpiJob:
         except (ImportError, RuntimeError) as error:
             raise NotSupportedError(
                 f'nwtype="MPI" needs mpi4py and an MPI library: {error}',
-                hint="Install mpi4py with pip install mpi4py. Install an MPI library with pip install mpich "
-                "or a system package.",
+                hint="Run: pip install mpi4py. Install an MPI library with pip install mpich or a system package.",
             ) from error
         self._mpi = MPI
         self._world = MPI.COMM_WORLD

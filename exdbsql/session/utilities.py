@@ -30,6 +30,7 @@ from exdbsql.commands.utility import run_utility
 from exdbsql.common.result import Answer, Parameters, Shape
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, ProgrammingError
+from exdbsql.schema.files.faults import Fault, classify
 from exdbsql.schema.values.array_bounds import with_restriction
 from exdbsql.schema.values.date_style import DEFAULT
 from exdbsql.session.commits import Committer
@@ -81,6 +82,8 @@ class Utilities:
         try:
             answer = self._run(sql, statement, parameters)
         except (ImportError, OSError) as problem:
+            if isinstance(problem, OSError) and classify(problem) is not Fault.NO_DESCRIPTOR:
+                raise
             raise as_error(problem) from problem
         self._block.locks.effects.clear()
         if self._block.locks.active and not self._block.is_open:

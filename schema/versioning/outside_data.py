@@ -65,7 +65,8 @@ def icu_libraries() -> tuple[str, ...]:
     """The file names of the system's ICU libraries. They include the major version, which determines sort keys."""
     from ctypes.util import find_library  # The import is slow, and few programs need it.
 
-    with ExitStack() as files:  # `find_library` runs a program, and finds nothing if it lacks the descriptors for that.
+    # Raise OSError now if descriptors are short. `find_library` would find nothing, and the cache would keep that.
+    with ExitStack() as files:
         for _ in range(5):
             files.enter_context(open(os.devnull, "rb"))
     found = tuple(filter(None, map(find_library, ("icui18n", "icucore"))))

@@ -1,14 +1,13 @@
 """Dispatches input: shell commands to their functions, and SQL to the database."""
 
 from collections.abc import Sequence
-from itertools import pairwise
 
 from exdbsql.schema.errors import Error
 from exdbsql.schema.lexer.statements import outside_bodies, split_statements
 from exdbsql.shell.commands import conditionals, registry
 from exdbsql.shell.commands.registry import Command, Invocation
 from exdbsql.shell.connection.link import CannotConnectError, ConnectionLostError
-from exdbsql.shell.connection.words import command_place
+from exdbsql.shell.connection.words import command_place, split_commands
 from exdbsql.shell.execution import executor
 from exdbsql.shell.execution.context import CommandError, Context, Outcome
 
@@ -96,16 +95,11 @@ def _split_unfinished(text: str) -> tuple[str, str]:
 
 def _split_at_conditionals(text: str) -> list[str]:
     """Separate the commands of a line such as ``\\if :done \\q \\endif``. Other lines have only one command."""
-    cuts, names, place = [], set(), command_place(text)
-    while place is not None:
-        name = text[place + 1 :].split(maxsplit=1)[0]
-        cuts.append(place)
-        names.add(name)
-        distance = None if name in ("!", "copy") else command_place(text[place + 1 :])
-        place = None if distance is None else place + 1 + distance
-    if names.isdisjoint(conditionals.NAMES):
+    if (place := command_place(text)) is None:
         return [text]
-    return [text[start:end] for start, end in pairwise([0, *cuts[1:], len(text)])]
+    first, *rest = split_commands(text[place:])
+    has_conditional = any(part[1:].split(maxsplit=1)[0] in conditionals.NAMES for part in (first, *rest))
+    return [text[:place] + first, *rest] if has_conditional else [text]
 
 
 def _take_statement(context: Context, command: Command, text: str, where: str) -> Outcome:

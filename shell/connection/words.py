@@ -136,3 +136,11 @@ def interpolate(text: str, values: Mapping[str, str], *, plain: bool = False) ->
             parts += [text[done : word.start], values[word.text[1:]]]
             done = word.end
     return "".join(parts) + text[done:]
+
+
+def split_commands(text: str) -> Iterator[str]:
+    r"""Separate the commands of a line. ``\!`` and ``\copy`` take the rest of it."""
+    while text.split(maxsplit=1)[0] not in ("\\!", "\\copy") and (place := command_place(text[1:])) is not None:
+        yield text[: place + 1]
+        text = text[place + 1 :]
+    yield text

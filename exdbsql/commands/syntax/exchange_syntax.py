@@ -26,7 +26,7 @@ from exdbsql.schema.types.utility_reader import UtilityReader
 
 QUARANTINE_HINT: Final = (
     "TABLE exdb_quarantine lists the rows that this node has set aside. QUARANTINE RETRY ALL applies those that now "
-    "fit. ACCEPT or DISCARD in place of RETRY decides for or against them."
+    "fit. With ACCEPT in place of RETRY, they apply without the rights of their site. DISCARD undoes them."
 )
 
 

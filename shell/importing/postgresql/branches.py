@@ -1,10 +1,7 @@
 r"""Follows ``\if`` as psql does if its command line sets no variables."""
 
 import re
-from collections.abc import Iterator
 from typing import Final, Literal
-
-from exdbsql.shell.connection.words import command_place
 
 # "waiting" skips this branch, and "done" skips the rest of the block. "unknown" follows a condition that needs psql.
 _State = Literal["active", "waiting", "done", "unknown"]
@@ -14,14 +11,6 @@ _BUILT_IN: Final = (
     *("AUTOCOMMIT", "DBNAME", "ENCODING", "ERROR", "HOST", "PORT", "QUIET", "ROW_COUNT", "SQLSTATE", "USER"),
     *("SERVER_VERSION_NAME", "SERVER_VERSION_NUM", "VERSION", "VERSION_NAME", "VERSION_NUM"),
 )
-
-
-def split_commands(text: str) -> Iterator[str]:
-    r"""Separates the commands of a line. ``\!`` and ``\copy`` take the rest of it."""
-    while not text.startswith(("\\!", "\\copy")) and (place := command_place(text[1:])) is not None:
-        yield text[: place + 1]
-        text = text[place + 1 :]
-    yield text
 
 
 class Branches:

@@ -20,7 +20,7 @@ from exdbsql.schema.files.encodings import python_encoding
 from exdbsql.schema.lexer.statements import first_keywords, split_statements
 from exdbsql.schema.lexer.tokens import Token, TokenKind, scan
 from exdbsql.shell.commands.scripts import inputs, with_dump_settings
-from exdbsql.shell.connection.words import command_place
+from exdbsql.shell.connection.words import command_place, split_commands
 from exdbsql.shell.execution.script_lines import Lines, ScriptEncodingError
 from exdbsql.shell.importing.copy_text import encode_lines
 from exdbsql.shell.importing.objects import (
@@ -31,7 +31,7 @@ from exdbsql.shell.importing.objects import (
     tokens_with_body,
     words_of,
 )
-from exdbsql.shell.importing.postgresql.branches import Branches, split_commands
+from exdbsql.shell.importing.postgresql.branches import Branches
 from exdbsql.shell.importing.postgresql.settings import SearchPath, dependent_types, read_setting
 from exdbsql.shell.importing.steps import Chunk, Definition, Name, Omission, Plan, Step, Table, Writes
 from exdbsql.shell.importing.translation.names import qualified, quote
