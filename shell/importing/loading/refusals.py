@@ -69,6 +69,8 @@ class Refusals:
         """Raises the refusal of a default if the block has met its trap. Otherwise, it restores the former defaults."""
         try:
             yield
+            if self._traps:  # Deferred triggers can meet a trap, and pending ones prevent ALTER TABLE.
+                self._target.query("SET CONSTRAINTS ALL IMMEDIATE")
         except Error as failure:
             self._raise_refusal(failure.message)
             raise

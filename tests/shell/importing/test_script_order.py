@@ -154,6 +154,15 @@ def test_no_trap_outlasts_the_import(ending, key):
     assert query("INSERT INTO t DEFAULT VALUES RETURNING id") == [(key,)]
 
 
+def test_deferred_triggers_fire_before_the_traps_are_removed():
+    script = f"""{TABLE} {DEFAULT} CREATE FUNCTION f() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN %s RETURN NEW; END$$;
+        CREATE CONSTRAINT TRIGGER g AFTER UPDATE ON t INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION f();
+        UPDATE t SET n = 'z';"""
+    assert "SET DEFAULT textcat" in run(script % "INSERT INTO t DEFAULT VALUES;", code=1)
+    run(script % B)
+    assert query("TABLE t ORDER BY 1") == [(1, "z"), (2, "b")]
+
+
 def test_a_script_that_ends_in_its_first_transaction_is_incomplete():
     assert "has no COMMIT" in run("BEGIN; CREATE SCHEMA s;", code=1)
 
