@@ -13,14 +13,14 @@ from exdbsql.schema.errors import Error
 from exdbsql.schema.lexer.tokens import scan
 from exdbsql.shell.importing.loading.target import Target
 from exdbsql.shell.importing.objects import tokens_with_body, words_of, written_tables
-from exdbsql.shell.importing.steps import Definition, Name
-from exdbsql.shell.importing.translation.names import literal, qualified, quote
+from exdbsql.shell.importing.steps import Definition
+from exdbsql.shell.importing.translation.names import literal, quote
 
 # PostgreSQL also refuses these: a violated constraint, a duplicate name, a second primary key or default.
 _ALSO_IN_POSTGRESQL: Final = ("23", "42P07", "42710", "42P16", "55000")
 _DEFAULT: Final = re.compile(r" alter (?:column )?\S+(?= (?:set default|add generated)\b)")
 _UNIQUE_KEY: Final = re.compile(r"create unique index |alter table .* (?:unique|primary key|exclude)\b")
-_TRAP: Final = "a refused default"  # No setting has this name, so reading it fails.
+_TRAP: Final = "exdbsql-import-trap"  # No setting has this name, so reading it fails. No real default may contain it.
 _TRAP_NUMBER: Final = re.compile(rf"{_TRAP} (\d+)")
 # A trap contains the column's former default, so that the target keeps the names in it up to date.
 _FORMER: Final = re.compile(rf"(?s){_TRAP} .*? THEN\s(.*)\n +ELSE NULL")
@@ -41,19 +41,21 @@ class Refusals:
         """Takes note of a definition that the target has refused."""
         if error.sqlstate.startswith(_ALSO_IN_POSTGRESQL):
             return
-        tokens = list(scan(step.sql))
-        words, table = words_of(tokens), next(written_tables(step.sql), Name(None, ""))
+        tokens, name = list(scan(step.sql)), next(written_tables(step.sql), None)
+        words = words_of(tokens)
         error.message = f"{step.subject}: {error.message}"
+        if not (oid := name and name.name and self._target.oid(name)):
+            return
         if _UNIQUE_KEY.match(words):
-            self._keys[self._target.oid(table)] = error
+            self._keys[oid] = error
         for default in _DEFAULT.finditer(words) if words.startswith("alter table ") else ():
             column = tokens[words.count(" ", 0, default.end())].value
-            where = f"attrelid = {self._target.oid(table) or 0} AND attname = {literal(column)}"
-            for _, _, kind, former in self._columns(where):
-                alter = f"ALTER TABLE {'ONLY ' * (' table only ' in words)}{qualified(table)} ALTER {quote(column)}"
+            below = "" if " table only " in words else f" UNION SELECT relid::oid FROM pg_partition_tree({oid})"
+            where = f"attrelid IN (SELECT {oid}::oid{below}) AND attname = {literal(column)}"
+            for table, _, kind, former in self._columns(where):  # Each partition has its own former default.
                 read, former = f"current_setting('{_TRAP} {len(self._traps)}')", _without_trap(former)
                 trap = f"CASE WHEN {read} = '' THEN {former} END" if former else f"{read}::{kind}"
-                self._target.attempt(f"{alter} SET DEFAULT {trap}")
+                self._target.attempt(f"ALTER TABLE ONLY {table} ALTER {quote(column)} SET DEFAULT {trap}")
                 self._traps.append(error)
 
     def check_keys(self, step: Definition) -> Definition:

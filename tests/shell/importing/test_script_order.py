@@ -65,6 +65,8 @@ LISTED = {
     f"BEGIN; {DEFAULT} ROLLBACK; INSERT INTO t DEFAULT VALUES; UPDATE t SET n = 'b' WHERE id = 2;": "SET DEFAULT",
     f"ALTER TABLE t ALTER id ADD GENERATED ALWAYS AS IDENTITY; {B}": "already has a default",
     f"{KEY} {B[:-1]} ON CONFLICT (id) DO NOTHING;": "CREATE UNIQUE INDEX",
+    f"CREATE UNIQUE INDEX ON absent (n); DO $$DECLARE k int; BEGIN {B[:-1]} ON CONFLICT DO NOTHING RETURNING id INTO k; "
+    "END$$;": "CREATE UNIQUE INDEX",
     f"ALTER TABLE t ADD PRIMARY KEY (id); {B[:-1]} ON CONFLICT DO NOTHING;": "multiple primary keys",
     f"{B} BEGIN; DELETE FROM t; ALTER TABLE t DROP n;": "the last transaction: it has no COMMIT",
     f"SAVEPOINT s; {B} ROLLBACK TO s;": "it is not in a transaction",
@@ -161,6 +163,15 @@ def test_deferred_triggers_fire_before_the_traps_are_removed():
     assert "SET DEFAULT textcat" in run(script % "INSERT INTO t DEFAULT VALUES;", code=1)
     run(script % B)
     assert query("TABLE t ORDER BY 1") == [(1, "z"), (2, "b")]
+
+
+def test_a_partition_keeps_its_own_former_default():
+    script = f"""CREATE TABLE t (id int, n text DEFAULT 'a') PARTITION BY LIST (id);
+        CREATE TABLE u PARTITION OF t (n DEFAULT 'a refused default') DEFAULT; {DEFAULT}"""
+    assert "SET DEFAULT textcat" in run(f"{script} INSERT INTO u VALUES (1);", code=1)
+    run(script)
+    assert query("INSERT INTO t VALUES (1) RETURNING n") == [("a",)]
+    assert query("INSERT INTO u VALUES (1) RETURNING n") == [("a refused default",)]
 
 
 def test_a_script_that_ends_in_its_first_transaction_is_incomplete():
