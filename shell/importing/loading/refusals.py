@@ -59,8 +59,8 @@ class Refusals:
                 self._traps.append(error)
 
     def check_keys(self, step: Definition) -> Definition:
-        """Returns the step, unless it needs a refused key. ON CONFLICT depends on all keys if it names none."""
-        if self._keys and " on conflict do " in words_of(tokens_with_body(step.sql)):
+        """Returns the step, unless its rows need a refused key. ON CONFLICT depends on all keys if it names none."""
+        if self._keys and step.required and " on conflict do " in words_of(tokens_with_body(step.sql)):
             for name in written_tables(step.sql):
                 if error := self._keys.get(self._target.oid(name)):
                     raise error

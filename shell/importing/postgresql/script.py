@@ -496,7 +496,7 @@ class _Reader:
             if name is not None:
                 self._receive(name)
             records = self._writes = Records(self._spool)
-            self._steps.append(Writes(name, lambda: (Definition(*record) for record in records)))
+            self._steps.append(Writes(name, lambda: (Definition(at, text, required=True) for at, text in records)))
         self._writes.append(self._place, sql)
 
     def _copy(self, sql: str) -> None:

@@ -67,6 +67,8 @@ LISTED = {
     f"{KEY} {B[:-1]} ON CONFLICT (id) DO NOTHING;": "CREATE UNIQUE INDEX",
     f"CREATE UNIQUE INDEX ON absent (n); DO $$DECLARE k int; BEGIN {B[:-1]} ON CONFLICT DO NOTHING RETURNING id INTO k; "
     "END$$;": "CREATE UNIQUE INDEX",
+    f"{KEY} CREATE RULE r AS ON DELETE TO t DO {B[:-1]} ON CONFLICT DO NOTHING; {B}": "CREATE RULE",
+    f"{KEY} PREPARE p AS {B[:-1]} ON CONFLICT DO NOTHING; {B}": "CREATE UNIQUE INDEX",
     f"ALTER TABLE t ADD PRIMARY KEY (id); {B[:-1]} ON CONFLICT DO NOTHING;": "multiple primary keys",
     f"{B} BEGIN; DELETE FROM t; ALTER TABLE t DROP n;": "the last transaction: it has no COMMIT",
     f"SAVEPOINT s; {B} ROLLBACK TO s;": "it is not in a transaction",
