@@ -6,6 +6,7 @@ routine or dynamic SQL writes. Only the privileges of the importing role confine
 
 from collections.abc import Iterable
 from dataclasses import replace
+from itertools import chain, pairwise
 from typing import Final
 
 from exdbsql.schema import sqlstate as states
@@ -31,7 +32,7 @@ class Ownership:
     def __init__(self, target: Target) -> None:
         self._target = target
         self._others = self._objects(_CATALOGS)
-        self._prepared: set[Name] = set()  # what prepared statements write; the search path of EXECUTE finds it
+        self._prepared: dict[str, list[Name]] = {}  # The tables of each PREPARE. EXECUTE resolves their names again.
 
     def require_own(self, name: Name, subject: str) -> None:
         """Raises `DataError` if the target had this table before the import."""
@@ -39,10 +40,11 @@ class Ownership:
             raise DataError(f"{subject}: the script does not create the table {qualified(name)}")
 
     def run(self, step: Definition) -> Error | None:
-        """Like `Target.define`, for a confined statement. One that names another's table does not run."""
-        names, executes = list(written_tables(step.sql)), any(token.is_word("execute") for token in scan(step.sql))
+        """Like `Target.define`, for a confined statement. It does not run if it names a table of the target."""
+        names, tokens = list(written_tables(step.sql)), list(scan(step.sql))
+        executed = [self._prepared.get(name.value, []) for word, name in pairwise(tokens) if word.is_word("execute")]
         try:
-            for name in [*names, *self._prepared] if executes else names:
+            for name in chain(names, *executed):
                 self.require_own(name, step.subject)
         except DataError:
             if step.required:
@@ -50,7 +52,7 @@ class Ownership:
             self._target.omissions.append(Omission(step.subject, "the script does not create this object"))
             return None
         if first_keywords(step.sql, 1) == ("PREPARE",):
-            self._prepared.update(names)
+            self._prepared.setdefault(read_name(tokens[1:], None)[0].name, []).extend(names)
         if first_keywords(step.sql, 1) not in (("DROP",), ("DO",), ("CALL",), ("SELECT",)):
             return self._target.define(replace(step, required=step.required and not self._finds_no_rows(step.sql)))
         if self._drops_nothing(step.sql) or not (error := self._attempt(step.sql)):

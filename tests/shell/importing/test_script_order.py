@@ -176,6 +176,14 @@ def test_a_partition_keeps_its_own_former_default():
     assert query("INSERT INTO u VALUES (1) RETURNING n") == [("a refused default",)]
 
 
+def test_execute_depends_only_on_the_tables_of_its_own_statement():
+    run("CREATE TABLE other (k int);")
+    script = f"""CREATE SCHEMA s; SET search_path = s; CREATE TABLE other (); PREPARE p AS DELETE FROM other; EXECUTE p;
+        RESET search_path; {TABLE} PREPARE q AS {B} EXECUTE q;"""
+    run(script, "--strict")
+    assert query("TABLE t ORDER BY 1") == [(1, "a"), (2, "b")]
+
+
 def test_a_script_that_ends_in_its_first_transaction_is_incomplete():
     assert "has no COMMIT" in run("BEGIN; CREATE SCHEMA s;", code=1)
 
