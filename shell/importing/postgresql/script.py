@@ -379,7 +379,8 @@ class _Reader:
     def _define(self, sql: str) -> None:
         definition, tokens = Definition(_subject(sql), sql, schema=self._path.first), list(scan(sql))
         words, self._has_objects = words_of(_outside_parentheses(tokens)), True
-        self._defining_words.update(words_of(tokens).replace("without time zone", "").split())
+        kept = (each for first, each in zip(tokens, tokens[2:], strict=False) if not first.is_word("without"))
+        self._defining_words.update(each.value for each in kept)  # WITHOUT TIME ZONE needs no zone.
         if re.match(r"create (?:\w+ )*table .* on commit delete rows", words):
             hidden = self._find(tokens[words.split().index("table") + 1 :])
             self._emptied.add(hidden.name)

@@ -223,6 +223,7 @@ def test_the_report_counts_the_rows_that_statements_make():
         ("SELECT set_config('TimeZone', 'posix/CET', false); CREATE TABLE u (k time with time zone);", "posix/CET"),
         ("CREATE TEMP TABLE t (k int) ON COMMIT DELETE ROWS; DELETE FROM t;", "ON COMMIT DELETE ROWS"),
         ("CREATE TABLE u (k interval); SET intervalstyle = sql_standard;", "SET intervalstyle"),
+        ("""SET TIME ZONE 'posix/CET'; CREATE TABLE u (k pg_catalog."timestamptz");""", "SET TIME ZONE"),
         ("DO $$BEGIN EXECUTE format('UPDATE %I SET n = missing()', 't'); END$$;", "line 2: DO "),
         ("DO $$BEGIN IF true THEN UPDATE ONLY public.t AS x SET n = missing(); END IF; END$$;", "line 2: DO "),
         ("PREPARE p AS DELETE FROM t WHERE missing(); EXECUTE p;", "function missing does not exist"),
