@@ -132,7 +132,9 @@ def _run(
     with progress_bar("import", unit=" steps") as report, refusals.guarding_defaults():
         for done, step in enumerate(steps, 1):
             if ownership and not isinstance(step, Definition) and step.name:
-                ownership.require_own(step.name, "COPY" if isinstance(step, Table) else "INSERT")
+                # If the script's table is absent, the search path can find one of the target.
+                name = step.name if target.oid(step.name) else step.name._replace(schema=None)
+                ownership.require_own(name, "COPY" if isinstance(step, Table) else "INSERT")
             if isinstance(step, Definition) and refreshed_view(step):
                 zone = target.value("SHOW TimeZone")
                 target.query("RESET TimeZone")  # the view gets the rows that a later refresh would give it

@@ -262,6 +262,11 @@ def test_the_report_counts_the_rows_that_statements_make():
             PREPARE p AS DELETE FROM other; RESET search_path; EXECUTE p;""",
             "EXECUTE p: the script does not create the table other",
         ),
+        (
+            """CREATE SCHEMA s; SET search_path = s, public;
+            DO $$BEGIN CREATE TABLE other (k int); CREATE INDEX ON other (k); END$$; INSERT INTO other VALUES (2);""",
+            "INSERT: the script does not create the table other",
+        ),
         ("TRUNCATE TABLE t, other;", "does not create the table other"),
         ("DROP TABLE t, other;", "DROP TABLE t, other: it would also drop"),
         ("DROP SCHEMA public CASCADE;", "it would also drop"),
