@@ -15,7 +15,8 @@ These rules replace rules 2 to 4 of row_merge.py:
 9. A confined site keeps no tombstone from the hub, so its next insert of that key clears nothing. A lagging voter must
    not join that insert with the deleted row, because the result would beat the delete and keep the deleted amounts.
 
-A voter *lags* if the site has heard of later changes from other voters. Rule 8 then waits, except in a reload.
+A voter *lags* if the site has heard of later changes of other nodes. Rule 8 then waits, except in a reload. A relay and
+QUARANTINE RETRY ignore the lag.
 
 Under "newest_column", column_merge.py takes the place of rules 2 to 4.
 """
@@ -186,7 +187,7 @@ def delivered(made: Merged, mine: Dot, dot: Dot, site: int) -> Merged:
 
 
 def as_on_hub(own: Version, delivered: Dot, site: int) -> Version:
-    """Apply rule 8. A version with changes that the voter lacks stays as it is, because they make the row come again."""
+    """Apply rule 8. A version with changes that the voter lacks stays as it is, until the voter delivers them."""
     ours, sent = PnCounter.of(own.dot), PnCounter.of(delivered).totals
     restored: dict[Run, Total] = {}
     for run, total in ours.totals.items():
@@ -200,7 +201,7 @@ def as_on_hub(own: Version, delivered: Dot, site: int) -> Version:
 
 
 def has_seen_removal(site: Causality, on_hub: Version) -> bool:
-    """Whether a confined site that lacks a row of a voter has had it, and has not evicted it (rule 9)."""
+    """Whether a confined site that lacks a row of a voter has had it, and cannot have evicted it (rule 9)."""
     if on_hub.row is None or covers(site.knowledge.evicted, on_hub.dot):
         return False
     return any(site.holds(run, on_hub.row) for run in PnCounter.of(on_hub.dot).totals)
