@@ -217,8 +217,7 @@ class _Reader:
             self._place, self._line, text = f"{self._lines.name}, line {item.line}", item.line, item.text.lstrip()
             if self._branches.state in ("waiting", "done"):  # A command can follow a skipped statement.
                 text = text[command_place(text) or 0 :]
-            has_path = ":\\" in text  # psql drops the rest of the line at the first folder, which is no command.
-            yield from split_commands(text) if text.startswith("\\") and not has_path else [text]
+            yield from split_commands(text) if text.startswith("\\") else [text]
 
     def _abandon(self, start: _Savepoint) -> None:
         """Rolls back the open transaction, as psql does. One that loads data is the sign of a truncated file."""

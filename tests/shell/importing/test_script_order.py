@@ -80,7 +80,6 @@ LISTED = {
     f"\\if :{{?seed}}\n\\else\n\\set seed on\n\\endif\n\\if :seed\n{B}\n\\else\n{C}\n\\endif": "line 8: \\else",
     f"\\if no\n\\if 1\n{C}\n\\else\n{C}\n\\endif\n\\elif t\n{B}\n\\elif t\n{C}\n\\endif": "line 10: \\elif t",
     f"\\if false \\echo '\\else' \\q \\endif\n{B}\n  \\if true \\q \\endif\n{C}": "this branch is skipped",
-    f"\\echo C:\\data\\q\n{B}": "C:\\data\\q",
     f"\\if false\n{C} \\else\n{B}\n\\endif": "this branch is skipped",
     f"\\set a off \\set b o n\n\\if :b\n{B}\n\\endif": "\\set b o n",
     f"\\if :{{?SERVER_VERSION_NUM}}\n{B}\n\\endif": "\\endif",
