@@ -8,7 +8,7 @@ Every buffered write is based on the row that the snapshot shows. `refresh` pres
 One thread at a time may use a transaction; any number of transactions may run on any number of threads.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from datetime import UTC, datetime
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, Protocol, TypeAlias
@@ -313,18 +313,31 @@ class Transaction(Reads):
 
     # Statements and savepoints
 
-    def check_tables(self, names: Iterable[str]) -> None:
+    def check_tables(self, names: Collection[str]) -> None:
         """Before a statement, reject tables that were rebuilt after the snapshot.
 
         Raises:
             ConflictError: another transaction has altered a table, and what the snapshot saw of it is gone.
         """
+        self.check_written_tables(names)
         if self.snapshot < self._database.ddl_versions.rebuilt_at:
             tables = self.definitions.tables
             for name in names:
                 store = tables.get(name)
                 if store is not None and not self.can_read(store):
                     raise constraints.altered_table_conflict(name)
+
+    def check_written_tables(self, names: Collection[str]) -> None:
+        """Raise ConflictError if DDL has replaced one of these tables. The new one lacks the transaction's writes.
+
+        That DDL can be in the snapshot, if the transaction `began_during_ddl` and so wrote with a former plan.
+        """
+        for written, overlay in self.by_table.items():
+            if written.dropped and overlay.writes:
+                for store in filter(None, map(self.definitions.tables.get, names)):
+                    is_successor = store.definition.id == written.definition.id or store.name == written.name
+                    if is_successor and store is not written:
+                        raise constraints.altered_table_conflict(store.name)
 
     def can_read(self, store: StoredTable) -> bool:
         """Whether a table has the rows of the snapshot."""

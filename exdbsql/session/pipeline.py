@@ -366,7 +366,7 @@ class Pipeline:
             self._running.allow()
             if transaction.catalog is not None:
                 transaction.note_reads(planned.read_tables)
-            if transaction.snapshot < self._engine.ddl_versions.rebuilt_at:
+            if transaction.snapshot < self._engine.ddl_versions.rebuilt_at or transaction.began_during_ddl:
                 self._check_tables(planned, transaction, None if is_batch else values)
             is_logged = transaction.log is not None
             arguments = (run_logged, block, planned, call, values) if is_logged else (call, transaction, values)

@@ -246,7 +246,7 @@ class NestedPlan:
                 break
         if txn.catalog is not None:
             txn.note_reads(planned.read_tables)
-        if txn.snapshot < self._engine.ddl_versions.rebuilt_at:
+        if txn.snapshot < self._engine.ddl_versions.rebuilt_at or txn.began_during_ddl:
             if follows and locks.waits and not (txn.catalog or txn.emptied):  # DDL on a partition that is not locked
                 with self._engine.commit_lock:
                     is_outdated = txn.snapshot != self._engine.head[0]
