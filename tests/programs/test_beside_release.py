@@ -15,8 +15,11 @@ from .sessions import Session
 from .upgrades import TABLES
 
 REPLICATED = f"{TABLES} AND relpersistence = 'p'"
-NEWER = re.compile(r"pg_logical_emit_message|\[-?\d+:-?\d+\]=|\[(0|-\d+)\] :?=")
-"""What the release refuses. Nothing else may need a later feature level."""
+NEWER = re.compile(
+    r"pg_logical_emit_message|\[-?\d+:-?\d+\]=|\[(0|-\d+)(:-?\d+)?\] :?=|^INSERT INTO \S+ \([^)]*\[-\d+:-\d+\]"
+    r"|\ntext search configuration \w+ requires"
+)
+"""What the release refuses, in a statement or its error. Nothing else may need a later feature level."""
 
 
 def contents(cluster, node):
@@ -41,8 +44,9 @@ def test_the_release_applies_and_recovers_a_program(postgresql, tmp_path, seed):
             if step.startswith("\\"):
                 continue
             outcome = session.run(step)
-            assert outcome.sqlstate != "XX000", f"{step}\n{outcome.message}"
-            assert "feature level" not in outcome.message or NEWER.search(step), f"{step}\n{outcome.message}"
+            told = f"{step}\n{outcome.message}"
+            assert outcome.sqlstate != "XX000", told
+            assert "feature level" not in outcome.message or NEWER.search(told), told
             if not outcome.sqlstate:
                 reference.run(step)
             else:
