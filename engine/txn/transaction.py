@@ -136,7 +136,7 @@ class Transaction(Reads):
         has_fired_event_triggers: if so, its DDL must not be repeated without them.
         has_unlisted_reads: whether statements may have run before the first DDL.
         first_snapshot: its first snapshot, once `refresh` has moved it.
-        began_during_ddl: whether its snapshot may have constraints that its plans do not know.
+        began_during_ddl: whether its snapshot may include DDL that its plans do not know.
         shares_snapshot: whether it has exported or imported a snapshot.
         has_one_snapshot: whether `refresh` has never moved the snapshot.
         defers_key_change: whether a row that still references a removed value may be due to an UPDATE under a deferred
@@ -314,7 +314,7 @@ class Transaction(Reads):
     # Statements and savepoints
 
     def check_tables(self, names: Collection[str]) -> None:
-        """Before a statement, reject tables that were rebuilt after the snapshot.
+        """Before a statement, reject tables that were rebuilt after the snapshot, or after a write to them.
 
         Raises:
             ConflictError: another transaction has altered a table, and what the snapshot saw of it is gone.
@@ -328,16 +328,13 @@ class Transaction(Reads):
                     raise constraints.altered_table_conflict(name)
 
     def check_written_tables(self, names: Collection[str]) -> None:
-        """Raise ConflictError if DDL has replaced one of these tables. The new one lacks the transaction's writes.
+        """Raise ConflictError if DDL has replaced one of these tables after the transaction wrote to it.
 
-        That DDL can be in the snapshot, if the transaction `began_during_ddl` and so wrote with a former plan.
+        The snapshot can include that DDL: a transaction that `began_during_ddl` may have written to the former table.
         """
-        for written, overlay in self.by_table.items():
-            if written.dropped and overlay.writes:
-                for store in filter(None, map(self.definitions.tables.get, names)):
-                    is_successor = store.definition.id == written.definition.id or store.name == written.name
-                    if is_successor and store is not written:
-                        raise constraints.altered_table_conflict(store.name)
+        for store in filter(None, map(self.definitions.tables.get, names)) if self.by_table else ():
+            if self.has_written_former(store):
+                raise constraints.altered_table_conflict(store.name)
 
     def can_read(self, store: StoredTable) -> bool:
         """Whether a table has the rows of the snapshot."""

@@ -366,8 +366,10 @@ class Pipeline:
             self._running.allow()
             if transaction.catalog is not None:
                 transaction.note_reads(planned.read_tables)
-            if transaction.snapshot < self._engine.ddl_versions.rebuilt_at or transaction.began_during_ddl:
+            if transaction.snapshot < self._engine.ddl_versions.rebuilt_at:
                 self._check_tables(planned, transaction, None if is_batch else values)
+            elif transaction.began_during_ddl:
+                transaction.check_written_tables(planned.tables)
             is_logged = transaction.log is not None
             arguments = (run_logged, block, planned, call, values) if is_logged else (call, transaction, values)
             if self._in_cluster and planned.may_change_node_local:

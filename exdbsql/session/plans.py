@@ -201,7 +201,7 @@ class SessionPlans:
         try:
             transaction.check_tables(planned.tables)
         except ConflictError:
-            transaction.check_written_tables(planned.tables)
+            transaction.check_written_tables(planned.tables)  # The former rows would lack its writes too.
             certifies_reads = transaction.isolation == SERIALIZABLE and not transaction.is_read_only
             is_other = transaction.isolation == READ_COMMITTED or transaction is not self._block.transaction
             if planned.changes_rows or transaction.catalog is not None or certifies_reads or is_other:

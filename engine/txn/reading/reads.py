@@ -69,6 +69,13 @@ class Reads(View):
     _database: ReadState
     position: int
 
+    def has_written_former(self, store: StoredTable) -> bool:
+        """Whether the transaction has written to a table that DDL has since replaced by this one."""
+        for written in self.by_table:
+            if written.dropped and written is not store and written.definition.id == store.definition.id:
+                return bool(self.by_table[written].writes)
+        return False
+
     def get(self, store: StoredTable, key: Key) -> Row | None:
         """The row with this key, or None."""
         if store in self.by_table and key in (writes := self.by_table[store].writes):

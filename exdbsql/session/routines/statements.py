@@ -246,7 +246,7 @@ class NestedPlan:
                 break
         if txn.catalog is not None:
             txn.note_reads(planned.read_tables)
-        if txn.snapshot < self._engine.ddl_versions.rebuilt_at or txn.began_during_ddl:
+        if txn.snapshot < self._engine.ddl_versions.rebuilt_at:
             if follows and locks.waits and not (txn.catalog or txn.emptied):  # DDL on a partition that is not locked
                 with self._engine.commit_lock:
                     is_outdated = txn.snapshot != self._engine.head[0]
@@ -254,6 +254,8 @@ class NestedPlan:
                     return self._before_run(txn, values)
             if not plans.check_tables(planned, txn, partial(self.locks_for, values)):
                 return self._before_run(txn, values)
+        elif txn.began_during_ddl:
+            txn.check_written_tables(planned.tables)
         return planned
 
 

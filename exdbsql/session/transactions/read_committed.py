@@ -197,15 +197,17 @@ def replay(block: TransactionBlock, conflict: ConflictError) -> None:
     """
     former = block.enter()
     entries = former.log
-    if entries is None or block.locks.has_lost_locks or any(entry is None for entry in entries):
+    if entries is None or block.locks.has_lost_locks:
+        raise conflict
+    dictionary = block.dictionary()
+    if any(entry is None or not is_current(block, entry.planned) for entry in entries):
         raise conflict
     transaction = block.start()
     transaction.former, transaction.began_at = former, former.began_at
     transaction.is_read_only = False  # it may have become so after its changes
     try:
-        # This follows the snapshot, which could otherwise include DDL that the plans do not know.
-        if not all(is_current(block, entry.planned) for entry in entries):
-            raise conflict
+        if block.dictionary() is not dictionary and not all(is_current(block, entry.planned) for entry in entries):
+            raise conflict  # DDL has committed between the first check and the snapshot.
         marks, block.is_replaying = [transaction.savepoint()], True
         for entry in entries:
             transaction.deferral, transaction.given_values = entry.deferral, entry.before.again(entry.given)

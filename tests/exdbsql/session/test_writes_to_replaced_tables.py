@@ -75,3 +75,18 @@ def test_ddl_just_before_the_snapshot_of_a_replay(sessions, read, monkeypatch):
     monkeypatch.setattr(TransactionBlock, "start", start_after_ddl)
     with pytest.raises(exdbsql.ConflictError):
         writer.execute(read)
+
+
+@pytest.mark.parametrize("sessions", ["REPEATABLE READ"], indirect=True)
+def test_a_foreign_key_does_not_miss_a_written_parent(sessions, tmp_path):
+    writer, other = sessions
+    other.execute("INSERT INTO t SELECT generate_series(2, 20000)")
+    other.execute("CREATE TABLE child (id int REFERENCES t)")
+    with closing(exdbsql.connect(str(tmp_path))) as reader:
+        reader.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
+        reader.execute("SELECT 1")
+        writer.execute("INSERT INTO t VALUES (0)")
+        other.execute("TRUNCATE t, child")
+        assert reader.execute("SELECT count(*) FROM t").fetchall() == [(20000,)]
+        with pytest.raises(exdbsql.ConflictError):
+            writer.execute("INSERT INTO child VALUES (0)")
