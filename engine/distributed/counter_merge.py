@@ -155,13 +155,11 @@ class CounterMerge:
 
 
 def _by_columns(ours: _Side, theirs: _Side, columns: Joined) -> _Side:
-    """Return the side that names the edit of a result. Of two rows or two deletes, that is normally the later edit."""
+    """Return the side that names the edit of a result. The later edit does, unless the other side has overruled it."""
     sides = [one for one in (ours, theirs) if (one.version.row is None) == (columns.row is None)]
-    first, last = min(sides, key=_edit_of), max(sides, key=_edit_of)
-    has_overruled = first.pn_counter.rulings > last.pn_counter.rulings and first.pn_counter.has_seen_edit(
-        last.pn_counter
-    )
-    return first if has_overruled else last
+    earlier, later = min(sides, key=_edit_of), max(sides, key=_edit_of)
+    has_more_rulings = earlier.pn_counter.rulings > later.pn_counter.rulings
+    return earlier if has_more_rulings and earlier.pn_counter.has_seen_edit(later.pn_counter) else later
 
 
 def _edit_of(side: _Side) -> tuple[int, Run]:
