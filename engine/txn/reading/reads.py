@@ -71,9 +71,10 @@ class Reads(View):
 
     def has_written_former(self, store: StoredTable) -> bool:
         """Whether the transaction has written to a table that DDL has since replaced by this one."""
-        for written in self.by_table:
-            if written.dropped and written is not store and written.definition.id == store.definition.id:
-                return bool(self.by_table[written].writes)
+        for written, overlay in self.by_table.items():
+            is_former = written.dropped and written is not store and written.definition.id == store.definition.id
+            if is_former and overlay.writes:
+                return True
         return False
 
     def get(self, store: StoredTable, key: Key) -> Row | None:

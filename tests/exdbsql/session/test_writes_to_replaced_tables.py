@@ -90,3 +90,18 @@ def test_a_foreign_key_does_not_miss_a_written_parent(sessions, tmp_path):
         assert reader.execute("SELECT count(*) FROM t").fetchall() == [(20000,)]
         with pytest.raises(exdbsql.ConflictError):
             writer.execute("INSERT INTO child VALUES (0)")
+
+
+@pytest.mark.parametrize("sessions", ["REPEATABLE READ"], indirect=True)
+def test_an_undone_write_does_not_hide_one_to_the_next_table(sessions):
+    writer, other = sessions
+    fill = "INSERT INTO t SELECT generate_series(2, 20000)"
+    other.execute(fill)
+    for sql in ("SAVEPOINT s", WRITE, "ROLLBACK TO s"):
+        writer.execute(sql)
+    other.execute("TRUNCATE t")
+    other.execute(fill)
+    writer.execute("INSERT INTO t VALUES (0, 'own')")
+    other.execute("TRUNCATE t")
+    with pytest.raises(exdbsql.ConflictError):
+        writer.execute("SELECT e FROM t WHERE id = 0")
