@@ -1,6 +1,7 @@
 """now() and statement_timestamp() are the start of the transaction and of the client's statement, not their first use."""
 
 from contextlib import closing
+from time import sleep
 
 import pytest
 
@@ -39,7 +40,9 @@ def test_a_transaction_starts_before_its_first_use_of_now(con, is_explicit):
     con.autocommit, previous = is_explicit, con.execute("SELECT now()").fetchone()[0]
     for _ in range(50):
         con.execute("BEGIN" if is_explicit else "SELECT 1")
+        sleep(0.0001)  # Two statements can start within one microsecond, the resolution of a timestamp.
         (between,) = con.execute("SELECT clock_timestamp()").fetchone()
+        sleep(0.0001)
         began, started = con.execute("SELECT now(), statement_timestamp()").fetchone()
         con.commit()
         assert previous < began < between < started
