@@ -61,6 +61,17 @@ def expect_room(cluster, table):
     cluster.wait_healthy()
 
 
+def is_each_shortage_known(cluster):
+    """Whether all nodes have heard of each node that refuses a write to its table `own`."""
+    for node in NODES:
+        try:
+            cluster.sql(node, "INSERT INTO own VALUES (1)")
+        except DiskFull:
+            if any(cluster.status(other)["members"][node]["health"] != "full" for other in NODES):
+                return False
+    return True
+
+
 def test_equal_disks_fill_together(cluster):
     for table in TABLES:
         with ThreadPoolExecutor(6) as pool:
@@ -76,9 +87,14 @@ def test_equal_disks_fill_together(cluster):
 def test_nearly_equal_disks_fill_one_after_another(cluster, table):
     for node, megabytes in ((0, 5), (1, 1)):
         (cluster.disks[node].files / "other").write_bytes(bytes(megabytes << 20))
+    cluster.sql(0, "CREATE LOCAL TABLE own (n int)")
     rows = 0
-    while more := sum(insert(cluster, node, table, 1000) for node in (2, 1)):
+    while more := sum(insert(cluster, node, table, 2) for node in (2, 1)):
         rows += more
+        # The reserve of so small a disk holds the commits of a few milliseconds, so the news of a shortage is awaited.
+        expect_rows(cluster, table, rows)
+        soon(lambda: is_each_shortage_known(cluster))
+    assert rows > 40
     expect_rows(cluster, table, rows)
     cluster.sql(2, f"TRUNCATE {table}")
     expect_room(cluster, table)
