@@ -11,6 +11,7 @@ from importlib.resources import files
 from typing import Any, Final
 
 from exdbsql.engine.query.functions.signatures import Function, Poly
+from exdbsql.schema.files.loads import cached_load
 
 
 def _words(text: str) -> frozenset[str]:
@@ -90,7 +91,7 @@ substr sum transaction_timestamp trim var_pop var_samp variance
 """Aggregates, window functions and the functions that the binder compiles by rule."""
 
 
-@cache
+@cached_load
 def signatures() -> frozenset[str]:
     """The `signature` of each other function and operator."""
     return frozenset(files(__package__).joinpath("level_1", "functions.txt").read_text(encoding="utf-8").splitlines())

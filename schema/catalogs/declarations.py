@@ -11,6 +11,7 @@ from pkgutil import get_data
 from typing import Final, Literal, NamedTuple
 
 from exdbsql.schema.catalogs.column_types import column_type
+from exdbsql.schema.files.loads import cached_load
 from exdbsql.schema.lexer.stored_names import SEPARATOR, SYSTEM_SCHEMAS, split_name
 from exdbsql.schema.types.sql_types import SqlType
 
@@ -77,7 +78,7 @@ class SystemRelation:
         )
 
 
-@cache
+@cached_load
 def relations_in(schema: str) -> dict[str, SystemRelation]:
     """The relations of a system schema, by name."""
     import tomllib  # Most programs never read a catalog.

@@ -5,17 +5,18 @@ describes the sources that a process has read. Another process with the same sou
 """
 
 import hashlib
-import os
 import platform
 import sys
 import zoneinfo
 from collections.abc import Iterable
-from contextlib import ExitStack, suppress
-from functools import cache, lru_cache
+from contextlib import suppress
+from functools import lru_cache
 from importlib import resources
 from importlib.util import find_spec
 from pathlib import Path
 from typing import Final
+
+from exdbsql.schema.files.loads import cached_load
 
 Stamp = tuple[tuple[str, ...], bytes]
 """The names of sources, and one digest of their versions."""
@@ -27,7 +28,7 @@ _ZONE_NAMES: Final = "zones"
 _versions: Final[dict[str, str]] = {}
 
 
-@cache
+@cached_load
 def zone(key: str) -> zoneinfo.ZoneInfo:
     """The zone with an IANA name. It raises the errors of `ZoneInfo`."""
     found = zoneinfo.ZoneInfo.no_cache(key)
@@ -37,7 +38,7 @@ def zone(key: str) -> zoneinfo.ZoneInfo:
     return found
 
 
-@cache
+@cached_load
 def zone_names() -> dict[str, str]:
     """The names of the time zone database, by their lower-case form."""
     names = sorted(zoneinfo.available_timezones() - {"localtime"})
@@ -50,7 +51,7 @@ def has_read_zone_names() -> bool:
     return _ZONE_NAMES in _versions
 
 
-@cache
+@cached_load
 def note_library(name: str) -> None:
     """Record the code of a package, without importing it. Call this when the package is first used."""
     spec, digest = find_spec(name), hashlib.sha256()
@@ -60,15 +61,11 @@ def note_library(name: str) -> None:
     _versions[f"library {name}"] = digest.hexdigest()
 
 
-@cache
+@cached_load
 def icu_libraries() -> tuple[str, ...]:
     """The file names of the system's ICU libraries. They include the major version, which determines sort keys."""
     from ctypes.util import find_library  # The import is slow, and few programs need it.
 
-    # Raise OSError now if descriptors are short. `find_library` would find nothing, and the cache would keep that.
-    with ExitStack() as files:
-        for _ in range(5):
-            files.enter_context(open(os.devnull, "rb"))
     found = tuple(filter(None, map(find_library, ("icui18n", "icucore"))))
     _versions["icu"] = " ".join([*found, platform.mac_ver()[0]])
     return found

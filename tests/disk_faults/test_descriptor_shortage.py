@@ -4,7 +4,8 @@ import errno
 import itertools
 import os
 import resource
-from contextlib import contextmanager, suppress
+import zoneinfo
+from contextlib import ExitStack, contextmanager, nullcontext, suppress
 from unittest.mock import Mock, patch
 
 import pytest
@@ -14,7 +15,7 @@ import exdbsql
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.errors import DiskError, disk_error
 from exdbsql.engine.placement import settings
-from exdbsql.schema.files import shortages
+from exdbsql.schema.files import loads, shortages
 from waiting import eventually
 
 pytestmark = pytest.mark.slow
@@ -99,3 +100,25 @@ def test_each_opening_of_a_checkpoint_can_fail_before_a_power_cut(tmp_path):
             disk.promise(rows=allowed + 1)
         assert storage.counters.checkpoints > 1
     Checker(tmp_path / "crashed", stored, expect).check(disk.points)
+
+
+def test_a_load_that_hides_a_shortage_is_not_cached():
+    @loads.cached_load
+    def names():
+        shortage.enter_context(next(faults, nullcontext()))
+        return sorted(zoneinfo.available_timezones())
+
+    faults = iter([no_descriptors()])
+    with ExitStack() as shortage, pytest.raises(OSError, match="Too many open files"):
+        names()
+    assert "Europe/Paris" in names()
+
+
+def test_a_load_waits_only_while_an_entry_is_applied():
+    disk, read = Disk(), Mock(side_effect=[OSError(errno.EMFILE, os.strerror(errno.EMFILE)), "data"] * 2)
+    loads.stall_loads_while(disk.can_stall)
+    disk.is_applying = True
+    assert loads.cached_load(read)() == "data"
+    disk.is_applying = False
+    with pytest.raises(OSError, match="Too many open files"):
+        loads.cached_load(read)()

@@ -159,3 +159,21 @@ def test_file_descriptors_run_out(cluster):
     expect_room(cluster, "disk")
     assert "out of system resource" not in cluster.log(victim)
     assert len(cluster.digests("disk")) == 1
+
+
+def test_an_entry_waits_for_the_file_of_a_time_zone(cluster):
+    """The first index loads the modules, so that only the zone is missing for the second."""
+    change = "CREATE INDEX ON {} ((at AT TIME ZONE place))"
+    victim, other = (cluster.leader() + 1) % 3, cluster.leader()
+    for table, place in (("first", "Europe/Paris"), ("second", "Asia/Kathmandu")):
+        cluster.sql(victim, f"CREATE LOCAL TABLE {table} (at timestamptz, place text) WITH (storage = memory)")
+        cluster.sql(victim, f"INSERT INTO {table} VALUES ('2020-01-01 00:00Z', %s)", [place])
+    cluster.sql(other, change.format("first"))
+    assert cluster.sql(victim, "SELECT count(*) FROM first") == [(1,)]
+    with cluster.fault("no file descriptors", victim):
+        cluster.sql(other, change.format("second"))
+        soon(lambda: cluster.status(other)["members"][victim]["health"] == "stalled")
+    cluster.wait_healthy()
+    query = "SELECT place FROM second WHERE (at AT TIME ZONE place) = '2020-01-01 05:45'"
+    assert cluster.sql(victim, query) == [("Asia/Kathmandu",)]
+    assert "its expression fails" not in cluster.log(victim)

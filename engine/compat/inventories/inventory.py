@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from exdbsql.engine.query.functions.established_names import established_names
 from exdbsql.engine.query.functions.signatures import Function, Poly
+from exdbsql.schema.files.loads import cached_load
 from exdbsql.schema.lexer.tokens import is_operator_symbol
 from exdbsql.schema.types.nested_types import is_user_defined
 from exdbsql.schema.types.sql_types import SqlType
@@ -18,6 +19,11 @@ _DERIVED_FIELDS: Final = frozenset(
 """Newer fields for syntax that level 2 accepts too."""
 
 
+@cached_load
+def _recorded(level: int) -> str:
+    return files(__package__).joinpath(f"level_{level}.txt").read_text(encoding="utf-8")
+
+
 class Inventory:
     """The file of a level has sections of words. It lists only what the level has added to its `base`."""
 
@@ -26,7 +32,7 @@ class Inventory:
 
     @cached_property
     def _sections(self) -> dict[str, frozenset[str]]:
-        text = files(__package__).joinpath(f"level_{self.level}.txt").read_text(encoding="utf-8")
+        text = _recorded(self.level)
         known = dict(self._base._sections) if self._base else {"functions": established_names()}
         for key, _, words in (line.rpartition(":") for line in text.replace("\n ", "").splitlines()):
             known[key] = known.get(key, frozenset()).union(words.split())

@@ -18,6 +18,12 @@ ROW_ERRORS: Final = (DataError, ProgrammingError, ArithmeticError, ValueError)
 """The errors of expressions, which must not be reported for a row that may be invisible."""
 
 
+def is_local_failure(problem: Exception) -> bool:
+    """Whether this node lacks memory, a module or a file descriptor. That says nothing about the row."""
+    lacks_descriptor = isinstance(problem, OSError) and classify(problem) is Fault.NO_DESCRIPTOR
+    return lacks_descriptor or isinstance(problem, MemoryError | ImportError)
+
+
 def with_known_errors(what: str, function: Callable[[Argument], Value]) -> Callable[[Argument], Value]:
     """`function`, with DataError 22000 in place of an exception of Python's.
 
@@ -29,10 +35,8 @@ def with_known_errors(what: str, function: Callable[[Argument], Value]) -> Calla
     def value_or_error(row: Argument) -> Value:
         try:
             return function(row)
-        except (Error, MemoryError, ImportError):  # What this node lacks says nothing about the row
-            raise
         except Exception as problem:
-            if isinstance(problem, OSError) and classify(problem) is Fault.NO_DESCRIPTOR:
+            if isinstance(problem, Error) or is_local_failure(problem):
                 raise
             message = f"{what} fails for a row: {problem}"
             raise DataError(message, sqlstate=DATA_EXCEPTION) from problem

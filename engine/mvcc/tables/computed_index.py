@@ -23,7 +23,7 @@ from functools import partial
 from operator import is_not
 from typing import TYPE_CHECKING, Any, ClassVar, Final
 
-from exdbsql.engine.mvcc.base.expression_errors import with_known_errors
+from exdbsql.engine.mvcc.base.expression_errors import is_local_failure, with_known_errors
 from exdbsql.engine.mvcc.base.keys import KeyPart
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.indexing.index_inputs import is_functional, read_positions
@@ -211,9 +211,9 @@ def _without_errors(
     def value_or_outside(row: Row) -> Any:
         try:
             return value_of(row)
-        except (MemoryError, ImportError):  # says nothing about the row
-            raise
-        except Exception as problem:  # noqa: BLE001  # whatever an expression may raise; see the module
+        except Exception as problem:  # whatever an expression may raise; see the module
+            if is_local_failure(problem):
+                raise
             if (index := told()) is not None:
                 index.is_usable = False
                 index.failure = DataError(problem.message if isinstance(problem, Error) else str(problem))

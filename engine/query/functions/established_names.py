@@ -3,11 +3,12 @@
 The list is frozen. Programs have defined the later functions themselves, so a routine that fits a call hides those.
 """
 
-from functools import cache
 from pkgutil import get_data
 
+from exdbsql.schema.files.loads import cached_load
 
-@cache
+
+@cached_load
 def established_names() -> frozenset[str]:
     """The names in established_names.txt."""
     return frozenset((get_data(__package__, "established_names.txt") or b"").decode().split())

@@ -7,6 +7,7 @@ from functools import cache, partial
 from typing import Any, Final
 
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.files.loads import cached_load
 from exdbsql.schema.sqlstate import UNDEFINED_OBJECT
 from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.collations import ICU_SUFFIX, is_nondeterministic
@@ -16,7 +17,7 @@ _UTF16: Final = "utf-16-le" if sys.byteorder == "little" else "utf-16-be"
 _DOTLESS_I: Final = ("tr-", "az-", "tr_", "az_", "tr ", "az ")
 
 
-@cache
+@cached_load
 def _library() -> tuple[ctypes.CDLL, str]:
     """Return the library and the version suffix of its symbols."""
     for path in icu_libraries():

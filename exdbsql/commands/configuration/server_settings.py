@@ -2,13 +2,13 @@
 
 from collections.abc import Sequence
 from dataclasses import replace
-from functools import cache
 from pkgutil import get_data
 
 from exdbsql.commands.configuration.setting_types import MAX_INTEGER, Setting, boolean, enum, integer, only, real, text
+from exdbsql.schema.files.loads import cached_load
 
 
-@cache
+@cached_load
 def server_settings() -> dict[str, Setting]:
     """The settings by name. An entry of the file is a value, or a table with the arguments of `_setting`."""
     import tomllib  # Most programs never use these settings.

@@ -7,7 +7,7 @@ Another folder adds a dictionary of its own name with the attribute `DICTIONARY`
 import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
-from functools import cache, lru_cache, partial
+from functools import lru_cache, partial
 from importlib.resources import files
 from typing import Any, ClassVar, Final, Self
 
@@ -17,6 +17,7 @@ from exdbsql.extensions.text_search.stemmers import LANGUAGES, stemmer
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DatabaseError, NotSupportedError, ProgrammingError, invalid_argument
 from exdbsql.schema.extensions.manifests import manifests
+from exdbsql.schema.files.loads import cached_load
 from exdbsql.schema.lexer.identifiers import fold, quote_name
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.memory.caches import text_cache
@@ -182,7 +183,7 @@ class Configuration(SearchObject):
         return iter(CONFIGURATIONS)
 
 
-@cache
+@cached_load
 def stop_words(language: str) -> frozenset[str]:
     """The stop words of a language. Some languages have none."""
     path = files(__package__) / "stop_words" / f"{language}.txt"

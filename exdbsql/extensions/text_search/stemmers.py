@@ -10,12 +10,12 @@ import hashlib
 import logging
 import re
 from collections.abc import Callable
-from functools import cache
 from importlib import import_module
 from importlib.machinery import PathFinder
 from importlib.util import find_spec
 from typing import Any, Final
 
+from exdbsql.schema.files.loads import cached_load
 from exdbsql.schema.versioning.outside_data import note_library
 
 _LIBRARY: Final = "snowballstemmer"
@@ -48,7 +48,7 @@ def fingerprint(language: str) -> str:
     return hashlib.sha256(_COMMENT.sub("", source).encode()).hexdigest()[:16]
 
 
-@cache
+@cached_load
 def stemmer(language: str) -> Callable[[str], str]:
     """A thread-safe stemmer."""
     note_library(_LIBRARY)
