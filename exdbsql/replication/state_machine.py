@@ -76,7 +76,6 @@ from exdbsql.replication.ranges.grants import SEQUENCE_RANGES
 from exdbsql.schema.credentials.passwords import contains_verifier
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error, ProtocolError
-from exdbsql.schema.files.loads import stall_loads_while
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.printing.difference import Sides
 from exdbsql.schema.types import codec
@@ -128,7 +127,6 @@ class ReplicatedStateMachine:
         kept: KeptTables,
         storage: NodeStorage | None,
     ) -> None:
-        stall_loads_while(engine.disk.can_stall)
         self.starting = storage
         self.has_failed = False
         self.early: early_data.EarlyData | None = None

@@ -91,7 +91,7 @@ def test_nearly_equal_disks_fill_one_after_another(cluster, table):
     rows = 0
     while more := sum(insert(cluster, node, table, 2) for node in (2, 1)):
         rows += more
-        # The reserve of so small a disk holds the commits of a few milliseconds, so the news of a shortage is awaited.
+        # The margin of so small a disk holds few commits, so each shortage must become known before the next ones.
         expect_rows(cluster, table, rows)
         soon(lambda: is_each_shortage_known(cluster))
     assert rows > 40
