@@ -36,6 +36,7 @@ from exdbsql.engine.disk.scrub import FIRST_PASS_S, Scrub
 from exdbsql.engine.disk.temporary_files import TemporaryFiles
 from exdbsql.engine.disk.ticker import Ticker
 from exdbsql.schema.files.faults import Fault, classify
+from exdbsql.schema.files.loads import wait_in_commits_of
 from exdbsql.schema.files.shortages import RETRY_S, awaiting_descriptors
 from exdbsql.schema.sqlstate import IO_ERROR
 from exdbsql.schema.threads.jobs import PROCESS_JOBS, Scheduler
@@ -112,6 +113,7 @@ class Disk:
         self._rocks: Rocks | None = None
         self._files = self._saved = Path()
         self._process = 0
+        wait_in_commits_of(self)
 
     @cached_property
     def rocks(self) -> Rocks:
@@ -126,7 +128,7 @@ class Disk:
 
     def repeat(self, error: DiskError, work: Callable[[], T]) -> T:
         """Raise the error of some work, unless a logged commit can do it again or wait for a file descriptor."""
-        if classify(error) not in (Fault.NO_DESCRIPTOR, Fault.UNREADABLE) or not self._is_logged():
+        if classify(error) not in (Fault.NO_DESCRIPTOR, Fault.UNREADABLE) or not self.is_logged():
             raise error
         return awaiting_descriptors(work, self.can_stall)
 
@@ -140,7 +142,8 @@ class Disk:
         """Whether a shortage may hold up the present commit without a limit, because other nodes take over."""
         return self.is_applying and not self.is_closing
 
-    def _is_logged(self) -> bool:
+    def is_logged(self) -> bool:
+        """Whether a commit is in progress that may be in a log already, and so must not fail."""
         return self.is_applying or self.is_committing()
 
     def _open_empty(self) -> Rocks:
@@ -226,7 +229,7 @@ class Disk:
         """Implement `KeySpace.write`."""
         usage = self._usage[number]
         if usage.unchecked_bytes >= _ROOM_TEST_BYTES:
-            if self._is_logged():
+            if self.is_logged():
                 self.reserve.expire()
             else:
                 self.require_room()
@@ -236,7 +239,7 @@ class Disk:
         try:
             size, deletions = rocks.write(usage.start, pairs)
         except DiskError:
-            if not (rocks.has_failed and self._is_logged()):
+            if not (rocks.has_failed and self.is_logged()):
                 raise
             size, deletions = self._await_rebuild(rocks).write(usage.start, pairs)
         usage.unchecked_bytes += size
@@ -301,7 +304,7 @@ class Disk:
 
     def keep_reserve(self, more_bytes: int) -> None:
         """Call this before a temporary file grows. It must not take the room that logged commits need."""
-        if not self._is_logged():
+        if not self.is_logged():
             self.require_space(more_bytes)
 
     def _resume(self) -> bool:

@@ -12,7 +12,7 @@ from importlib.util import find_spec
 from typing import Any, Final, Literal
 
 from exdbsql.schema.extensions.declared_settings import DeclaredSetting
-from exdbsql.schema.files.loads import cached_load
+from exdbsql.schema.files.loads import cached_load, exposing_shortage
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
@@ -68,7 +68,8 @@ class Manifest:
 @cached_load
 def manifests() -> tuple[Manifest, ...]:
     """Return the manifests of all folders, ordered by folder."""
-    folders = sorted(one.name for one in pkgutil.iter_modules(import_module(_PACKAGE).__path__) if one.ispkg)
+    with exposing_shortage():
+        folders = sorted(one.name for one in pkgutil.iter_modules(import_module(_PACKAGE).__path__) if one.ispkg)
     return tuple(import_module(f"{_PACKAGE}.{folder}").MANIFEST for folder in folders)
 
 

@@ -1,32 +1,35 @@
 """Loads the data that is read on first use, such as time zones and stop words, despite a lack of file descriptors.
 
-A node must apply a log entry exactly as the others do. A load therefore waits for descriptors while an entry is applied.
-Otherwise it raises OSError, which a session reports as 53000. No result of a shortage is cached.
+A logged commit must not fail, so loads wait while any database of the process is applying one. Otherwise they raise
+OSError, which a session reports as 53000.
 """
 
-import os
-from collections.abc import Callable
-from contextlib import ExitStack
-from functools import cache, wraps
-from time import sleep
-from typing import Final, ParamSpec, TypeVar, cast
-from weakref import WeakMethod
+import weakref
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import cache, partial, wraps
+from typing import Final, ParamSpec, Protocol, TypeVar, cast
 
-from exdbsql.schema.files.faults import Fault, classify
-from exdbsql.schema.files.shortages import RETRY_S
+from exdbsql.schema.files.shortages import awaiting_descriptors, require_descriptors
 
 P = ParamSpec("P")
 T = TypeVar("T")
 
-_PIPES: Final = 3
-"""A load needs at most the descriptors of so many pipes. The search for a shared library starts a process."""
 
-_conditions: Final[set[WeakMethod[Callable[[], bool]]]] = set()
+class Committer(Protocol):
+    """See :class:`exdbsql.engine.disk.disk.Disk`."""
+
+    def is_logged(self) -> bool: ...
+
+    def can_stall(self) -> bool: ...
 
 
-def stall_loads_while(can_stall: Callable[[], bool]) -> None:
-    """Make the loads of the whole process wait while a method returns True. Its object is not kept alive."""
-    _conditions.add(WeakMethod(can_stall, _conditions.discard))
+_committers: Final[set[weakref.ref[Committer]]] = set()
+
+
+def wait_in_commits_of(committer: Committer) -> None:
+    """Let loads wait during the commits of a database. It is not kept alive."""
+    _committers.add(weakref.ref(committer, _committers.discard))
 
 
 def cached_load(load: Callable[P, T]) -> Callable[P, T]:
@@ -34,28 +37,27 @@ def cached_load(load: Callable[P, T]) -> Callable[P, T]:
 
     @wraps(load)
     def waiting(*arguments: P.args, **options: P.kwargs) -> T:
-        while True:
-            try:
-                _require_descriptors()
-                try:
-                    return load(*arguments, **options)
-                finally:
-                    _require_descriptors()
-            except OSError as problem:
-                if classify(problem) is not Fault.NO_DESCRIPTOR or not _can_stall():
-                    raise
-            sleep(RETRY_S)
+        return awaiting_descriptors(
+            partial(load, *arguments, **options),
+            can_stall=lambda: any(one.can_stall() for one in _living()),
+            must_wait=lambda: any(one.is_logged() for one in _living()),
+        )
 
     return cast("Callable[P, T]", cache(waiting))
 
 
-def _require_descriptors() -> None:
-    """Some functions of the standard library hide a shortage. `available_timezones` then finds no zone, for example."""
-    with ExitStack() as opened:
-        for _ in range(_PIPES):
-            for descriptor in os.pipe():
-                opened.callback(os.close, descriptor)
+@contextmanager
+def exposing_shortage(descriptors: int = 1) -> Iterator[None]:
+    """Raise OSError unless so many descriptors are free before and after a block that would hide their lack.
+
+    For example, `zoneinfo.available_timezones` skips the files that it cannot open, and that result would be cached.
+    """
+    require_descriptors(descriptors)
+    try:
+        yield
+    finally:
+        require_descriptors(descriptors)
 
 
-def _can_stall() -> bool:
-    return any(can_stall() for method in tuple(_conditions) if (can_stall := method()))
+def _living() -> list[Committer]:
+    return [one for reference in tuple(_committers) if (one := reference()) is not None]

@@ -3,7 +3,7 @@
 import os
 import sys
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from time import monotonic, sleep
 from typing import Final, TypeVar
 
@@ -19,16 +19,30 @@ RETRY_S: Final = 0.1
 DESCRIPTOR_WAIT_S: Final = 60.0
 
 
-def awaiting_descriptors(work: Callable[[], T], can_stall: Callable[[], bool]) -> T:
-    """Repeat work that must not fail while it lacks a file descriptor, for `DESCRIPTOR_WAIT_S` or while `can_stall`."""
+def awaiting_descriptors(
+    work: Callable[[], T], can_stall: Callable[[], bool], must_wait: Callable[[], bool] = lambda: True
+) -> T:
+    """Repeat work that lacks a file descriptor while it `must_wait`, for `DESCRIPTOR_WAIT_S` or while `can_stall`."""
     deadline = monotonic() + DESCRIPTOR_WAIT_S
     while True:
         try:
             return work()
         except Exception as problem:
-            if classify(problem) is not Fault.NO_DESCRIPTOR or (monotonic() > deadline and not can_stall()):
+            is_late = monotonic() > deadline and not can_stall()
+            if classify(problem) is not Fault.NO_DESCRIPTOR or is_late or not must_wait():
                 raise
         sleep(RETRY_S)
+
+
+def require_descriptors(count: int = 1) -> None:
+    """Raise OSError if fewer file descriptors are free."""
+    try:
+        with ExitStack() as opened:
+            for _ in range(count):
+                opened.callback(os.close, os.open(os.devnull, os.O_RDONLY))
+    except OSError as problem:
+        if classify(problem) is Fault.NO_DESCRIPTOR:
+            raise
 
 
 class _WaitingFinder:
@@ -38,7 +52,7 @@ class _WaitingFinder:
     def find_spec(self, name: str, path: object, target: object = None, /) -> None:
         """Leave the search to the other finders, once they can open a file."""
         with suppress(OSError):
-            os.close(awaiting_descriptors(lambda: os.open(os.devnull, os.O_RDONLY), self._can_stall))
+            awaiting_descriptors(require_descriptors, self._can_stall)
 
 
 @contextmanager

@@ -9,14 +9,14 @@ import platform
 import sys
 import zoneinfo
 from collections.abc import Iterable
-from contextlib import suppress
 from functools import lru_cache
 from importlib import resources
 from importlib.util import find_spec
 from pathlib import Path
 from typing import Final
 
-from exdbsql.schema.files.loads import cached_load
+from exdbsql.schema.files.faults import Fault, classify
+from exdbsql.schema.files.loads import cached_load, exposing_shortage
 
 Stamp = tuple[tuple[str, ...], bytes]
 """The names of sources, and one digest of their versions."""
@@ -41,7 +41,8 @@ def zone(key: str) -> zoneinfo.ZoneInfo:
 @cached_load
 def zone_names() -> dict[str, str]:
     """The names of the time zone database, by their lower-case form."""
-    names = sorted(zoneinfo.available_timezones() - {"localtime"})
+    with exposing_shortage():
+        names = sorted(zoneinfo.available_timezones() - {"localtime"})
     _versions[_ZONE_NAMES] = " ".join(names)
     return {name.lower(): name for name in names}
 
@@ -66,7 +67,8 @@ def icu_libraries() -> tuple[str, ...]:
     """The file names of the system's ICU libraries. They include the major version, which determines sort keys."""
     from ctypes.util import find_library  # The import is slow, and few programs need it.
 
-    found = tuple(filter(None, map(find_library, ("icui18n", "icucore"))))
+    with exposing_shortage(5):  # The search starts a process with pipes.
+        found = tuple(filter(None, map(find_library, ("icui18n", "icucore"))))
     _versions["icu"] = " ".join([*found, platform.mac_ver()[0]])
     return found
 
@@ -85,16 +87,23 @@ def matches(other: Stamp) -> bool:
 @lru_cache(64)
 def _digest(names: tuple[str, ...]) -> bytes:
     _read(names)
-    system = RESULTS_VERSION, sys.version_info[:2], sys.platform, platform.machine(), platform.libc_ver()
-    return hashlib.blake2b(repr((system, [*map(_versions.get, names)])).encode(), digest_size=8).digest()
+    return hashlib.blake2b(repr((_system(), [*map(_versions.get, names)])).encode(), digest_size=8).digest()
+
+
+@cached_load
+def _system() -> tuple[object, ...]:
+    return RESULTS_VERSION, sys.version_info[:2], sys.platform, platform.machine(), platform.libc_ver()
 
 
 def _read(names: Iterable[str]) -> None:
     for name in names:
         kind, _, key = name.partition(" ")
         if kind == "zone":
-            with suppress(zoneinfo.ZoneInfoNotFoundError, OSError, ValueError):
+            try:
                 zone(key)
+            except (zoneinfo.ZoneInfoNotFoundError, OSError, ValueError) as problem:
+                if classify(problem) is Fault.NO_DESCRIPTOR:
+                    raise
         elif kind == "library" and key.isidentifier():
             note_library(key)
         elif kind == "icu":

@@ -16,6 +16,7 @@ from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.errors import DiskError, disk_error
 from exdbsql.engine.placement import settings
 from exdbsql.schema.files import loads, shortages
+from exdbsql.schema.versioning import outside_data
 from waiting import eventually
 
 pytestmark = pytest.mark.slow
@@ -105,8 +106,9 @@ def test_each_opening_of_a_checkpoint_can_fail_before_a_power_cut(tmp_path):
 def test_a_load_that_hides_a_shortage_is_not_cached():
     @loads.cached_load
     def names():
-        shortage.enter_context(next(faults, nullcontext()))
-        return sorted(zoneinfo.available_timezones())
+        with loads.exposing_shortage():
+            shortage.enter_context(next(faults, nullcontext()))
+            return sorted(zoneinfo.available_timezones())
 
     faults = iter([no_descriptors()])
     with ExitStack() as shortage, pytest.raises(OSError, match="Too many open files"):
@@ -114,11 +116,16 @@ def test_a_load_that_hides_a_shortage_is_not_cached():
     assert "Europe/Paris" in names()
 
 
-def test_a_load_waits_only_while_an_entry_is_applied():
+@pytest.mark.parametrize("work", ["is_applying", "is_committing"])
+def test_a_load_waits_only_during_a_commit(work):
     disk, read = Disk(), Mock(side_effect=[OSError(errno.EMFILE, os.strerror(errno.EMFILE)), "data"] * 2)
-    loads.stall_loads_while(disk.can_stall)
-    disk.is_applying = True
-    assert loads.cached_load(read)() == "data"
-    disk.is_applying = False
+    with patch.object(disk, work, Mock(return_value=True)):
+        assert loads.cached_load(read)() == "data"
     with pytest.raises(OSError, match="Too many open files"):
         loads.cached_load(read)()
+
+
+def test_a_shortage_leaves_no_digest_without_its_zone():
+    names = ("zone Pacific/Chatham",)
+    with no_descriptors(), pytest.raises(OSError, match="Too many open files"):
+        outside_data.matches((names, b""))

@@ -10,7 +10,7 @@ values are computed before the commit lock is taken (:mod:`exdbsql.engine.txn.ce
 
 An expression may fail (``1 / n``). `verify` raises the error at the end of a statement and before a commit. Publication
 must not fail, so `value_of` returns `OUTSIDE` instead. An index that thus lacks a committed row is not *usable* for
-queries.
+queries. A failure that is not the row's (`is_local_failure`) propagates, and stops the database during a publication.
 
 Nobody can check the node-local rows of all nodes against a new index. Unless it is a constraint, such an index is
 *lenient*: it accepts every row of an exchange, and refuses no row while it is unusable.

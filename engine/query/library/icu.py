@@ -7,7 +7,7 @@ from functools import cache, partial
 from typing import Any, Final
 
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
-from exdbsql.schema.files.loads import cached_load
+from exdbsql.schema.files.loads import cached_load, exposing_shortage
 from exdbsql.schema.sqlstate import UNDEFINED_OBJECT
 from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.collations import ICU_SUFFIX, is_nondeterministic
@@ -21,7 +21,8 @@ _DOTLESS_I: Final = ("tr-", "az-", "tr_", "az_", "tr ", "az ")
 def _library() -> tuple[ctypes.CDLL, str]:
     """Return the library and the version suffix of its symbols."""
     for path in icu_libraries():
-        library = ctypes.CDLL(path)
+        with exposing_shortage():
+            library = ctypes.CDLL(path)
         for suffix in ("", *(f"_{version}" for version in range(53, 200))):
             if hasattr(library, f"ucol_open{suffix}"):
                 return library, suffix

@@ -15,7 +15,7 @@ from importlib.machinery import PathFinder
 from importlib.util import find_spec
 from typing import Any, Final
 
-from exdbsql.schema.files.loads import cached_load
+from exdbsql.schema.files.loads import cached_load, exposing_shortage
 from exdbsql.schema.versioning.outside_data import note_library
 
 _LIBRARY: Final = "snowballstemmer"
@@ -39,7 +39,8 @@ def _source(module: str) -> str:
     package = find_spec(_LIBRARY)
     spec = package and PathFinder.find_spec(f"{_LIBRARY}.{module}", package.submodule_search_locations or [])
     loader: Any = spec and spec.loader
-    return (spec and loader.get_source(spec.name)) or ""
+    with exposing_shortage():
+        return (spec and loader.get_source(spec.name)) or ""
 
 
 def fingerprint(language: str) -> str:
