@@ -62,7 +62,9 @@ def with_shown_objects(text: str, names: Names, *, is_ddl: bool = False) -> str:
         if is_type and one.suffix is None and names_folder_type(one.parts, stored_names.types):
             return None if is_ddl else f"pg_catalog.{quote_name(one.parts[-1])}"  # A schema file omits the schema.
         stored = stored_names.referenced(one)
-        if not ((is_type and stored in names.dictionary.types) or names.is_relation(stored)):
+        # A string can name a sequence that does not exist yet. `Names.shown_sql` removes its prefix from DDL.
+        is_prefixed = one.kind == "string" and not is_ddl and one.parts[-1] != bare_name(one.parts[-1])
+        if not (is_prefixed or (is_type and stored in names.dictionary.types) or names.is_relation(stored)):
             return None
         if one.kind == "relation" and bare_name(stored) in ctes:
             return names.qualified(stored)
