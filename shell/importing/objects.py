@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import takewhile
 from typing import Final, NamedTuple
 
+from exdbsql.schema.lexer.identifiers import split_identifiers
 from exdbsql.schema.lexer.statements import first_keywords
 from exdbsql.schema.lexer.tokens import Token, TokenKind, scan
 from exdbsql.shell.importing.steps import Definition, Name
@@ -52,7 +53,7 @@ def refreshed_view(definition: Definition) -> Name | None:
 def written_tables(sql: str) -> Iterator[Name]:
     """Yields the names that follow INTO, UPDATE, DELETE FROM, TRUNCATE and ALTER, and the `attached_tables`.
 
-    It also reads the body of DO. Not all names are tables.
+    It also reads the body of DO, and the first argument of setval. Not all names are tables.
     """
     tokens = tokens_with_body(sql)
     yield from attached_tables(tokens)
@@ -64,6 +65,16 @@ def written_tables(sql: str) -> Iterator[Name]:
             while token.is_word("truncate") and rest[1:] and rest[0].is_symbol(",", "*"):
                 name, rest = read_name(rest[1 + rest[1].is_symbol(",") :], None)
                 yield name
+        elif token.is_word("setval") and tokens[at + 1].is_symbol("("):
+            yield from _named_by_string(tokens[at + 2 :])
+
+
+def _named_by_string(arguments: Iterable[Token]) -> Iterator[Name]:
+    """Yields the relation in a string before the first comma. In pg_get_serial_sequence, it is the sequence's table."""
+    for token in takewhile(lambda token: not token.is_symbol(","), arguments):
+        if token.kind is TokenKind.STRING:
+            *schemas, name = split_identifiers(token.value)
+            yield Name(schemas[-1] if schemas else None, name)
 
 
 def attached_tables(tokens: Sequence[Token]) -> list[Name]:

@@ -1,7 +1,8 @@
 """Keeps the statements of a script away from what the target had before the import.
 
 This guards against accidents, such as a script that begins by emptying its database. It does not see the rows that a
-routine or dynamic SQL writes. Only the privileges of the importing role confine those.
+routine or dynamic SQL writes, nor a sequence whose name is computed. Only the privileges of the importing role confine
+those.
 """
 
 from collections.abc import Iterable
@@ -53,7 +54,8 @@ class Ownership:
             return None
         if first_keywords(step.sql, 1) == ("PREPARE",):
             self._prepared.setdefault(read_name(tokens[1:], None)[0].name, []).extend(names)
-        if first_keywords(step.sql, 1) not in (("DROP",), ("DO",), ("CALL",), ("SELECT",)):
+        word = first_keywords(step.sql, 1)  # A SELECT without `changes_rows` is a setval, which drops nothing.
+        if word not in (("DROP",), ("DO",), ("CALL",)) and not (word == ("SELECT",) and step.changes_rows):
             return self._target.define(replace(step, required=step.required and not self._finds_no_rows(step.sql)))
         if self._drops_nothing(step.sql) or not (error := self._attempt(step.sql)):
             return None

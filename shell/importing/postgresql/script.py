@@ -474,13 +474,13 @@ class _Reader:
         if function == "setval" and (found := _SETVAL.fullmatch(arguments)):
             name = self._find(list(scan(found[1].replace("''", "'"))))
             self._positions[qualified(name)] = int(found[2]), str(found[3]).lower() not in ("false", "'f'")
-            self._steps.append(Definition(f"sequence {qualified(name)}", sql))
+            self._steps.append(Definition(f"sequence {qualified(name)}", sql, is_confined=True))
         elif function == "set_config" and (found := _SET_CONFIG.fullmatch(arguments)) and found[2]:
             schemas = [quote(name.strip('"') if '"' in name else name.lower()) for name in _LISTED.findall(found[2])]
             value = ", ".join(schemas) if found[1].lower() == "search_path" else f"'{found[2]}'"
             self._set(f"SET {'LOCAL ' * (found[3].lower() == 'true')}{found[1]} = {value}")
         elif function in ("setval", "set_config"):
-            self._steps.append(Definition(_subject(sql), sql))
+            self._steps.append(Definition(_subject(sql), sql, is_confined="setval" in sql.lower()))
         elif function in ("lo_create", "lo_open", "lowrite", "lo_close", "lo_put"):
             if function == "lo_create":
                 self._large_objects += map(int, re.findall(r"\d+", arguments))

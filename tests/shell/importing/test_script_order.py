@@ -371,3 +371,23 @@ def test_a_dump_of_exdbsql_keeps_its_large_objects_and_checks():
         assert query("SELECT lo_get(9), convalidated FROM pg_constraint WHERE conrelid = 't'::regclass") == [
             (b"ab", True)
         ]
+
+
+@pytest.mark.parametrize(
+    "statement",
+    [
+        "SELECT setval('other_id_seq', 50);",
+        "SELECT pg_catalog.setval('public.other_id_seq', 50, false);",
+        "SELECT setval(CAST('\"other_id_seq\"' AS regclass), max(id) + 49) FROM t;",
+        "SELECT setval(pg_catalog.pg_get_serial_sequence('Other', 'id'), 50);",
+        "SELECT set_config('my.setting', '', false), setval('other_id_seq'::regclass, 50);",
+        "SELECT 1, setval('other_id_seq', 50);",
+        "DO $$BEGIN PERFORM setval('other_id_seq', 50); END$$;",
+        "BEGIN; SELECT setval('other_id_seq', 50); ROLLBACK;",
+    ],
+)
+def test_a_script_sets_only_its_own_sequences(statement):
+    run("CREATE TABLE other (id serial);")
+    report = run(f"{TABLE}{statement} SELECT setval(pg_get_serial_sequence('t', 'id'), 7);")
+    assert query("SELECT nextval('other_id_seq'), nextval('t_id_seq')") == [(1, 8)]
+    assert "the script does not create this object" in report
