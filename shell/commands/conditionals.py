@@ -51,16 +51,19 @@ def _next_branch(context: Context, name: str, condition: str) -> None:
 
 
 def _is_true(context: Context, name: str, condition: str) -> bool:
-    """As in psql, a prefix suffices, and a value that is not a Boolean is false with a warning."""
+    """As in psql, a value that is not a Boolean is false with a warning."""
     if defined := re.fullmatch(r":\{\?(\w+)\}", condition):
         return defined[1] in context.settings.variables
     text = expanded(context, condition)
-    value = text.lower()
-    meanings = {word for word in ("true", "yes", "on", "1", "false", "no", "off", "0") if word.startswith(value)}
-    if len(meanings) != 1:
+    if (value := truth_of(text)) is None:
         context.output.complain(f'WARNING: unrecognized value "{text}" for "\\{name} expression": Boolean expected')
-        return False
-    return meanings <= {"true", "yes", "on", "1"}
+    return bool(value)
+
+
+def truth_of(text: str) -> bool | None:
+    """The Boolean that psql reads from a text, or None. A unique prefix suffices."""
+    meanings = {word for word in ("true", "yes", "on", "1", "false", "no", "off", "0") if word.startswith(text.lower())}
+    return meanings <= {"true", "yes", "on", "1"} if len(meanings) == 1 else None
 
 
 COMMANDS = (

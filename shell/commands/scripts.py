@@ -130,8 +130,10 @@ def _run_inputs(context: Context, lines: Lines, name: str, run: Run) -> Outcome:
         last_line, is_skipped = lines.number, context.is_skipping
         outcome = run(context, item.text, f"{name}:{item.line}: " if name else "")
         goes_on = is_skipped or (outcome is Outcome.FAILED and not context.stop_on_error)
-        if goes_on and lines.number == last_line and context.data is lines:
-            _skip_copy_data(item.text, lines)
+        if goes_on and lines.number == last_line and context.data is lines and precedes_rows(item.text):
+            for line in lines:  # The COPY never started, and its rows must not run as commands.
+                if line.rstrip("\r\n") == END_OF_DATA:
+                    break
         if outcome in (Outcome.FAILED, Outcome.UNREADABLE):
             outcome = result = Outcome.FAILED
             if not context.stop_on_error:
@@ -145,13 +147,10 @@ def _run_inputs(context: Context, lines: Lines, name: str, run: Run) -> Outcome:
     return result
 
 
-def _skip_copy_data(text: str, lines: Lines) -> None:
-    """Skip the rows of a COPY FROM STDIN that never started, because they must not run as commands."""
+def precedes_rows(text: str) -> bool:
+    """Whether an input has a COPY FROM STDIN, whose rows follow it in the script."""
     pairs = set(pairwise([";", *(word.upper for word in words(text))]))
-    if pairs & {(";", "COPY"), ("\\", "COPY")} and ("FROM", "STDIN") in pairs:
-        for line in lines:
-            if line.rstrip("\r\n") == END_OF_DATA:
-                break
+    return bool(pairs & {(";", "COPY"), ("\\", "COPY")}) and ("FROM", "STDIN") in pairs
 
 
 def run_file(context: Context, path: str, run: Run) -> Outcome:

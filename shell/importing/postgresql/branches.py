@@ -3,9 +3,10 @@ r"""Follows ``\if`` as psql does if its command line sets no variables."""
 import re
 from typing import Final, Literal
 
+from exdbsql.shell.commands.conditionals import truth_of
+
 # "waiting" skips this branch, and "done" skips the rest of the block. "unknown" follows a condition that needs psql.
 _State = Literal["active", "waiting", "done", "unknown"]
-_TRUE: Final = re.compile(r"(?i)t(r(ue?)?)?|y(es?)?|on|1")
 _ASSIGNING: Final = ("\\gset", "\\getenv", "\\prompt", "\\i", "\\ir", "\\include", "\\include_relative")
 _BUILT_IN: Final = (
     *("AUTOCOMMIT", "DBNAME", "ENCODING", "ERROR", "HOST", "PORT", "QUIET", "ROW_COUNT", "SQLSTATE", "USER"),
@@ -45,7 +46,7 @@ class Branches:
 
     def _choose(self, arguments: list[str]) -> _State:
         value = self._value(" ".join(arguments))
-        return "unknown" if value is None else "active" if _TRUE.fullmatch(value) else "waiting"
+        return "unknown" if value is None else "active" if truth_of(value) else "waiting"
 
     def _value(self, text: str) -> str | None:
         if found := re.fullmatch(r":(\{\?)?(\w+)\}?", text):

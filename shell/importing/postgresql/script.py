@@ -19,7 +19,7 @@ from exdbsql.schema.errors import DataError, ProgrammingError
 from exdbsql.schema.files.encodings import python_encoding
 from exdbsql.schema.lexer.statements import first_keywords, split_statements
 from exdbsql.schema.lexer.tokens import Token, TokenKind, scan
-from exdbsql.shell.commands.scripts import inputs, with_dump_settings
+from exdbsql.shell.commands.scripts import inputs, precedes_rows, with_dump_settings
 from exdbsql.shell.connection.words import command_place, split_commands
 from exdbsql.shell.execution.script_lines import Lines, ScriptEncodingError
 from exdbsql.shell.importing.copy_text import encode_lines
@@ -189,7 +189,7 @@ class _Reader:
             elif self._branches.state == "unknown":
                 hint = "exdbsql shell -f runs it."
                 raise DataError(f"{self._place}: an import cannot compute the condition of this \\if", hint=hint)
-            elif re.search(r"\bcopy .* from stdin\b", words_of(scan(text))):
+            elif precedes_rows(text):
                 deque(self._lines.copy_rows(keeps_returns=False), maxlen=0)
         if self._branches.state != "active":
             raise DataError(f"{self._lines.name} is incomplete: its last \\if has no \\endif")
