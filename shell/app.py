@@ -11,6 +11,7 @@ import io
 import os
 import socket
 import sys
+from contextlib import suppress
 from dataclasses import dataclass
 from enum import IntEnum
 from pathlib import Path
@@ -20,7 +21,7 @@ from platformdirs import user_config_path, user_state_path
 from exdbsql.schema.errors import Error
 from exdbsql.shell.commands.dispatch import Dispatcher
 from exdbsql.shell.commands.registry import Command
-from exdbsql.shell.commands.scripts import run_file, run_lines
+from exdbsql.shell.commands.scripts import opened_script, run_file, run_lines
 from exdbsql.shell.commands.table import all_commands
 from exdbsql.shell.commands.variables import assign
 from exdbsql.shell.connection.link import CannotConnectError, Link
@@ -63,6 +64,11 @@ class ShellOptions:
     extra_commands: tuple[Command, ...] = ()
     database: str | None = None  # in a folder
 
+    @property
+    def kinds(self) -> tuple[str, ...]:
+        """`order`, or its default."""
+        return self.order or ("commands",) * len(self.commands) + ("files",) * len(self.files)
+
 
 def run_shell(options: ShellOptions) -> int:
     """Run a shell from start to end; gives the exit code."""
@@ -76,24 +82,25 @@ def run_shell(options: ShellOptions) -> int:
         return made
 
     try:
-        link = make_link(options.target, options.database)
-        link.open()
+        context = Context(
+            link=make_link(options.target, options.database),
+            link_to=make_link,
+            output=output,
+            settings=_settings(options, output, typed),
+            interactive=typed,
+            read_only=options.read_only,
+            stop_on_error=options.stop_on_error,
+        )
+        for variable in options.variables:
+            assign(context, *variable.split("=", 1))
+        if not _can_start(context, options):
+            return ExitCode.SCRIPT_ERROR
+        context.link.open()
     except (CannotConnectError, Error) as error:
         output.complain(f"exdbsql: {_first_words(error, options.target or '')}")
         return ExitCode.NO_CONNECTION
     except KeyboardInterrupt:
         return ExitCode.INTERRUPTED
-    context = Context(
-        link=link,
-        link_to=make_link,
-        output=output,
-        settings=_settings(options, output, typed),
-        interactive=typed,
-        read_only=options.read_only,
-        stop_on_error=options.stop_on_error,
-    )
-    for variable in options.variables:
-        assign(context, *variable.split("=", 1))
     try:
         return _run(context, options)
     except QuitRequest:
@@ -105,6 +112,26 @@ def run_shell(options: ShellOptions) -> int:
         return ExitCode.DONE
     finally:
         context.link.close()
+
+
+def _can_start(context: Context, options: ShellOptions) -> bool:
+    """Report an unreadable script that would end the run at once, because connecting can create a database.
+
+    A later script can be the output of an earlier input. A named pipe can be opened only once.
+    """
+    kinds = options.kinds
+    if kinds[:1] != ("files",) or (kinds[1:] and not context.stop_on_error):
+        return True
+    path = options.files[0]
+    with suppress(OSError):
+        if path == "-" or Path(os.path.expanduser(path)).is_fifo():
+            return True
+    try:
+        with opened_script(path):
+            return True
+    except CommandError as error:
+        report(context, error, "")
+        return False
 
 
 def dispatcher_for(extra: tuple[Command, ...] = ()) -> Dispatcher:
@@ -119,7 +146,7 @@ def _run(context: Context, options: ShellOptions) -> int:
         return _run_input(context, dispatcher)
     result = ExitCode.DONE
     commands, files = iter(options.commands), iter(options.files)
-    for kind in options.order or ("commands",) * len(options.commands) + ("files",) * len(options.files):
+    for kind in options.kinds:
         if kind == "commands":
             lines = io.StringIO(next(commands), newline="")
             code = _code(run_lines(context, lines, "", dispatcher.run, data=sys.stdin), ExitCode.SQL_ERROR)

@@ -9,8 +9,10 @@ semicolon.
 import os
 import re
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from itertools import pairwise
+from typing import TextIO
 
 from exdbsql.commands.copy.records import END_OF_DATA
 from exdbsql.schema.bound.dump_settings import DUMP_HEADER, TABLE_SETTINGS
@@ -163,11 +165,19 @@ def run_file(context: Context, path: str, run: Run) -> Outcome:
         raise CommandError(f"{path}: scripts are nested more than {_DEEPEST_INCLUDE} deep")
     context.depth += 1
     try:
-        with open(os.path.expanduser(path), encoding="utf-8") as file:
+        with opened_script(path) as file:
             return run_lines(context, file, path, run)
+    finally:
+        context.depth -= 1
+
+
+@contextmanager
+def opened_script(path: str) -> Iterator[TextIO]:
+    """Open a script. Raises CommandError if it cannot be read."""
+    try:
+        with open(os.path.expanduser(path), encoding="utf-8") as file:
+            yield file
     except BrokenPipeError:
         raise  # the output was closed, which is not the script's fault
     except OSError as error:
         raise CommandError(f"cannot read {path}: {error.strerror}") from error
-    finally:
-        context.depth -= 1

@@ -48,6 +48,23 @@ def test_exit_codes(tmp_path):
     assert shell("-c", "LOSE", "-c", "SELECT 1").returncode == 2
 
 
+@pytest.mark.parametrize("more", [(), ("--on-error", "continue"), ("-c", "SELECT 1"), ("-f", "-")])
+@pytest.mark.parametrize("name", ["missing.sql", "."])
+def test_an_unreadable_script_creates_no_database(name, more, tmp_path):
+    done = CliRunner().invoke(main, ["shell", str(tmp_path / "new"), "-f", str(tmp_path / name), *more])
+    assert (done.exit_code, done.output.count("ERROR: cannot read")) == (3, 1)
+    assert not (tmp_path / "new").exists()
+
+
+def test_a_script_is_needed_only_at_its_turn(tmp_path):
+    script = str(tmp_path / "made.sql")
+    for option in ("--on-error=continue", "--set=ON_ERROR_STOP=off"):
+        went_on = shell(option, "-f", script, "-c", "SELECT 1")
+        assert (went_on.returncode, went_on.stdout) == (3, "one\n1\n")
+    made = shell("-c", f"\\! echo 'SELECT 1' > {script}", "-f", script)
+    assert (made.returncode, made.stdout) == (0, "one\n1\n")
+
+
 def test_nobody_there():
     done = shell("--dead", "-c", "SELECT 1")
     assert (done.returncode, done.stdout) == (2, "")
