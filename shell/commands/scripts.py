@@ -9,8 +9,10 @@ semicolon.
 import os
 import re
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from itertools import pairwise
+from typing import TextIO
 
 from exdbsql.commands.copy.records import END_OF_DATA
 from exdbsql.schema.bound.dump_settings import DUMP_HEADER, TABLE_SETTINGS
@@ -130,8 +132,10 @@ def _run_inputs(context: Context, lines: Lines, name: str, run: Run) -> Outcome:
         last_line, is_skipped = lines.number, context.is_skipping
         outcome = run(context, item.text, f"{name}:{item.line}: " if name else "")
         goes_on = is_skipped or (outcome is Outcome.FAILED and not context.stop_on_error)
-        if goes_on and lines.number == last_line and context.data is lines:
-            _skip_copy_data(item.text, lines)
+        if goes_on and lines.number == last_line and context.data is lines and precedes_rows(item.text):
+            for line in lines:  # The COPY never started, and its rows must not run as commands.
+                if line.rstrip("\r\n") == END_OF_DATA:
+                    break
         if outcome in (Outcome.FAILED, Outcome.UNREADABLE):
             outcome = result = Outcome.FAILED
             if not context.stop_on_error:
@@ -145,13 +149,10 @@ def _run_inputs(context: Context, lines: Lines, name: str, run: Run) -> Outcome:
     return result
 
 
-def _skip_copy_data(text: str, lines: Lines) -> None:
-    """Skip the rows of a COPY FROM STDIN that never started, because they must not run as commands."""
+def precedes_rows(text: str) -> bool:
+    """Whether an input has a COPY FROM STDIN, whose rows follow it in the script."""
     pairs = set(pairwise([";", *(word.upper for word in words(text))]))
-    if pairs & {(";", "COPY"), ("\\", "COPY")} and ("FROM", "STDIN") in pairs:
-        for line in lines:
-            if line.rstrip("\r\n") == END_OF_DATA:
-                break
+    return bool(pairs & {(";", "COPY"), ("\\", "COPY")}) and ("FROM", "STDIN") in pairs
 
 
 def run_file(context: Context, path: str, run: Run) -> Outcome:
@@ -164,11 +165,19 @@ def run_file(context: Context, path: str, run: Run) -> Outcome:
         raise CommandError(f"{path}: scripts are nested more than {_DEEPEST_INCLUDE} deep")
     context.depth += 1
     try:
-        with open(os.path.expanduser(path), encoding="utf-8") as file:
+        with opened_script(path) as file:
             return run_lines(context, file, path, run)
+    finally:
+        context.depth -= 1
+
+
+@contextmanager
+def opened_script(path: str) -> Iterator[TextIO]:
+    """Open a script. Raises CommandError if it cannot be read."""
+    try:
+        with open(os.path.expanduser(path), encoding="utf-8") as file:
+            yield file
     except BrokenPipeError:
         raise  # the output was closed, which is not the script's fault
     except OSError as error:
         raise CommandError(f"cannot read {path}: {error.strerror}") from error
-    finally:
-        context.depth -= 1

@@ -19,7 +19,7 @@ from exdbsql.schema.errors import DataError, ProgrammingError
 from exdbsql.schema.files.encodings import python_encoding
 from exdbsql.schema.lexer.statements import first_keywords, split_statements
 from exdbsql.schema.lexer.tokens import Token, TokenKind, scan
-from exdbsql.shell.commands.scripts import inputs, with_dump_settings
+from exdbsql.shell.commands.scripts import inputs, precedes_rows, with_dump_settings
 from exdbsql.shell.connection.words import command_place, split_commands
 from exdbsql.shell.execution.script_lines import Lines, ScriptEncodingError
 from exdbsql.shell.importing.copy_text import encode_lines
@@ -189,7 +189,7 @@ class _Reader:
             elif self._branches.state == "unknown":
                 hint = "exdbsql shell -f runs it."
                 raise DataError(f"{self._place}: an import cannot compute the condition of this \\if", hint=hint)
-            elif re.search(r"\bcopy .* from stdin\b", words_of(scan(text))):
+            elif precedes_rows(text):
                 deque(self._lines.copy_rows(keeps_returns=False), maxlen=0)
         if self._branches.state != "active":
             raise DataError(f"{self._lines.name} is incomplete: its last \\if has no \\endif")
@@ -474,13 +474,13 @@ class _Reader:
         if function == "setval" and (found := _SETVAL.fullmatch(arguments)):
             name = self._find(list(scan(found[1].replace("''", "'"))))
             self._positions[qualified(name)] = int(found[2]), str(found[3]).lower() not in ("false", "'f'")
-            self._steps.append(Definition(f"sequence {qualified(name)}", sql))
+            self._steps.append(Definition(f"sequence {qualified(name)}", sql, is_confined=True))
         elif function == "set_config" and (found := _SET_CONFIG.fullmatch(arguments)) and found[2]:
             schemas = [quote(name.strip('"') if '"' in name else name.lower()) for name in _LISTED.findall(found[2])]
             value = ", ".join(schemas) if found[1].lower() == "search_path" else f"'{found[2]}'"
             self._set(f"SET {'LOCAL ' * (found[3].lower() == 'true')}{found[1]} = {value}")
         elif function in ("setval", "set_config"):
-            self._steps.append(Definition(_subject(sql), sql))
+            self._steps.append(Definition(_subject(sql), sql, is_confined="setval" in sql.lower()))
         elif function in ("lo_create", "lo_open", "lowrite", "lo_close", "lo_put"):
             if function == "lo_create":
                 self._large_objects += map(int, re.findall(r"\d+", arguments))
