@@ -70,8 +70,14 @@ def written_tables(sql: str) -> Iterator[Name]:
 
 
 def _named_by_string(arguments: Iterable[Token]) -> Iterator[Name]:
-    """Yields the relation in a string before the first comma. In pg_get_serial_sequence, it is the sequence's table."""
-    for token in takewhile(lambda token: not token.is_symbol(","), arguments):
+    """Yields the relation in a string before the first comma. In pg_get_serial_sequence, it is the sequence's table.
+
+    The strings of a concatenation are only parts of a name, so they are skipped.
+    """
+    first = list(takewhile(lambda token: not token.is_symbol(",", ";"), arguments))
+    if any(token.is_symbol("||") for token in first):
+        return
+    for token in first:
         if token.kind is TokenKind.STRING:
             *schemas, name = split_identifiers(token.value)
             yield Name(schemas[-1] if schemas else None, name)

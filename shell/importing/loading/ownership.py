@@ -36,9 +36,11 @@ class Ownership:
         self._prepared: dict[str, list[Name]] = {}  # The tables of each PREPARE. EXECUTE resolves their names again.
 
     def require_own(self, name: Name, subject: str) -> None:
-        """Raises `DataError` if the target had this table before the import."""
-        if name.name and ("class", self._target.oid(name)) in self._others:
-            raise DataError(f"{subject}: the script does not create the table {qualified(name)}")
+        """Raises `DataError` if the target had this relation before the import."""
+        if name.name and ("class", oid := self._target.oid(name)) in self._others:
+            is_sequence = self._target.value(f"SELECT relkind = 'S' FROM pg_catalog.pg_class WHERE oid = {oid}")
+            kind = "sequence" if is_sequence else "table"
+            raise DataError(f"{subject}: the script does not create the {kind} {qualified(name)}")
 
     def run(self, step: Definition) -> Error | None:
         """Like `Target.define`, for a confined statement. It does not run if it names a table of the target."""
@@ -54,8 +56,9 @@ class Ownership:
             return None
         if first_keywords(step.sql, 1) == ("PREPARE",):
             self._prepared.setdefault(read_name(tokens[1:], None)[0].name, []).extend(names)
-        word = first_keywords(step.sql, 1)  # A SELECT without `changes_rows` is a setval, which drops nothing.
-        if word not in (("DROP",), ("DO",), ("CALL",)) and not (word == ("SELECT",) and step.changes_rows):
+        word = first_keywords(step.sql, 1)
+        calls_routine = word == ("SELECT",) and step.changes_rows  # Any other confined SELECT is a call of setval.
+        if word not in (("DROP",), ("DO",), ("CALL",)) and not calls_routine:
             return self._target.define(replace(step, required=step.required and not self._finds_no_rows(step.sql)))
         if self._drops_nothing(step.sql) or not (error := self._attempt(step.sql)):
             return None

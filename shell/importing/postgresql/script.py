@@ -480,7 +480,8 @@ class _Reader:
             value = ", ".join(schemas) if found[1].lower() == "search_path" else f"'{found[2]}'"
             self._set(f"SET {'LOCAL ' * (found[3].lower() == 'true')}{found[1]} = {value}")
         elif function in ("setval", "set_config"):
-            self._steps.append(Definition(_subject(sql), sql, is_confined="setval" in sql.lower()))
+            subject = f"line {self._line}: {_subject(sql)}"
+            self._steps.append(Definition(subject, sql, is_confined="setval" in sql.lower()))
         elif function in ("lo_create", "lo_open", "lowrite", "lo_close", "lo_put"):
             if function == "lo_create":
                 self._large_objects += map(int, re.findall(r"\d+", arguments))

@@ -391,3 +391,16 @@ def test_a_script_sets_only_its_own_sequences(statement):
     report = run(f"{TABLE}{statement} SELECT setval(pg_get_serial_sequence('t', 'id'), 7);")
     assert query("SELECT nextval('other_id_seq'), nextval('t_id_seq')") == [(1, 8)]
     assert "the script does not create this object" in report
+
+
+def test_a_computed_sequence_name_may_begin_with_a_name_of_the_target():
+    run("CREATE TABLE other (id serial);")
+    run(f"{TABLE}CREATE SEQUENCE other_x; SELECT setval('other' || '_x', 5);")
+    assert query("SELECT nextval('other_x')") == [(6,)]
+
+
+def test_a_write_that_sets_a_sequence_of_the_target_names_it():
+    run("CREATE TABLE other (id serial);")
+    block = "DO $$BEGIN DELETE FROM t; PERFORM setval('other_id_seq', 50); END$$;"
+    assert "does not create the sequence other_id_seq" in run(f"{TABLE}{block}", code=1)
+    assert query("SELECT nextval('other_id_seq')") == [(1,)]
