@@ -5,15 +5,13 @@ from collections.abc import Callable
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta, timezone, tzinfo
 from typing import Any, Final, TypeVar
-from zoneinfo import ZoneInfo
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, invalid_option
-from exdbsql.schema.files.loads import cached_load
 from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.values.conversion import shortened
 from exdbsql.schema.values.date_style import current
-from exdbsql.schema.values.time_zones import find_zone, iana_name, localized
+from exdbsql.schema.values.time_zones import find_zone, iana_name, iana_zone, localized
 
 T = TypeVar("T")
 
@@ -35,7 +33,7 @@ def parse_zone(value: str) -> tuple[str, tzinfo | None]:
     if name := _UTC_NAMES.get(value.lower()):
         return name, None
     if name := iana_name(value):
-        return name, _iana_zone(name)
+        return name, iana_zone(name)
     name = value.upper()
     if _HOURS.fullmatch(value):  # A number counts hours east, and a POSIX offset counts hours west.
         east = offset_text(timedelta(seconds=round(float(value) * 3600)))
@@ -48,11 +46,6 @@ def parse_zone(value: str) -> tuple[str, tzinfo | None]:
         )
     offset = zone.utcoffset(None)
     return name, timezone(offset, name.rstrip("+-:0123456789").strip("<>")) if offset else None
-
-
-@cached_load
-def _iana_zone(name: str) -> ZoneInfo:
-    return ZoneInfo(name)
 
 
 def offset_text(offset: timedelta | None, *, with_minutes: bool = False) -> str:

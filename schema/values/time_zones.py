@@ -7,6 +7,7 @@ from typing import Final
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from exdbsql.schema.errors import DataError, invalid_argument
+from exdbsql.schema.files.loads import cached_load
 from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.values.conversion import shortened
 from exdbsql.schema.versioning import outside_data
@@ -131,11 +132,17 @@ class StandardTime(tzinfo):
         return None
 
 
+@cached_load
+def iana_zone(name: str) -> ZoneInfo:
+    """The zone that `zoneinfo` shares among its callers. Unlike `outside_data.zone`, it records no version."""
+    return ZoneInfo(name)
+
+
 def iana_name(name: str) -> str | None:
     """The spelling of a name in the time zone database. The usual one is found without reading all of its files."""
     if not outside_data.has_read_zone_names() and _USUAL_NAME.fullmatch(name):  # An unknown name stays unknown.
         with suppress(ZoneInfoNotFoundError, OSError, ValueError):
-            return ZoneInfo(name).key
+            return iana_zone(name).key
     return outside_data.zone_names().get(name.lower())
 
 
