@@ -1,6 +1,7 @@
 r"""Commands for variables and generated SQL: ``\set``, ``\unset``, ``\echo``, ``\gset`` and ``\gexec``."""
 
 import re
+from contextlib import suppress
 
 from exdbsql.common.result import Result
 from exdbsql.shell.commands.registry import Command
@@ -114,7 +115,8 @@ def _value(text: str) -> bool | int | float | str | None:
     if text.lower() in words:
         return words[text.lower()]
     if re.fullmatch(r"[+-]?\d+", text):
-        return int(text)
+        with suppress(ValueError):  # Python limits the digits of an integer. A longer one stays text.
+            return int(text)
     if re.fullmatch(r"[+-]?(\d+\.\d*|\.\d+)([eE][+-]?\d+)?", text):
         return float(text)
     return text

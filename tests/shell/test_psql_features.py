@@ -64,6 +64,11 @@ def test_variables_from_the_command_line_and_an_unknown_command():
     assert run("SELECT\n\\nope\n:'a';", "-At", "-v", "a=b=c", "-v", "ON_ERROR_STOP=0").stdout == "b=c\n"
 
 
+def test_a_variable_keeps_more_digits_than_python_converts():
+    digits = "7" * 5000
+    assert run("SELECT :'a';", "-At", "-v", f"a={digits}").stdout == f"{digits}\n"
+
+
 def test_describe_shows_the_conflict_policy():
     done = run("CREATE DISTRIBUTED TABLE t (a int) WITH (on_conflict = 'greatest(a)');\n\\d t")
     assert 'Table "t" (distributed, on conflict greatest(a))' in done.stdout
