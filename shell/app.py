@@ -115,9 +115,10 @@ def run_shell(options: ShellOptions) -> int:
 
 
 def _can_start(context: Context, options: ShellOptions) -> bool:
-    """Report an unreadable script that would end the run at once, because connecting can create a database.
+    """Return False, after a report, if the run would end at once because its first script is unreadable.
 
-    A later script can be the output of an earlier input. A named pipe can be opened only once.
+    The check precedes the connection, which can create a database folder. Later scripts are not checked, because an
+    earlier input can write them. A named pipe is not checked, because it can be read only once.
     """
     kinds = options.kinds
     if kinds[:1] != ("files",) or (kinds[1:] and not context.stop_on_error):
