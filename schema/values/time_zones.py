@@ -134,7 +134,10 @@ class StandardTime(tzinfo):
 
 @cached_load
 def iana_zone(name: str) -> ZoneInfo:
-    """The zone that `zoneinfo` shares among its callers. Unlike `outside_data.zone`, it records no version."""
+    """The zone with an IANA name. It raises the errors of `ZoneInfo`.
+
+    A zone that a stored value can depend on must come from `outside_data.zone`, which records the zone's version.
+    """
     return ZoneInfo(name)
 
 

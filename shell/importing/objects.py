@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import takewhile
+from itertools import pairwise, takewhile
 from typing import Final, NamedTuple
 
 from exdbsql.schema.lexer.identifiers import split_identifiers
@@ -70,17 +70,17 @@ def written_tables(sql: str) -> Iterator[Name]:
 
 
 def _named_by_string(arguments: Iterable[Token]) -> Iterator[Name]:
-    """Yields the relation in a string before the first comma. In pg_get_serial_sequence, it is the sequence's table.
+    """Yields the relation that string constants name in the first argument. A computed name yields nothing.
 
-    The strings of a concatenation are only parts of a name, so they are skipped.
+    In pg_get_serial_sequence, the relation is the sequence's table.
     """
-    first = list(takewhile(lambda token: not token.is_symbol(",", ";"), arguments))
-    if any(token.is_symbol("||") for token in first):
-        return
-    for token in first:
-        if token.kind is TokenKind.STRING:
-            *schemas, name = split_identifiers(token.value)
-            yield Name(schemas[-1] if schemas else None, name)
+    first = list(takewhile(lambda token: not token.is_symbol(","), arguments))
+    strings = [token.value for token in first if token.kind is TokenKind.STRING]
+    functions = [token for token, following in pairwise(first) if following.is_symbol("(") and not token.is_symbol("(")]
+    joins_only_strings = sum(token.is_symbol("||") for token in first) == len(strings) - 1
+    if joins_only_strings and all(each.is_word("cast", "to_regclass", "pg_get_serial_sequence") for each in functions):
+        *schemas, name = split_identifiers("".join(strings))
+        yield Name(schemas[-1] if schemas else None, name)
 
 
 def attached_tables(tokens: Sequence[Token]) -> list[Name]:

@@ -43,7 +43,7 @@ class Ownership:
             raise DataError(f"{subject}: the script does not create the {kind} {qualified(name)}")
 
     def run(self, step: Definition) -> Error | None:
-        """Like `Target.define`, for a confined statement. It does not run if it names a table of the target."""
+        """Like `Target.define`, for a confined statement. It does not run if it names a relation of the target."""
         names, tokens = list(written_tables(step.sql)), list(scan(step.sql))
         executed = [self._prepared.get(name.value, []) for word, name in pairwise(tokens) if word.is_word("execute")]
         try:

@@ -247,7 +247,7 @@ class _Reader:
         self._branches.follow(command, arguments)
         if self._branches.state in ("waiting", "done"):
             if command in ("\\if", "\\elif", "\\else"):
-                self._omissions.append(Omission(f"line {self._line}: {_subject(text)}", "this branch is skipped"))
+                self._omissions.append(Omission(self._numbered(text), "this branch is skipped"))
             return
         if text.split()[:2] == ["\\connect", "-"]:
             self._omissions.append(Omission("owners and grants", "\\connect does not change the role"))
@@ -358,8 +358,12 @@ class _Reader:
         if changes_rows := writes or may_write:
             self._has_counts = self._knows_relations = False
             self._has_objects = self._has_rows = True
-        subject = f"line {self._line}: {_subject(sql)}"  # The report would show the name of a temporary file.
+        subject = self._numbered(sql)
         self._steps.append(Definition(subject, sql, required=writes, is_confined=True, changes_rows=changes_rows))
+
+    def _numbered(self, sql: str) -> str:
+        """Returns a statement's line and start for the report. The file's name is left out, as it can be temporary."""
+        return f"line {self._line}: {_subject(sql)}"
 
     def _receive(self, table: Name) -> None:
         """Notes that a table gets rows."""
@@ -480,8 +484,7 @@ class _Reader:
             value = ", ".join(schemas) if found[1].lower() == "search_path" else f"'{found[2]}'"
             self._set(f"SET {'LOCAL ' * (found[3].lower() == 'true')}{found[1]} = {value}")
         elif function in ("setval", "set_config"):
-            subject = f"line {self._line}: {_subject(sql)}"
-            self._steps.append(Definition(subject, sql, is_confined="setval" in sql.lower()))
+            self._steps.append(Definition(self._numbered(sql), sql, is_confined="setval" in sql.lower()))
         elif function in ("lo_create", "lo_open", "lowrite", "lo_close", "lo_put"):
             if function == "lo_create":
                 self._large_objects += map(int, re.findall(r"\d+", arguments))
