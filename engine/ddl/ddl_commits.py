@@ -45,7 +45,6 @@ from exdbsql.engine.txn.commits import Changes, DefinitionChange, PreparedCommit
 from exdbsql.engine.txn.integrity import constraints
 from exdbsql.engine.txn.integrity.foreign_key_checks import links_to_recheck, with_rewritten_orphans
 from exdbsql.engine.txn.integrity.foreign_keys import NO_LINKS, ForeignKeyGraph, Reference
-from exdbsql.engine.txn.reading.read_set import ReadSet, TableReads
 from exdbsql.engine.txn.serializable import SerializableTransaction, check_pending, check_reads, local_part
 from exdbsql.engine.txn.shared.faults import halting
 from exdbsql.engine.txn.shared.state import EngineState
@@ -210,7 +209,6 @@ def _check_conflicts(
             if not one.key.is_valid and _may_be_retimed(database, transaction, one):
                 raise definitions_conflict()  # Its new orphans cannot be told from the old ones.
     if isinstance(transaction, SerializableTransaction):
-        transaction.reads = public_reads(catalog, transaction.reads)
         check_reads(database, transaction)
         check_pending(database.pending_reads.values(), changes, local_part(transaction.reads), holder)
 
@@ -234,18 +232,6 @@ def _check_rows(
     commits.check_references(links, placed, None, holder, waivers)
 
 
-def public_reads(catalog: PrivateCatalog, reads: ReadSet) -> ReadSet:
-    """Map reads to the shared tables. Reading a private copy counts as scanning its original."""
-    public: ReadSet = {}
-    for store, read in reads.items():
-        if store.is_committed:
-            public.setdefault(store, read)
-        elif (origin := catalog.shared.get(store.definition.id)) is not None:
-            whole = public[origin] = TableReads()
-            whole.read_all()
-    return public
-
-
 # On the origin
 
 
@@ -261,7 +247,7 @@ def prepare_with_ddl(
     replicated, local = commits.split_by_kind(changes)
     resolved = resolve(database, transaction, catalog)
     _check_growth(database, catalog, changes)
-    reads = public_reads(catalog, transaction.reads) if isinstance(transaction, SerializableTransaction) else {}
+    reads = transaction.reads if isinstance(transaction, SerializableTransaction) else {}
     guarded = serialize_reads(commits.with_replaced_tables(reads, transaction)) + guarded_values(transaction)
     definitions = DefinitionChange(
         resolved,

@@ -100,7 +100,7 @@ class SerializableTransaction(Transaction):
     """A transaction that remembers what it reads; made by ``Database.begin``.
 
     Attributes:
-        reads: what it has read, by table.
+        reads: what it has read, by committed table.
     """
 
     __slots__ = ("reads",)
@@ -130,8 +130,22 @@ class SerializableTransaction(Transaction):
     def _reads_of(self, store: StoredTable) -> TableReads:
         reads = self.reads.get(store)
         if reads is None:
+            if not store.is_committed:
+                return self._scan_original(store)
             reads = self.reads[store] = TableReads()
         return reads
+
+    def _scan_original(self, private: StoredTable) -> TableReads:
+        """Count any read of an altered table as a scan of the committed one. Reads of a new table cannot conflict.
+
+        This cannot wait for the commit, because a savepoint can undo the DDL, and the reads still count.
+        """
+        scan = TableReads()
+        scan.read_all()
+        shared = self._database.tables_by_id if self.catalog is None else self.catalog.shared
+        if (original := shared.get(private.definition.id)) is not None:
+            self.reads[original] = scan
+        return scan
 
     # Reads: each says what it depends on before it looks
 
