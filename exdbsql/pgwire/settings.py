@@ -32,17 +32,19 @@ def client_defaults(*, hub_only: bool) -> dict[str, str]:
 
 
 def apply_startup(session: "Session", parameters: Mapping[str, str]) -> None:
-    """Set the session's defaults. The client's values override the role's, which override the protocol's."""
+    """Set the session's defaults.
+
+    The client's values override those of the role and the database, which override the protocol's.
+    """
     if parameters.get("replication", "off").lower() not in ("off", "false", "no", "0", "database"):
         raise NotSupportedError("physical replication connections are not supported", hint="Use replication=database.")
     given = dict(parse_options(parameters.get("options", "")))
     for name, value in parameters.items():
         if name not in _NOT_SETTINGS and not name.startswith(EXTENSION_PREFIX):
             given[name.lower()] = value
-    settings = session.settings
-    of_role = dict(session.dictionary.access.role(settings.session_user).settings)
+    settings, stored = session.settings, session.plans.authorization.stored_settings
     defaults = client_defaults(hub_only=settings.get("hub_only") == "on")
-    settings.set_defaults({name: value for name, value in defaults.items() if name not in of_role})
+    settings.set_defaults({name: value for name, value in defaults.items() if name not in stored})
     settings.start_with(given)
     settings.report(server_version=SERVER_VERSION)
     session.autocommit = True

@@ -18,6 +18,20 @@ def test_defaults_and_their_precedence(conninfo):
         assert ann.execute(sql).fetchone() == ("repeatable read", "optimistic")
 
 
+@pytest.mark.parametrize("scope", ["DATABASE own", "ROLE ALL", "ROLE ALL IN DATABASE own", "ROLE exdb IN DATABASE own"])
+def test_stored_settings_override_the_defaults_of_the_protocol(conninfo, scope):
+    sql = "SELECT current_setting('transaction_isolation'), current_setting('row_locks')"
+    with psycopg.connect(conninfo, autocommit=True) as admin:
+        admin.execute("CREATE DATABASE own")
+        try:
+            admin.execute(f"ALTER {scope} SET default_transaction_isolation = serializable")
+            with psycopg.connect(conninfo, dbname="own", autocommit=True) as own:
+                assert own.execute(sql).fetchone() == ("serializable", "wait")
+        finally:
+            admin.execute(f"ALTER {scope} RESET ALL")
+            admin.execute("DROP DATABASE own WITH (FORCE)")
+
+
 def test_error_fields(pg):
     with pytest.raises(errors.UniqueViolation) as caught:
         pg.execute("INSERT INTO w VALUES (1), (1)")
