@@ -20,6 +20,8 @@ OBJECTS = (
     "CREATE FUNCTION lrows() RETURNS SETOF lp LANGUAGE plpgsql AS 'BEGIN END'",
     "CREATE FUNCTION lskip() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END'",
 )
+FIRST_AND_LAST = "SELECT t.oid, p.oid FROM pg_type t, pg_proc p WHERE typname = 'le' AND proname = 'lskip'"
+"""The OIDs that enclose those of `OBJECTS`. There is no row if an earlier release has refused one of the two."""
 QUERIES = (
     "SELECT * FROM lt",
     "TABLE lv",
@@ -152,7 +154,7 @@ def change_objects_under_definitions(g):
 
 
 def _changes(g):
-    own = "oid BETWEEN {} AND {}".format(*g.lookup("SELECT 'le'::regtype::oid, 'lskip'::regproc::oid"))
+    own = "oid BETWEEN {} AND {}".format(*g.lookup(FIRST_AND_LAST))
     definitions = dict(_define(g, g.name("defined.d")) for _ in range(4))
     yield from [*definitions, *g.some(OTHERS, 3)]
     yield from (f"ALTER TABLE {table} ENABLE ROW LEVEL SECURITY" for table in ("lt", "lu"))
