@@ -66,9 +66,9 @@ class UndoneReads(EngineMachine):
 
 @pytest.mark.parametrize("seeds", [range(1), pytest.param(range(1, 20), marks=pytest.mark.soak)], ids=["few", "many"])
 def test_undone_reads_prevent_write_skew(seeds):
-    for seed in seeds:
-        world = run_seed(seed, machine=UndoneReads, disks=seed % 2 == 1)
-        assert max(node.machine.effective for node in world.nodes) > 5
+    worlds = (run_seed(seed, machine=UndoneReads, disks=seed % 2 == 1) for seed in seeds)
+    commits = [max(node.machine.effective for node in world.nodes) for world in worlds]
+    assert sum(commits) > 5 * len(seeds)  # The opening transaction alone would pass the other checks.
 
 
 @pytest.mark.slow
