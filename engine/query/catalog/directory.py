@@ -15,14 +15,16 @@ from exdbsql.engine.query.catalog import oids
 from exdbsql.schema.lexer.identifiers import array_type_name
 from exdbsql.schema.lexer.stored_names import bare_name, is_temporary_name, split_name
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.entries.oids import Oids
-from exdbsql.schema.model.entries.parts import NO_PARTS, changed_entries, parts_of
-from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.entries.oids import Oids, SeedKey, derived_oid
+from exdbsql.schema.model.entries.parts import NO_PARTS, Entry, changed_entries, parts_of, value_of
+from exdbsql.schema.model.objects.table import CommentKey, Table
 from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.collations import ICU_SUFFIX
 from exdbsql.schema.types.domain_types import Domain
 
 _SPARE_CHANGES: Final = 1000
+_PARTS_BY_OWNER: Final = "tables", "views", "sequences", "types", "routines", "policies", "triggers"
+"""The parts whose keys are the stored names of objects."""
 
 
 class Trait(Enum):
@@ -41,13 +43,36 @@ def directory_of(dictionary: Dictionary) -> Mapping[object, Sequence[str]]:
         seen, directory, room = NO_PARTS, {}, _SPARE_CHANGES + 10 * len(dictionary.tables)
     for part, name, former, value in yielding(changed_entries(seen, parts)):
         room -= former is not None
-        for key in () if value is None else _keys(oid_of, part, name, value):
-            owner = value.table if part == "indexes" else name.name if part == "comments" else name
-            if owner not in (owners := directory.setdefault(key, [])):
-                owners.append(owner)
+        if part == "oids":
+            for entry in _reseeded_entries(dictionary, directory, name, former):
+                _add(directory, oid_of, *entry, value_of(dictionary, *entry))
+        else:
+            _add(directory, oid_of, part, name, value)
     dictionary.shared_cache["directory"] = parts, directory, room
     found: Mapping[object, Sequence[str]] = directory
     return found
+
+
+def _add(directory: dict[object, list[str]], oid_of: Oids, part: str, name: Any, value: Any) -> None:
+    for key in () if value is None else _keys(oid_of, part, name, value):
+        owner = value.table if part == "indexes" else name.name if part == "comments" else name
+        if owner not in (owners := directory.setdefault(key, [])):
+            owners.append(owner)
+
+
+def _reseeded_entries(
+    dictionary: Dictionary, directory: Mapping[object, Sequence[str]], key: SeedKey, former_seed: str | None
+) -> Iterator[Entry]:
+    """The entries whose OIDs can depend on a changed seed. Some of them need not exist.
+
+    A DDL statement binds definitions before it assigns the seeds, so the directory can have an entry under wrong OIDs.
+    """
+    former_oid = derived_oid(key.kind, former_seed or key.name)
+    oids_of_owner = derived_oid("class", key.owner), derived_oid("type", key.owner)
+    for name in {name for oid in (former_oid, *oids_of_owner) for name in directory.get(oid, ())}:
+        yield from ((part, name) for part in _PARTS_BY_OWNER)
+        yield from (("indexes", index.name) for index in dictionary.indexes_of(name))
+        yield from (("comments", CommentKey(kind, name)) for kind in ("SCHEMA", "DATABASE"))
 
 
 def _keys(oid_of: Oids, part: str, name: Any, value: Any) -> Iterator[object]:
