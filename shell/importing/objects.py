@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import pairwise, takewhile
+from itertools import takewhile
 from typing import Final, NamedTuple
 
 from exdbsql.schema.lexer.identifiers import split_identifiers
@@ -70,16 +70,15 @@ def written_tables(sql: str) -> Iterator[Name]:
 
 
 def _named_by_string(arguments: Iterable[Token]) -> Iterator[Name]:
-    """Yields the relation that string constants name in the first argument. A computed name yields nothing.
+    """Yields each string before the first comma as a relation. In pg_get_serial_sequence, it is the sequence's table.
 
-    In pg_get_serial_sequence, the relation is the sequence's table.
+    Strings that `||` joins are one name. A name is unknown if `||` has other operands.
     """
     first = list(takewhile(lambda token: not token.is_symbol(","), arguments))
     strings = [token.value for token in first if token.kind is TokenKind.STRING]
-    functions = [token for token, following in pairwise(first) if following.is_symbol("(") and not token.is_symbol("(")]
-    joins_only_strings = sum(token.is_symbol("||") for token in first) == len(strings) - 1
-    if joins_only_strings and all(each.is_word("cast", "to_regclass", "pg_get_serial_sequence") for each in functions):
-        *schemas, name = split_identifiers("".join(strings))
+    if joins := sum(token.is_symbol("||") for token in first):
+        strings = ["".join(strings)] if joins == len(strings) - 1 else []
+    for *schemas, name in map(split_identifiers, strings):
         yield Name(schemas[-1] if schemas else None, name)
 
 

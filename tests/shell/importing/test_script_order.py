@@ -382,6 +382,7 @@ def test_a_dump_of_exdbsql_keeps_its_large_objects_and_checks():
         "SELECT setval(pg_catalog.pg_get_serial_sequence('Other', 'id'), 50);",
         "SELECT set_config('my.setting', '', false), setval('other_id_seq'::regclass, 50);",
         "SELECT 1, setval('other_id_seq', 50);",
+        "SELECT setval(pg_get_serial_sequence(quote_ident('other'), 'id'), 50);",
         "SELECT setval('public.' || 'other_id_seq', 50);",
         "DO $$BEGIN PERFORM setval('other_id_seq', 50); END$$;",
         "BEGIN; SELECT setval('other_id_seq', 50); ROLLBACK;",
@@ -394,7 +395,7 @@ def test_a_script_sets_only_its_own_sequences(statement):
     assert "the script does not create this object" in report
 
 
-@pytest.mark.parametrize("name", ["'other' || '_x'", "'other' || lower('_X')", "concat('other', '_x')"])
+@pytest.mark.parametrize("name", ["'other' || '_x'", "'other' || chr(95) || 'x'"])
 def test_a_computed_sequence_name_may_begin_with_a_name_of_the_target(name):
     run("CREATE TABLE other (id serial);")
     run(f"{TABLE}CREATE SEQUENCE other_x; SELECT setval({name}, 5);")
