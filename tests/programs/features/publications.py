@@ -7,7 +7,9 @@ PUBLISHED = "SELECT pubname, schemaname, tablename, attnames::text, rowfilter IS
 
 def member(g, table):
     columns = g.maybe(f" ({listed(g.some(table.columns, 4))})", 0.3)
-    return f"TABLE {table}{columns}" + g.maybe(f" WHERE ({g.column(table)} IS NOT NULL)", 0.3)
+    condition = g.maybe(f" WHERE ({g.column(table)} IS NOT NULL)", 0.3)
+    # A temporary table is refused anyway. PostgreSQL would report an invalid condition first.
+    return f"TABLE {table}{columns}" + ("" if table.is_temporary else condition)
 
 
 @feature(0.3)
