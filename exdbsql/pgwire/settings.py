@@ -42,7 +42,7 @@ def apply_startup(session: "Session", parameters: Mapping[str, str]) -> None:
     for name, value in parameters.items():
         if name not in _NOT_SETTINGS and not name.startswith(EXTENSION_PREFIX):
             given[name.lower()] = value
-    settings, stored = session.settings, session.plans.authorization.stored_settings
+    settings, stored = session.settings, session.plans.authorization.stored_setting_names
     defaults = client_defaults(hub_only=settings.get("hub_only") == "on")
     settings.set_defaults({name: value for name, value in defaults.items() if name not in stored})
     settings.start_with(given)
