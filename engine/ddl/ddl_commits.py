@@ -191,6 +191,7 @@ def _check_conflicts(
 ) -> None:
     """Check what the transaction has read and written against the committed tables, as they are before its DDL."""
     commits.check_replaced_tables(transaction)
+    commits.check_shared_rows(transaction.shared or {}, transaction.snapshot)
     refuse_distributed_orphans(transaction)
     if transaction.stream_events is not None:
         transaction.stream_events.check_values(transaction.by_table)
@@ -247,7 +248,10 @@ def prepare_with_ddl(
     replicated, local = commits.split_by_kind(changes)
     resolved = resolve(database, transaction, catalog)
     _check_growth(database, catalog, changes)
-    reads = transaction.reads if isinstance(transaction, SerializableTransaction) else {}
+    if isinstance(transaction, SerializableTransaction):
+        reads, local_reads = transaction.reads, local_part(transaction.reads)
+    else:
+        reads, local_reads = transaction.shared or {}, {}
     guarded = serialize_reads(commits.with_replaced_tables(reads, transaction)) + guarded_values(transaction)
     definitions = DefinitionChange(
         resolved,
@@ -257,7 +261,7 @@ def prepare_with_ddl(
         transaction.given_values.renumber,
     )
     write_set = write_set_of(replicated, transaction.position, guarded, waivers_of(transaction, REPLICATED))
-    prepared = PreparedCommit(write_set, local, local_part(reads) or None, definitions)
+    prepared = PreparedCommit(write_set, local, local_reads or None, definitions)
     prepared.costly = CostlyKeys(changes)
     if database.features.sends_keys:
         keys = verify_index_keys(database, transaction, resolved, replicated, prepared.costly)

@@ -160,6 +160,7 @@ def _after_action(transaction: "Transaction", catalog: PrivateCatalog, action: A
         return None
     if not transaction.can_read(store):
         raise constraints.altered_table_conflict(store.name)
+    transaction.note_alteration(catalog.origin_of(store))
     if store.is_committed and only_validates(action.statement) and not action.rows_differ:
         # Other transactions check their rows against a NOT VALID constraint, so they may go on writing.
         check = action.row_change()

@@ -127,10 +127,7 @@ def check_commit(
         IntegrityError: another row has one of the unique values; a foreign key would be broken.
     """
     if transaction.shared is not None:
-        for store, reads in transaction.shared.items():
-            if store.dropped:
-                raise constraints.missing_table_conflict(store.name)
-            check_first_committer(store, dict.fromkeys(reads.keys), transaction.snapshot)
+        check_shared_rows(transaction.shared, transaction.snapshot)
     if transaction.stream_events is not None:
         transaction.stream_events.check_values(transaction.by_table)
     if transaction.waivers:
@@ -166,6 +163,14 @@ def has_checked_snapshot(transaction: Transaction) -> bool:
     """Whether a transaction has checked the constraints that are immediate now, all against its present snapshot."""
     has_same_timing = transaction._database.ddl_versions.deferrable_until <= transaction.snapshot
     return transaction.has_one_snapshot and has_same_timing and not transaction.began_during_ddl
+
+
+def check_shared_rows(shared: ReadSet, snapshot: int) -> None:
+    """Raise ConflictError if a row that was selected FOR SHARE has changed after `snapshot`."""
+    for store, reads in shared.items():
+        if store.dropped or (reads.whole and store.changed_at > snapshot):
+            raise constraints.missing_table_conflict(store.name)
+        check_first_committer(store, dict.fromkeys(reads.keys), snapshot)
 
 
 def check_replaced_tables(transaction: Transaction) -> None:

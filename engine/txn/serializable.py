@@ -20,7 +20,7 @@ from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.integrity import constraints
 from exdbsql.engine.txn.reading.read_set import Range, ReadSet, TableReads
 from exdbsql.engine.txn.reading.reads import primary_of
-from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.engine.txn.transaction import Savepoint, Transaction
 from exdbsql.schema.model.objects.table import TableKind
 from exdbsql.schema.threads.locks import new_lock
 
@@ -103,10 +103,11 @@ class SerializableTransaction(Transaction):
         reads: what it has read, by committed table.
     """
 
-    __slots__ = ("reads",)
+    __slots__ = ("_altered", "reads")
 
     def __init__(self, database: "EngineState", read_only: bool, isolation: str) -> None:
         self.reads: ReadSet = {}
+        self._altered: tuple[StoredTable, ...] = ()
         self.snapshot = -1  # others may look before it is taken
         super().__init__(database, read_only, isolation)
 
@@ -127,6 +128,18 @@ class SerializableTransaction(Transaction):
             if reads.number > most:
                 reads.read_all()
 
+    def note_alteration(self, store: StoredTable) -> None:
+        """Remember a table whose rows DDL may validate. A commit repeats the validation, so it is no read yet."""
+        if store.is_committed and store not in self._altered:
+            self._altered += (store,)
+
+    def rollback_to(self, mark: Savepoint) -> None:
+        """Undo changes. The client has seen the outcome of the validations, so these now count as scans."""
+        super().rollback_to(mark)
+        for store in self._altered:
+            if self.catalog is None or store.definition.id not in self.catalog.altered:
+                self.record_scan(store)
+
     def _reads_of(self, store: StoredTable) -> TableReads:
         reads = self.reads.get(store)
         if reads is None:
@@ -138,7 +151,8 @@ class SerializableTransaction(Transaction):
     def _scan_original(self, private: StoredTable) -> TableReads:
         """Count any read of an altered table as a scan of the committed one. Reads of a new table cannot conflict.
 
-        This cannot wait for the commit, because a savepoint can undo the DDL, and the reads still count.
+        The mapping happens now, because a savepoint can undo the DDL before the commit, and the reads still count.
+        While the first DDL statement runs, the transaction has no catalog yet.
         """
         scan = TableReads()
         scan.read_all()

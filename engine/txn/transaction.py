@@ -261,6 +261,9 @@ class Transaction(Reads):
     def limit_reads(self, most: int) -> None:
         """Let the read set, if there is one, have a scan in the place of more than `most` reads of a table."""
 
+    def note_alteration(self, store: StoredTable) -> None:
+        """Announce DDL on a table. Only a SERIALIZABLE transaction needs to know."""
+
     def _check_writable(self, store: StoredTable) -> None:
         if not self.is_open:
             raise self._ended()

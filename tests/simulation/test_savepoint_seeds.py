@@ -68,7 +68,7 @@ class UndoneReads(EngineMachine):
 def test_undone_reads_prevent_write_skew(seeds):
     worlds = (run_seed(seed, machine=UndoneReads, disks=seed % 2 == 1) for seed in seeds)
     commits = [max(node.machine.effective for node in world.nodes) for world in worlds]
-    assert sum(commits) > 5 * len(seeds)  # The opening transaction alone would pass the other checks.
+    assert sum(commits) > 5 * len(seeds)  # Without commits, the invariants hold trivially.
 
 
 @pytest.mark.slow

@@ -26,6 +26,7 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.overlay import changed_among
 from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.engine.txn.altering.catalogs import PrivateCatalog
 from exdbsql.engine.txn.commits import changes_of, check_commit
 from exdbsql.engine.txn.integrity import constraints
 from exdbsql.engine.txn.lock_needs import commit_needs, deferred_needs, rows_of
@@ -313,6 +314,9 @@ class SessionLocks(StatementLocks):
     def _shared_reads(self, transaction: Transaction) -> ReadSet:
         reads: ReadSet = {}
         for (locked, key), row in self._shared.items():
+            if transaction.catalog is not None and not locked.is_committed:
+                _share_original(reads, transaction.catalog, locked.definition.id, key)
+                continue
             store = self._replacement(locked) if locked.dropped and transaction.takes_locks else locked
             if store.newest(key) != row:
                 raise constraints.read_conflict(store, key, None)
@@ -396,3 +400,11 @@ class SessionLocks(StatementLocks):
         if not self._has_lost:
             self.losses = None
             self.active = False
+
+
+def _share_original(reads: ReadSet, catalog: PrivateCatalog, table_id: int, key: Key) -> None:
+    """Add a row of an altered table as a read of the committed table, or all its rows if their keys differ."""
+    found = reads.setdefault(catalog.shared[table_id], TableReads())
+    found.keys.add(key)
+    if (altered := catalog.altered.get(table_id)) is None or altered.has_other_stored_keys:
+        found.read_all()

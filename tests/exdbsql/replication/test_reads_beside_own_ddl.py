@@ -1,6 +1,6 @@
-"""The reads of a SERIALIZABLE transaction count correctly after a savepoint has undone the DDL before them."""
+"""The reads of a transaction with DDL are validated at its commit, also after a savepoint has undone the DDL."""
 
-from contextlib import closing
+from contextlib import closing, suppress
 
 import pytest
 
@@ -11,6 +11,7 @@ from exdbsql.engine.database import Database as Engine
 from .. import real_nodes
 
 SCHEMA = "CREATE TABLE result (id int);"
+COMMENT = "COMMENT ON TABLE result IS 'DDL that leaves duty alone'"
 ALTERATIONS = ["ALTER TABLE duty ADD n int", "ALTER TABLE duty DROP spare", "CREATE INDEX ON duty (present)"]
 
 
@@ -67,3 +68,43 @@ def test_write_skew_is_refused(sessions, ddl):
     other.execute("COMMIT")
     with pytest.raises(exdbsql.ConflictError):
         reader.execute("COMMIT")
+
+
+@pytest.mark.parametrize("sessions", [""], indirect=True)  # A cluster cannot validate a LOCAL table.
+@pytest.mark.parametrize("check", ["present", "NOT present"])
+def test_an_undone_validation_counts_as_a_read(sessions, check):
+    reader, other = sessions
+    reader.execute("BEGIN ISOLATION LEVEL SERIALIZABLE")
+    reader.execute("SAVEPOINT s")
+    with suppress(exdbsql.IntegrityError):
+        reader.execute(f"ALTER TABLE duty ADD CHECK ({check})")
+    reader.execute("ROLLBACK TO s")
+    reader.execute("INSERT INTO result VALUES (2)")
+    other.execute("UPDATE duty SET present = false WHERE id = 1")
+    with pytest.raises(exdbsql.ConflictError):
+        reader.execute("COMMIT")
+
+
+def share_first_row(reader, ddl):
+    reader.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
+    reader.execute(ddl)
+    reader.execute("SELECT FROM duty WHERE id = 1 FOR SHARE")
+    reader.execute("INSERT INTO result VALUES (1)")
+
+
+@pytest.mark.parametrize("ddl", [*ALTERATIONS, "ALTER TABLE duty DROP CONSTRAINT duty_pkey", COMMENT])
+def test_a_shared_row_must_not_change(sessions, ddl):
+    reader, other = sessions
+    share_first_row(reader, ddl)
+    other.execute("UPDATE duty SET present = false WHERE id = 1")
+    with pytest.raises(exdbsql.ConflictError):
+        reader.execute("COMMIT")
+
+
+@pytest.mark.parametrize("ddl", ["CREATE INDEX ON duty (present)", COMMENT])
+def test_other_rows_may_change(sessions, ddl):
+    reader, other = sessions
+    share_first_row(reader, ddl)
+    other.execute("UPDATE duty SET present = false WHERE id = 2")
+    reader.execute("COMMIT")
+    assert other.execute("TABLE result").fetchall() == [(1,)]
