@@ -83,7 +83,7 @@ def is_repeatable(transaction: Transaction) -> bool:
         catalog is not None
         and not (catalog.truncated or transaction.has_fired_event_triggers)
         and transaction.temporary is transaction.temporary_before
-        and not (has_client_writes(transaction, catalog) or transaction.replaced_tables() or transaction.shared)
+        and not (has_client_writes(transaction, catalog) or transaction.replaced_tables())
         and not (isinstance(transaction, SerializableTransaction) and transaction.has_unlisted_reads)
         and not (isinstance(transaction, SerializableTransaction) and transaction.read_at)
         and catalog.moved_sequences.items() <= catalog.restarted.items()
@@ -250,8 +250,8 @@ def prepare_with_ddl(
     _check_growth(database, catalog, changes)
     if isinstance(transaction, SerializableTransaction):
         reads, local_reads = transaction.reads, local_part(transaction.reads)
-    else:
-        reads, local_reads = transaction.shared or {}, {}
+    else:  # Waiting locks protect their rows until the entry is applied.
+        reads, local_reads = {} if transaction.takes_locks else transaction.shared or {}, {}
     guarded = serialize_reads(commits.with_replaced_tables(reads, transaction)) + guarded_values(transaction)
     definitions = DefinitionChange(
         resolved,

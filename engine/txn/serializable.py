@@ -107,7 +107,7 @@ class SerializableTransaction(Transaction):
 
     def __init__(self, database: "EngineState", read_only: bool, isolation: str) -> None:
         self.reads: ReadSet = {}
-        self._altered: tuple[StoredTable, ...] = ()
+        self._altered: dict[StoredTable, int] = {}  # The number of DDL statements before each table's last one.
         self.snapshot = -1  # others may look before it is taken
         super().__init__(database, read_only, isolation)
 
@@ -129,16 +129,19 @@ class SerializableTransaction(Transaction):
                 reads.read_all()
 
     def note_alteration(self, store: StoredTable) -> None:
-        """Remember a table whose rows DDL may validate. A commit repeats the validation, so it is no read yet."""
-        if store.is_committed and store not in self._altered:
-            self._altered += (store,)
+        """Remember a table whose rows DDL may validate. They count as read only if a savepoint undoes the DDL."""
+        if store.is_committed:
+            self._altered[store] = self._count_ddl()
 
     def rollback_to(self, mark: Savepoint) -> None:
-        """Undo changes. The client has seen the outcome of the validations, so these now count as scans."""
+        """Undo changes. Undone DDL counts as a scan, because the commit will not repeat its validation."""
         super().rollback_to(mark)
-        for store in self._altered:
-            if self.catalog is None or store.definition.id not in self.catalog.altered:
+        for store, earlier in self._altered.items():
+            if earlier >= self._count_ddl():
                 self.record_scan(store)
+
+    def _count_ddl(self) -> int:
+        return 0 if self.catalog is None else len(self.catalog.steps)
 
     def _reads_of(self, store: StoredTable) -> TableReads:
         reads = self.reads.get(store)

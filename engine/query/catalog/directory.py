@@ -24,7 +24,7 @@ from exdbsql.schema.types.domain_types import Domain
 
 _SPARE_CHANGES: Final = 1000
 _PARTS_BY_OWNER: Final = "tables", "views", "sequences", "types", "routines", "policies", "triggers"
-"""The parts whose keys are the stored names of objects."""
+"""The parts in which the stored name of an object finds its entries."""
 
 
 class Trait(Enum):
@@ -41,13 +41,15 @@ def directory_of(dictionary: Dictionary) -> Mapping[object, Sequence[str]]:
     seen, directory, room = dictionary.shared_cache.get("directory", (NO_PARTS, {}, 0))
     if room <= 0:
         seen, directory, room = NO_PARTS, {}, _SPARE_CHANGES + 10 * len(dictionary.tables)
+    reseeded: set[Entry] = set()
     for part, name, former, value in yielding(changed_entries(seen, parts)):
         room -= former is not None
         if part == "oids":
-            for entry in _reseeded_entries(dictionary, directory, name, former):
-                _add(directory, oid_of, *entry, value_of(dictionary, *entry))
+            reseeded.update(_reseeded_entries(dictionary, directory, name, former))
         else:
             _add(directory, oid_of, part, name, value)
+    for entry in yielding(reseeded):
+        _add(directory, oid_of, *entry, value_of(dictionary, *entry))
     dictionary.shared_cache["directory"] = parts, directory, room
     found: Mapping[object, Sequence[str]] = directory
     return found
@@ -63,10 +65,12 @@ def _add(directory: dict[object, list[str]], oid_of: Oids, part: str, name: Any,
 def _reseeded_entries(
     dictionary: Dictionary, directory: Mapping[object, Sequence[str]], key: SeedKey, former_seed: str | None
 ) -> Iterator[Entry]:
-    """The entries whose OIDs can depend on a changed seed. Some of them need not exist.
+    """The entries whose OIDs can depend on a changed seed. Some may not exist.
 
     A DDL statement binds definitions before it assigns the seeds, so the directory can have an entry under wrong OIDs.
     """
+    if key.kind == "database":  # The seeds of its schemas are found through its own.
+        yield from (("comments", CommentKey("SCHEMA", schema)) for schema in dictionary.schemas)
     former_oid = derived_oid(key.kind, former_seed or key.name)
     oids_of_owner = derived_oid("class", key.owner), derived_oid("type", key.owner)
     for name in {name for oid in (former_oid, *oids_of_owner) for name in directory.get(oid, ())}:

@@ -216,6 +216,11 @@ class SessionLocks(StatementLocks):
             if key not in own and (transaction.former is not None or (store, key) not in self._shared):
                 self._shared[store, key] = transaction.get(store, key)
 
+    @property
+    def has_shared_rows(self) -> bool:
+        """Whether the commit depends on rows that `share` has recorded."""
+        return bool(self._shared)
+
     # Transactions
 
     def before_snapshot(self) -> None:
@@ -403,8 +408,12 @@ class SessionLocks(StatementLocks):
 
 
 def _share_original(reads: ReadSet, catalog: PrivateCatalog, table_id: int, key: Key) -> None:
-    """Add a row of an altered table as a read of the committed table, or all its rows if their keys differ."""
+    """Add a row of an altered table as a read of the committed table.
+
+    All rows count if the transaction has changed the table's keys, or has dropped it since.
+    """
     found = reads.setdefault(catalog.shared[table_id], TableReads())
-    found.keys.add(key)
     if (altered := catalog.altered.get(table_id)) is None or altered.has_other_stored_keys:
         found.read_all()
+    else:
+        found.keys.add(key)

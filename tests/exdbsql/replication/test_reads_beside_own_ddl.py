@@ -72,9 +72,11 @@ def test_write_skew_is_refused(sessions, ddl):
 
 @pytest.mark.parametrize("sessions", [""], indirect=True)  # A cluster cannot validate a LOCAL table.
 @pytest.mark.parametrize("check", ["present", "NOT present"])
-def test_an_undone_validation_counts_as_a_read(sessions, check):
+@pytest.mark.parametrize("kept", ["SELECT 1", "ALTER TABLE duty ADD n int"])
+def test_an_undone_validation_counts_as_a_read(sessions, check, kept):
     reader, other = sessions
     reader.execute("BEGIN ISOLATION LEVEL SERIALIZABLE")
+    reader.execute(kept)
     reader.execute("SAVEPOINT s")
     with suppress(exdbsql.IntegrityError):
         reader.execute(f"ALTER TABLE duty ADD CHECK ({check})")
@@ -85,8 +87,8 @@ def test_an_undone_validation_counts_as_a_read(sessions, check):
         reader.execute("COMMIT")
 
 
-def share_first_row(reader, ddl):
-    reader.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
+def share_first_row(reader, ddl, level="REPEATABLE READ"):
+    reader.execute(f"BEGIN ISOLATION LEVEL {level}")
     reader.execute(ddl)
     reader.execute("SELECT FROM duty WHERE id = 1 FOR SHARE")
     reader.execute("INSERT INTO result VALUES (1)")
@@ -106,5 +108,25 @@ def test_other_rows_may_change(sessions, ddl):
     reader, other = sessions
     share_first_row(reader, ddl)
     other.execute("UPDATE duty SET present = false WHERE id = 2")
+    reader.execute("COMMIT")
+    assert other.execute("TABLE result").fetchall() == [(1,)]
+
+
+def test_a_shared_row_keeps_the_ddl_from_being_repeated(sessions):
+    reader, other = sessions
+    for statement in ("BEGIN", "CREATE INDEX ON duty (present)", "SELECT FROM duty WHERE id = 1 FOR SHARE"):
+        reader.execute(statement)
+    other.execute("UPDATE duty SET present = false WHERE id = 1")
+    with pytest.raises(exdbsql.ConflictError):
+        reader.execute("COMMIT")
+
+
+@pytest.mark.parametrize("sessions", [""], indirect=True)
+def test_a_waiting_lock_tolerates_a_new_foreign_key(sessions):
+    reader, other = sessions
+    for session in sessions:
+        session.execute("SET row_locks = wait")
+    share_first_row(reader, COMMENT, "READ COMMITTED")
+    other.execute("ALTER TABLE duty ADD FOREIGN KEY (id) REFERENCES duty")
     reader.execute("COMMIT")
     assert other.execute("TABLE result").fetchall() == [(1,)]
