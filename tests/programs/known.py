@@ -9,14 +9,15 @@ from .sessions import Outcome, Session
 KNOWN = []
 ROW_ERRORS = ("21000", "22", "23", "44000", "P0001")
 FOREIGN_KEYS = """
-SELECT conname, confdeltype IN ('c', 'n'), format('SELECT %I FROM %s WHERE %1$I IS NOT NULL EXCEPT SELECT %3$I FROM %s',
-                                                  child.attname, conrelid::regclass, parent.attname, confrelid::regclass)
+SELECT conname, confdeltype IN ('c', 'n') OR confupdtype IN ('c', 'n'),
+       format('SELECT %I FROM %s WHERE %1$I IS NOT NULL EXCEPT SELECT %3$I FROM %s',
+              child.attname, conrelid::regclass, parent.attname, confrelid::regclass)
 FROM pg_constraint JOIN pg_class ON pg_class.oid = conrelid
 JOIN pg_attribute child ON child.attrelid = conrelid AND conkey = ARRAY[child.attnum]
 JOIN pg_attribute parent ON parent.attrelid = confrelid AND confkey = ARRAY[parent.attnum]
 WHERE relname = '{}'
 """
-"""The foreign keys of a table: the name, whether a deletion has an action, and a query for the orphans."""
+"""The foreign keys of a table: the name, whether it has an action, and a query for the orphans."""
 
 
 @dataclass
@@ -61,7 +62,7 @@ def old_snapshot_after_ddl(d):
         and d.actual.rows
         and not d.expected.rows
         and d.expected.columns == d.actual.columns
-        and (d.actual.columns != d.earlier.columns or "to_jsonb(r)" in d.statement)
+        and (d.actual.columns != d.earlier.columns or re.search(r"SELECT r |to_jsonb\(r\)", d.statement))
     ):
         return d.actual.tag == d.earlier.tag  # the same rows with other columns, of a table that PostgreSQL has emptied
     return d.earlier and has_ddl and (d.actual == d.earlier or d.actual.sqlstate == "40001")
@@ -169,6 +170,26 @@ def action_before_check(d):
     keys = d.session.require(FOREIGN_KEYS.format(table))
     has_action = any(acts == b"t" for _, acts, _ in keys)
     return has_action and [d.session.require(query.decode()) for key, _, query in keys if key.decode() == name] == [[]]
+
+
+@known
+def check_before_observed_action(d):
+    """With triggers, rows take turns as in PostgreSQL, but can have another order (docs/reference/definitions.md)."""
+    own = re.search(r'on table (".+") violates foreign key(?s:.*) is not present in table \1', d.actual.message)
+    has_trigger = any(step.startswith("CREATE TRIGGER") for step in d.steps)
+    return own and has_trigger and not d.expected.sqlstate and re.match(r"UPDATE .* id = id \+", d.statement)
+
+
+@known
+def temporary_trigger_without_its_function(d):
+    """Another session's DROP ... CASCADE does not reach temporary objects (docs/reference/definitions.md)."""
+    missing = re.fullmatch(r"function (\w+)\(\) does not exist", d.actual.message.partition("\n")[0])
+    if not missing or d.expected.sqlstate:
+        return False
+    program = "\n".join(d.steps)
+    table = re.search(rf"CREATE TRIGGER {missing[1]} .* ON (\w+) ", program)
+    is_dropped_elsewhere = re.search(rf"(?s)\\session.*DROP \w+ {missing[1]}\b[^\n]* CASCADE.*\\session", program)
+    return table and is_dropped_elsewhere and f"CREATE TEMP TABLE {table[1]} " in program
 
 
 @known
