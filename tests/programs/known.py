@@ -9,7 +9,7 @@ from .sessions import Outcome, Session
 KNOWN = []
 ROW_ERRORS = ("21000", "22", "23", "44000", "P0001")
 FOREIGN_KEYS = """
-SELECT conname, confdeltype IN ('c', 'n') OR confupdtype IN ('c', 'n'),
+SELECT conname, confdeltype IN ('c', 'n'), confupdtype IN ('c', 'n'),
        format('SELECT %I FROM %s WHERE %1$I IS NOT NULL EXCEPT SELECT %3$I FROM %s',
               child.attname, conrelid::regclass, parent.attname, confrelid::regclass)
 FROM pg_constraint JOIN pg_class ON pg_class.oid = conrelid
@@ -17,7 +17,13 @@ JOIN pg_attribute child ON child.attrelid = conrelid AND conkey = ARRAY[child.at
 JOIN pg_attribute parent ON parent.attrelid = confrelid AND confkey = ARRAY[parent.attnum]
 WHERE relname = '{}'
 """
-"""The foreign keys of a table: the name, whether it has an action, and a query for the orphans."""
+"""The foreign keys of a table: the name, whether DELETE and UPDATE have actions, and a query for the orphans."""
+
+OBSERVED_ACTION = """
+SELECT 1 FROM pg_constraint JOIN pg_class ON pg_class.oid = conrelid
+WHERE relname = '{}' AND confupdtype IN ('c', 'n') AND EXISTS (SELECT FROM pg_trigger WHERE NOT tgisinternal)
+"""
+"""Has a row if an UPDATE has an action on the table, and the database has triggers."""
 
 
 @dataclass
@@ -30,6 +36,8 @@ class Difference:
     """The first outcome of the same query in the same old snapshot."""
     session: Session
     """The program's session in exdbsql."""
+    reference: Session
+    """The program's session in PostgreSQL."""
 
 
 def known(predicate):
@@ -168,16 +176,20 @@ def action_before_check(d):
         return False
     d.session.require("RESET ROLE")  # Policies could hide rows. The runner undoes this, or ends the program.
     keys = d.session.require(FOREIGN_KEYS.format(table))
-    has_action = any(acts == b"t" for _, acts, _ in keys)
-    return has_action and [d.session.require(query.decode()) for key, _, query in keys if key.decode() == name] == [[]]
+    deletes, updates = (re.search(rf"\b{word}\b", d.statement) for word in ("DELETE", "UPDATE"))
+    has_action = any(
+        (deletes and on_delete == b"t") or (updates and on_update == b"t") for _, on_delete, on_update, _ in keys
+    )
+    return has_action and [d.session.require(query.decode()) for key, *_, query in keys if key.decode() == name] == [[]]
 
 
 @known
 def check_before_observed_action(d):
-    """With triggers, rows take turns as in PostgreSQL, but can have another order (docs/reference/definitions.md)."""
-    own = re.search(r'on table (".+") violates foreign key(?s:.*) is not present in table \1', d.actual.message)
-    has_trigger = any(step.startswith("CREATE TRIGGER") for step in d.steps)
-    return own and has_trigger and not d.expected.sqlstate and re.match(r"UPDATE .* id = id \+", d.statement)
+    """With triggers, a row is checked before the next one's actions, and the order can differ (reference/definitions.md)."""
+    own = re.search(r'on table "(.+)" violates foreign key(?s:.*) is not present in table "\1"', d.actual.message)
+    if not own or d.expected.sqlstate or not re.match(r"UPDATE .* id = id \+", d.statement):
+        return False
+    return d.reference.require(OBSERVED_ACTION.format(own[1]))
 
 
 @known
@@ -186,10 +198,14 @@ def temporary_trigger_without_its_function(d):
     missing = re.fullmatch(r"function (\w+)\(\) does not exist", d.actual.message.partition("\n")[0])
     if not missing or d.expected.sqlstate:
         return False
-    program = "\n".join(d.steps)
+    program, session, droppers = "\n".join(d.steps), "0", set()
+    for step in d.steps:
+        if step.startswith("\\session "):
+            session = step.split()[1]
+        elif re.search(rf"DROP \w+ {missing[1]}\b.* CASCADE", step):
+            droppers.add(session)
     table = re.search(rf"CREATE TRIGGER {missing[1]} .* ON (\w+) ", program)
-    is_dropped_elsewhere = re.search(rf"(?s)\\session.*DROP \w+ {missing[1]}\b[^\n]* CASCADE.*\\session", program)
-    return table and is_dropped_elsewhere and f"CREATE TEMP TABLE {table[1]} " in program
+    return table and droppers and session not in droppers and f"CREATE TEMP TABLE {table[1]} " in program
 
 
 @known

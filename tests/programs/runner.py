@@ -133,7 +133,7 @@ class Runner:
         if expected == actual:
             return True
         tested = self._session("main", self._current, self._target)
-        if known := explain(Difference(statement, expected, actual, self.steps, earlier, tested)):
+        if known := explain(Difference(statement, expected, actual, self.steps, earlier, tested, self.reference())):
             self._counts[f"known difference: {known}"] += 1
             return False
         kind = (
