@@ -250,8 +250,8 @@ def prepare_with_ddl(
     _check_growth(database, catalog, changes)
     if isinstance(transaction, SerializableTransaction):
         reads, local_reads = transaction.reads, local_part(transaction.reads)
-    else:  # Waiting locks protect their rows until the entry is applied.
-        reads, local_reads = {} if transaction.takes_locks else transaction.shared or {}, {}
+    else:
+        reads, local_reads = transaction.shared or {}, {}
     guarded = serialize_reads(commits.with_replaced_tables(reads, transaction)) + guarded_values(transaction)
     definitions = DefinitionChange(
         resolved,

@@ -107,7 +107,8 @@ class SerializableTransaction(Transaction):
 
     def __init__(self, database: "EngineState", read_only: bool, isolation: str) -> None:
         self.reads: ReadSet = {}
-        self._altered: dict[StoredTable, int] = {}  # The number of DDL statements before each table's last one.
+        self._altered: dict[StoredTable, int] = {}
+        """For each table, the index in `catalog.steps` of the last statement that altered it."""
         self.snapshot = -1  # others may look before it is taken
         super().__init__(database, read_only, isolation)
 

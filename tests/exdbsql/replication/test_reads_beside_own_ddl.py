@@ -1,5 +1,6 @@
 """The reads of a transaction with DDL are validated at its commit, also after a savepoint has undone the DDL."""
 
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 
 import pytest
@@ -7,6 +8,7 @@ import pytest
 import exdbsql
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.ddl import ddl_commits
 
 from .. import real_nodes
 
@@ -33,6 +35,7 @@ def sessions(request, database):
         other.execute(f"CREATE {request.param} TABLE duty (id int PRIMARY KEY, present boolean, spare int)")
         other.execute("INSERT INTO duty VALUES (1, true), (2, true)")
         other.execute("DELETE FROM result")
+        other.execute("COMMENT ON TABLE result IS NULL")  # Otherwise `COMMENT` would change no definition.
         yield reader, other
 
 
@@ -122,11 +125,32 @@ def test_a_shared_row_keeps_the_ddl_from_being_repeated(sessions):
 
 
 @pytest.mark.parametrize("sessions", [""], indirect=True)
-def test_a_waiting_lock_tolerates_a_new_foreign_key(sessions):
+@pytest.mark.parametrize("moment", ["before COMMIT", "during COMMIT"])
+def test_a_waiting_lock_tolerates_a_new_foreign_key(sessions, monkeypatch, moment):
     reader, other = sessions
     for session in sessions:
         session.execute("SET row_locks = wait")
     share_first_row(reader, COMMENT, "READ COMMITTED")
-    other.execute("ALTER TABLE duty ADD FOREIGN KEY (id) REFERENCES duty")
+
+    def add_key(*_):
+        monkeypatch.undo()
+        with ThreadPoolExecutor() as thread:
+            thread.submit(other.execute, "ALTER TABLE duty ADD FOREIGN KEY (id) REFERENCES duty").result()
+
+    if moment == "before COMMIT":
+        add_key()
+    else:
+        monkeypatch.setattr(ddl_commits, "_check_deferred", add_key)
     reader.execute("COMMIT")
+    assert other.execute("SELECT count(*) FROM pg_constraint WHERE contype = 'f'").fetchall() == [(1,)]
     assert other.execute("TABLE result").fetchall() == [(1,)]
+
+
+@pytest.mark.parametrize("ddl", ALTERATIONS)
+def test_a_row_is_validated_if_waiting_locks_began_after_its_selection(sessions, ddl):
+    reader, other = sessions
+    share_first_row(reader, ddl)
+    other.execute("UPDATE duty SET present = false WHERE id = 1")
+    reader.execute("SET row_locks = wait")
+    with pytest.raises(exdbsql.ConflictError):
+        reader.execute("COMMIT")
