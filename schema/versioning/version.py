@@ -2,5 +2,5 @@
 
 from typing import Final
 
-PACKAGE_VERSION: Final = "0.4.0"
+PACKAGE_VERSION: Final = "0.5.0"
 """A test compares it with pyproject.toml."""
