@@ -170,7 +170,7 @@ def check_shared_rows(shared: ReadSet, snapshot: int) -> None:
     for store, reads in shared.items():
         if store.dropped:
             raise constraints.missing_table_conflict(store.name)
-        if reads.whole and store.changed_at > snapshot:  # DDL has changed the keys, so all rows count.
+        if reads.whole and store.changed_at > snapshot:  # Own DDL has changed the keys or dropped the table.
             raise constraints.changed_source_conflict(store.name, takes_locks=False)
         check_first_committer(store, dict.fromkeys(reads.keys), snapshot)
 

@@ -185,7 +185,7 @@ def action_before_check(d):
 
 @known
 def check_before_observed_action(d):
-    """With triggers, a row is checked before the next one's actions, and the order can differ (reference/definitions.md)."""
+    """With triggers, the order of the rows decides whether an action precedes a check (docs/reference/definitions.md)."""
     own = re.search(r'on table "(.+)" violates foreign key(?s:.*) is not present in table "\1"', d.actual.message)
     if not own or d.expected.sqlstate or not re.match(r"UPDATE .* id = id \+", d.statement):
         return False

@@ -138,7 +138,6 @@ class SessionLocks(StatementLocks):
         "_claimed",
         "_has_lost",
         "_shared",
-        "_shared_are_locked",
         "checks_commit",
         "effects",
         "guarded",
@@ -166,8 +165,6 @@ class SessionLocks(StatementLocks):
         self.guarded = manager.may_guard
         self.selected: list[tuple[StoredTable, Sequence[Key], int, int]] = []
         self._shared: dict[tuple[StoredTable, Key], Row | None] = {}
-        self._shared_are_locked = False
-        """Whether waiting locks have protected all of `_shared`. A transaction can change `row_locks`."""
         self._claimed: set[Claim] = set()
         self.losses: Losses | None = None
         self._has_lost = False
@@ -176,7 +173,6 @@ class SessionLocks(StatementLocks):
     def refresh(self, settings: Settings) -> None:
         """Apply changed settings."""
         self.waits = settings.get("row_locks") == "wait"
-        self._shared_are_locked &= self.waits
         self.reads_locally = settings.get("read_consistency") == "local"
         self.manager.note_mode(self.owner, waits=self.waits)
         self.lock_timeout_s = milliseconds(settings.get("lock_timeout")) / 1000 or inf
@@ -216,15 +212,13 @@ class SessionLocks(StatementLocks):
         """Require that selected rows stay unchanged until the commit."""
         own = transaction.by_table[store].writes if store in transaction.by_table else ()
         self.active = self.guarded = self.checks_commit = True
-        if not self._shared:
-            self._shared_are_locked = self.waits
         for key in keys if transaction.is_shared(store) else ():
             if key not in own and (transaction.former is not None or (store, key) not in self._shared):
                 self._shared[store, key] = transaction.get(store, key)
 
     @property
     def has_shared_rows(self) -> bool:
-        """Whether the transaction has locked unwritten rows: FOR SHARE, or FOR UPDATE with waiting locks."""
+        """Whether a locking clause has selected rows that must stay unchanged until the commit."""
         return bool(self._shared)
 
     # Transactions
@@ -277,8 +271,6 @@ class SessionLocks(StatementLocks):
                 if store.kind is TableKind.DISTRIBUTED:
                     keys = reads.keys & self._held_keys(rows_of(store), CLAIM)
                     self._claimed.update((store.definition.id, key) for key in keys)
-            if transaction.catalog is not None and self._shared_are_locked:
-                transaction.shared = None  # The locks last until the commit is applied.
 
     def _require_versions(self, transaction: Transaction) -> None:
         """Finding the locks reads rows. A transaction that still lacks their versions has met a conflict in `refresh`.

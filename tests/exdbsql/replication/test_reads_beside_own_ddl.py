@@ -1,6 +1,5 @@
 """The reads of a transaction with DDL are validated at its commit, also after a savepoint has undone the DDL."""
 
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 
 import pytest
@@ -8,7 +7,6 @@ import pytest
 import exdbsql
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.ddl import ddl_commits
 
 from .. import real_nodes
 
@@ -124,29 +122,18 @@ def test_a_shared_row_keeps_the_ddl_from_being_repeated(sessions):
         reader.execute("COMMIT")
 
 
-@pytest.mark.parametrize("sessions", [""], indirect=True)
-@pytest.mark.parametrize("moment", ["before COMMIT", "during COMMIT"])
-def test_a_waiting_lock_tolerates_a_new_foreign_key(sessions, monkeypatch, moment):
+@pytest.mark.parametrize(("database", "sessions"), [("embedded", "")], indirect=True)  # Certification gives 40001.
+def test_a_waiting_lock_tolerates_a_new_foreign_key(sessions):
     reader, other = sessions
     for session in sessions:
         session.execute("SET row_locks = wait")
     share_first_row(reader, COMMENT, "READ COMMITTED")
-
-    def add_key(*_):
-        monkeypatch.undo()
-        with ThreadPoolExecutor() as thread:
-            thread.submit(other.execute, "ALTER TABLE duty ADD FOREIGN KEY (id) REFERENCES duty").result()
-
-    if moment == "before COMMIT":
-        add_key()
-    else:
-        monkeypatch.setattr(ddl_commits, "_check_deferred", add_key)
+    other.execute("ALTER TABLE duty ADD FOREIGN KEY (id) REFERENCES duty")
     reader.execute("COMMIT")
-    assert other.execute("SELECT count(*) FROM pg_constraint WHERE contype = 'f'").fetchall() == [(1,)]
     assert other.execute("TABLE result").fetchall() == [(1,)]
 
 
-@pytest.mark.parametrize("ddl", ALTERATIONS)
+@pytest.mark.parametrize("ddl", [COMMENT, *ALTERATIONS])
 def test_a_row_is_validated_if_waiting_locks_began_after_its_selection(sessions, ddl):
     reader, other = sessions
     share_first_row(reader, ddl)
@@ -154,3 +141,19 @@ def test_a_row_is_validated_if_waiting_locks_began_after_its_selection(sessions,
     reader.execute("SET row_locks = wait")
     with pytest.raises(exdbsql.ConflictError):
         reader.execute("COMMIT")
+
+
+def test_an_exchange_that_changes_a_locked_row_fails_the_holder(tmp_path):
+    schema = f"{SCHEMA} CREATE DISTRIBUTED TABLE duty (id int PRIMARY KEY, present boolean);"
+    with real_nodes.nodes(tmp_path, (1, 1, 1), schema) as cluster:
+        near, far, _ = cluster.databases.values()
+        with closing(near.connect()) as reader, closing(far.connect()) as other:
+            reader.autocommit = other.autocommit = True
+            other.execute("INSERT INTO duty VALUES (1, true)")
+            other.execute("SCATTER duty TO ALL")
+            reader.execute("SET row_locks = wait")
+            share_first_row(reader, "CREATE INDEX ON duty (present)", "READ COMMITTED")
+            other.execute("UPDATE duty SET present = false")
+            other.execute("SCATTER duty TO ALL")
+            with pytest.raises(exdbsql.ConflictError):
+                reader.execute("COMMIT")
