@@ -108,7 +108,6 @@ def measure(nodes: int, folder: Path, options: argparse.Namespace) -> dict[str, 
     with exdbsql.connect(folder / "all0") as copy:
         if (copy.execute(COMMITS).fetchone(), copy.execute(BALANCES).fetchone()) != ((commits,), balances):
             sys.exit("the restored rows differ")
-    replay = ratio(commits / (all_s - loaded_s) / used) if all_s > loaded_s else "too few commits"
     return {
         f"Transactions per second at `{options.base}`": f"{base:,.0f}",
         "Transactions per second without readers": f"{unused:,.0f}",
@@ -118,7 +117,6 @@ def measure(nodes: int, folder: Path, options: argparse.Namespace) -> dict[str, 
         "Longest lag of the archive, s": f"{lag_s:.1f}",
         "Restore of the loaded tables, s": f"{loaded_s:.1f}",
         "Restore with all transactions, s": f"{all_s:.1f}",
-        "Rate of replay, relative to pgbench": replay,
     }
 
 
@@ -137,7 +135,7 @@ def main() -> None:
         f"Prepared TPC-B at scale {options.scale} with {CLIENTS} clients on durable nodes. "
         f"Medians of {options.rounds} interleaved rounds of {options.seconds} s.\n"
         "The archive is a folder, and the consumer is pg_recvlogical with pgoutput. "
-        "Replay is the difference of the fastest restores."
+        "The fastest restores count."
     )
     lines = [row(name, *(column[name] for column in columns)) for name in columns[0]]
     report(method, [header("Figure", *map(cluster_name, options.nodes)), *lines])

@@ -82,7 +82,7 @@ ABRIDGED = {
     "import": "CSV",
     "sites": "^Sites|^SCATTER|: [15]00,000",
     "confined": "SCATTER of 20|^Rate|^After",
-    "history": "Relative|Longest|replay|without readers|second at",
+    "history": "Relative|Longest|Restore|without readers|second at",
     "search": "jsonb",
     "routines": "trigger",
     "embedded": "two updates|upsert|point read|^Processor.*TPC-C",

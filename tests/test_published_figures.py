@@ -3,6 +3,8 @@
 import importlib
 import re
 import shutil
+import subprocess
+import sys
 from pathlib import Path
 from xml.etree import ElementTree
 
@@ -100,3 +102,8 @@ def test_each_benchmark_program_is_a_section_or_states_its_purpose(publish):
     sections = {section.command.split()[0] for section in publish.SECTIONS.values()}
     programs = {path.name for path in ROOT.glob("benchmarks/*.py") if '"__main__"' in path.read_text(encoding="utf-8")}
     assert listed | sections == programs - {"publish.py", "cluster_node.py"}
+
+
+@pytest.mark.parametrize("program", ["faults.py", "regions.py"])
+def test_a_program_that_uses_the_folder_of_the_tests_still_finds_the_package(program):
+    assert subprocess.check_output([sys.executable, ROOT / "benchmarks" / program, "--help"]).startswith(b"usage:")
