@@ -250,7 +250,7 @@ def prepare_with_ddl(
     _check_growth(database, catalog, changes)
     if isinstance(transaction, SerializableTransaction):
         reads, local_reads = transaction.reads, local_part(transaction.reads)
-    else:  # Also with waiting locks, which an exchange or a commit under way can pass.
+    else:  # Waiting locks do not suffice, because a commit that was already under way can change a locked row.
         reads, local_reads = transaction.shared or {}, {}
     guarded = serialize_reads(commits.with_replaced_tables(reads, transaction)) + guarded_values(transaction)
     definitions = DefinitionChange(

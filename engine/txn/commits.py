@@ -166,11 +166,11 @@ def has_checked_snapshot(transaction: Transaction) -> bool:
 
 
 def check_shared_rows(shared: ReadSet, snapshot: int) -> None:
-    """Raise ConflictError if a row that was selected FOR SHARE has changed after `snapshot`, or its table is gone."""
+    """Raise ConflictError if a locked, unwritten row has changed after `snapshot`, or its table is gone."""
     for store, reads in shared.items():
         if store.dropped:
             raise constraints.missing_table_conflict(store.name)
-        if reads.whole and store.changed_at > snapshot:  # Own DDL has changed the keys or dropped the table.
+        if reads.whole and store.changed_at > snapshot:  # The transaction has changed the keys or dropped the table.
             raise constraints.changed_source_conflict(store.name, takes_locks=False)
         check_first_committer(store, dict.fromkeys(reads.keys), snapshot)
 

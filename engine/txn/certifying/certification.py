@@ -10,8 +10,8 @@ transaction is aborted if:
    checked with the keys that entries carry (:mod:`exdbsql.engine.txn.certifying.claims`).
 5. It would violate a foreign key at this position, with a value that it has not waived
    (:mod:`exdbsql.engine.txn.integrity.foreign_key_checks`).
-6. It is SERIALIZABLE, and the log changed data that it read (:mod:`exdbsql.engine.txn.certifying.serialized_read_set`).
-   This rule precedes 4 and 5, so a phantom row causes a retry instead of a constraint violation.
+6. The log changed data in its read set (:mod:`exdbsql.engine.txn.certifying.serialized_read_set`). This rule precedes 4
+   and 5, so a phantom row causes a retry instead of a constraint violation.
 
 The only inputs are the entry, the replicated tables, the history and the feature level, which derive from the log. Open
 transactions, LOCAL and DISTRIBUTED tables, clocks and node-specific iteration orders must not affect the outcome.

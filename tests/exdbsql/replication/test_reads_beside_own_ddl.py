@@ -7,6 +7,8 @@ import pytest
 import exdbsql
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.ddl import ddl_commits
+from exdbsql.engine.txn.certifying.serialized_read_set import serialize_reads
 
 from .. import real_nodes
 
@@ -157,3 +159,14 @@ def test_an_exchange_that_changes_a_locked_row_fails_the_holder(tmp_path):
             other.execute("SCATTER duty TO ALL")
             with pytest.raises(exdbsql.ConflictError):
                 reader.execute("COMMIT")
+
+
+@pytest.mark.parametrize(("database", "sessions"), [("three nodes", "")], indirect=True)
+def test_a_row_under_a_waiting_lock_is_certified(sessions, monkeypatch):
+    reader, _ = sessions
+    sent = []
+    monkeypatch.setattr(ddl_commits, "serialize_reads", lambda reads: sent.append(serialize_reads(reads)) or sent[-1])
+    reader.execute("SET row_locks = wait")
+    share_first_row(reader, COMMENT, "READ COMMITTED")
+    reader.execute("COMMIT")
+    assert [(reads.whole, reads.keys) for reads in sent[-1]] == [(False, (1,))]
