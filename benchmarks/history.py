@@ -1,4 +1,4 @@
-"""What an archive and a consumer of the change stream cost pgbench, how far the archive lags, and how fast it replays."""
+"""What an archive and a consumer of the change stream cost pgbench, the archive's lag, and the time of a restore."""
 
 import argparse
 import json
@@ -135,7 +135,7 @@ def main() -> None:
         f"Prepared TPC-B at scale {options.scale} with {CLIENTS} clients on durable nodes. "
         f"Medians of {options.rounds} interleaved rounds of {options.seconds} s.\n"
         "The archive is a folder, and the consumer is pg_recvlogical with pgoutput. "
-        "The fastest restores count."
+        f"The time of a restore is the shortest of {options.rounds}."
     )
     lines = [row(name, *(column[name] for column in columns)) for name in columns[0]]
     report(method, [header("Figure", *map(cluster_name, options.nodes)), *lines])

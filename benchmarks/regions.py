@@ -11,7 +11,8 @@ from tempfile import TemporaryDirectory
 from distant_work import Client, Work, busy, create_tables, read, repeating, tpc_b, update
 from report import header, report, row, skip
 
-import exdbsql  # noqa: F401  # Once `tests` is on the path, its folder of that name would hide an editable install.
+# Import the package first, because tests/exdbsql would hide an editable install once tests is on the path.
+import exdbsql  # noqa: F401
 
 sys.path.append(str(Path(__file__).resolve().parent.parent / "tests"))
 

@@ -170,7 +170,8 @@ def check_shared_rows(shared: ReadSet, snapshot: int) -> None:
     for store, reads in shared.items():
         if store.dropped:
             raise constraints.missing_table_conflict(store.name)
-        if reads.whole and store.changed_at > snapshot:  # The transaction has changed the keys or dropped the table.
+        # All rows count as locked if the transaction has changed the table's keys or dropped it.
+        if reads.whole and store.changed_at > snapshot:
             raise constraints.changed_source_conflict(store.name, takes_locks=False)
         check_first_committer(store, dict.fromkeys(reads.keys), snapshot)
 

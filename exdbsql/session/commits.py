@@ -107,7 +107,7 @@ class Committer:
                 try:
                     self._commit_any(transaction)
                 except ConflictError as conflict:
-                    if has_only_ddl and not self._locks.has_shared_rows:  # A new attempt would not check the rows.
+                    if has_only_ddl and not self._locks.has_shared_rows:  # A retry would not check the locked rows.
                         retry(self._locks, conflict, partial(self._commit_ddl_again, transaction))
                     elif transaction.log is not None:
                         retry(self._locks, conflict, self._commit_replayed)

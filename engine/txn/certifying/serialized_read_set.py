@@ -1,6 +1,6 @@
 """The serialized read set: a SERIALIZABLE transaction's reads of replicated tables, sent with its write set.
 
-At the other isolation levels, it has the rows that the transaction has locked but not written.
+At the other isolation levels, the read set has the locked but unwritten rows, and scans of replaced tables.
 
 Each node compares it with the keys changed since the snapshot, and with those rows' values at the entry's position. The
 outcome is deterministic (R2) and needs only the certification history (R3). The transaction is aborted if:
