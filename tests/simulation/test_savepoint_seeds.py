@@ -74,4 +74,6 @@ def test_undone_reads_prevent_write_skew(seeds):
 @pytest.mark.slow
 def test_forgetting_the_reads_of_a_copy_is_found(monkeypatch):
     monkeypatch.setattr(SerializableTransaction, "_scan_original", lambda self, store: TableReads())
+    # An undone alteration also counts as a scan, which alone would prevent the write skew.
+    monkeypatch.setattr(SerializableTransaction, "note_alteration", lambda self, store: None)
     assert first_failure(range(5), lambda replica: None, UndoneReads, says="write skew") is not None
