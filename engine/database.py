@@ -28,7 +28,6 @@ from exdbsql.engine.txn.altering.resolved_ddl import ResolvedDdl
 from exdbsql.engine.txn.certifying.certification import certify, proven_changes, resolve
 from exdbsql.engine.txn.certifying.index_keys import CostlyKeys
 from exdbsql.engine.txn.certifying.moved_rows import with_guessed_origins
-from exdbsql.engine.txn.certifying.serialized_read_set import serialize_reads
 from exdbsql.engine.txn.certifying.write_set import WriteSet, write_set_of
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
 from exdbsql.engine.txn.integrity import constraints
@@ -226,7 +225,9 @@ class Database(EngineState):
             reads, local_reads = transaction.shared, None
         if transaction.emptied:
             reads = commits.with_replaced_tables(reads or {}, transaction)
-        write_set = write_set_of(replicated, transaction.position, serialize_reads(reads) if reads else ())
+        write_set = write_set_of(
+            replicated, transaction.position, commits.read_set_of(transaction, reads) if reads else ()
+        )
         if transaction.stream_events is not None:
             write_set.read_set += guarded_values(transaction)
         if transaction.waivers:

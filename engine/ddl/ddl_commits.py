@@ -9,7 +9,7 @@ concurrent write to it aborts the transaction (`Transaction.replaced_tables`).
 """
 
 import contextlib
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from functools import cache, partial
 from typing import Final
 
@@ -30,16 +30,22 @@ from exdbsql.engine.ddl.resolution import catch_up, resolve
 from exdbsql.engine.ddl.schema_change import prepare_schema_change
 from exdbsql.engine.ddl.stores import as_unlogged, has_new_index_keys
 from exdbsql.engine.disk.errors import DiskError
-from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.commit_dots import TableDots
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import commits
 from exdbsql.engine.txn.altering.catalogs import PrivateCatalog
 from exdbsql.engine.txn.altering.resolved_ddl import ResolvedDdl, TableChange, without_parts
 from exdbsql.engine.txn.certifying import certification
-from exdbsql.engine.txn.certifying.certification import REWRITTEN, WINDOW, CertificationHistory, certify, too_old
+from exdbsql.engine.txn.certifying.certification import (
+    REDEFINED,
+    REWRITTEN,
+    WINDOW,
+    CertificationHistory,
+    certify,
+    too_old,
+)
 from exdbsql.engine.txn.certifying.index_keys import CostlyKeys, IndexKeys
-from exdbsql.engine.txn.certifying.serialized_read_set import certify_reads, serialize_reads
+from exdbsql.engine.txn.certifying.serialized_read_set import certify_reads
 from exdbsql.engine.txn.certifying.write_set import TableWrites, WriteSet, write_set_of
 from exdbsql.engine.txn.commits import Changes, DefinitionChange, PreparedCommit
 from exdbsql.engine.txn.integrity import constraints
@@ -191,7 +197,7 @@ def _check_conflicts(
 ) -> None:
     """Check what the transaction has read and written against the committed tables, as they are before its DDL."""
     commits.check_replaced_tables(transaction)
-    commits.check_shared_rows(transaction.shared or {}, transaction.snapshot)
+    commits.check_shared_rows(transaction)
     refuse_distributed_orphans(transaction)
     if transaction.stream_events is not None:
         transaction.stream_events.check_values(transaction.by_table)
@@ -252,7 +258,8 @@ def prepare_with_ddl(
         reads, local_reads = transaction.reads, local_part(transaction.reads)
     else:  # Waiting locks do not suffice, because a commit that was already under way can change a locked row.
         reads, local_reads = transaction.shared or {}, {}
-    guarded = serialize_reads(commits.with_replaced_tables(reads, transaction)) + guarded_values(transaction)
+    guarded = commits.read_set_of(transaction, commits.with_replaced_tables(reads, transaction))
+    guarded += guarded_values(transaction)
     definitions = DefinitionChange(
         resolved,
         catalog.base,
@@ -336,14 +343,26 @@ def apply_with_ddl(
     recording = database.history.defining(partial(recorded_ddl, resolved, schema_change))
     with recording, halting(database):  # The new tables are incomplete without the entry's rows.
         install_schema_change(database, schema_change, is_reported=True)
-        replaced = (store for store, _ in schema_change.rebuilt_tables.values())
-        rewritten = [store for store in dict.fromkeys((*replaced, *triggered)) if store.kind is REPLICATED]
-        mark: Mapping[Key, Row | None] = {REWRITTEN: None}
-        database.certification.remember(position, origin_node, [(store, mark) for store in rewritten])
+        database.certification.remember(position, origin_node, _marks(database, resolved, schema_change, triggered))
         if prepared is not None and prepared.definitions is not None and prepared.definitions.renumber is not None:
             prepared.definitions.renumber(schema_change.ids)
         publish_entry(database, position, origin_node, schema_change, rows, prepared)
     return None
+
+
+def _marks(
+    database: EngineState, resolved: ResolvedDdl, schema_change: SchemaChange, triggered: list[StoredTable]
+) -> Changes:
+    """The keys that tell later certifications which replicated tables an entry has replaced or given a trigger."""
+    refilled = {change.table_id for change in resolved.tables if change.is_emptied or change.has_new_keys}
+    unchanged = REDEFINED if database.features.marks_redefinitions else REWRITTEN
+    marks = {
+        store: unchanged if row_change is None and store.definition.id not in refilled else REWRITTEN
+        for store, row_change in schema_change.rebuilt_tables.values()
+    }
+    for store in triggered:
+        marks.setdefault(store, unchanged)
+    return [(store, {key: None}) for store, key in marks.items() if store.kind is REPLICATED]
 
 
 def _certified(

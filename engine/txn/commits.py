@@ -19,6 +19,7 @@ from exdbsql.engine.txn.altering.rebuilds import RowChange, moved_writes
 from exdbsql.engine.txn.altering.resolved_ddl import ResolvedDdl
 from exdbsql.engine.txn.certifying.index_keys import CostlyKeys
 from exdbsql.engine.txn.certifying.moved_rows import MovingWrites
+from exdbsql.engine.txn.certifying.serialized_read_set import SerializedReads, serialize_reads
 from exdbsql.engine.txn.certifying.write_set import WriteSet
 from exdbsql.engine.txn.integrity import constraints
 from exdbsql.engine.txn.integrity.foreign_key_checks import reference_violation, relied_on
@@ -27,6 +28,7 @@ from exdbsql.engine.txn.integrity.table_code import SchemaCode
 from exdbsql.engine.txn.reading.read_set import ReadSet, TableReads
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.waivers import refuse_distributed_orphans, waivers_of
+from exdbsql.schema.isolation.isolation_levels import SERIALIZABLE
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.objects.system_tables import SYSTEM_TABLES
 from exdbsql.schema.model.objects.table import REPLICATED
@@ -127,7 +129,7 @@ def check_commit(
         IntegrityError: another row has one of the unique values; a foreign key would be broken.
     """
     if transaction.shared is not None:
-        check_shared_rows(transaction.shared, transaction.snapshot)
+        check_shared_rows(transaction)
     if transaction.stream_events is not None:
         transaction.stream_events.check_values(transaction.by_table)
     if transaction.waivers:
@@ -165,8 +167,11 @@ def has_checked_snapshot(transaction: Transaction) -> bool:
     return transaction.has_one_snapshot and has_same_timing and not transaction.began_during_ddl
 
 
-def check_shared_rows(shared: ReadSet, snapshot: int) -> None:
-    """Raise ConflictError if a locked, unwritten row has changed after `snapshot`, or its table is gone."""
+def check_shared_rows(transaction: Transaction) -> None:
+    """Raise ConflictError if a locked, unwritten row has changed after the snapshot, or its table is gone."""
+    shared, snapshot = transaction.shared or {}, transaction.snapshot
+    if transaction.takes_locks and any(store.dropped for store in shared):  # DDL has overtaken the commit.
+        shared = transaction.locker.shared_reads(transaction)
     for store, reads in shared.items():
         if store.dropped:
             raise constraints.missing_table_conflict(store.name)
@@ -188,6 +193,12 @@ def with_replaced_tables(reads: ReadSet, transaction: Transaction) -> ReadSet:
     scan = TableReads()
     scan.read_all()
     return {**reads, **dict.fromkeys(transaction.replaced_tables(), scan)}
+
+
+def read_set_of(transaction: Transaction, reads: ReadSet) -> tuple[SerializedReads, ...]:
+    """Serialize a transaction's reads for its log entry."""
+    are_locked = transaction.takes_locks and transaction.isolation != SERIALIZABLE
+    return serialize_reads(reads, are_locked=are_locked and transaction._database.features.has_level_5())
 
 
 def _stays_parent(store: StoredTable, key: Key, row: Row | None) -> bool:

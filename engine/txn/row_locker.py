@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 from exdbsql.engine.mvcc.base.snapshots import SnapshotRegistry
 from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.engine.txn.reading.read_set import ReadSet
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.session_sequences import OrderedSource
@@ -113,6 +114,9 @@ class RowLocker(Protocol):
 
     def share(self, transaction: "Transaction", store: StoredTable, keys: Collection[Key]) -> None:
         """Require that the rows stay unchanged until the commit."""
+
+    def shared_reads(self, transaction: "Transaction") -> ReadSet:
+        """Return the keys of those rows in their current tables, or raise ConflictError if one has changed."""
 
 
 def written_by_others(

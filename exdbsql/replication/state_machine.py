@@ -159,6 +159,7 @@ class ReplicatedStateMachine:
         with self._engine.commit_lock:
             index_rules.use_level(self._engine, level)
             self._engine.features.records_layouts = level >= LEVEL_3_DDL
+            self._engine.features.marks_redefinitions = level >= LEVEL_5_FORMS
             self._engine.sequences.has_versions = level >= logged_sequences.VERSIONS_LEVEL
             self._engine.features.sends_keys = self._engine.certification.claims.are_required = (
                 level >= ENTRY_INDEX_KEYS

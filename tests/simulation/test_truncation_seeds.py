@@ -125,5 +125,5 @@ def test_truncation_is_certified(seeds):
 
 @pytest.mark.slow
 def test_a_read_that_ignores_the_truncation_is_found(monkeypatch):
-    monkeypatch.setattr(CertificationHistory, "has_replaced", lambda *arguments: False)
+    monkeypatch.setattr(CertificationHistory, "has_replaced", lambda *arguments, only_rows: False)
     assert first_failure(range(30), lambda replica: None, TruncatingMachine, says="missed the truncation") is not None

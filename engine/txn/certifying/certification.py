@@ -54,6 +54,9 @@ SPARE: Final = 1_000_000
 REWRITTEN: Final[Key] = ()
 """No row has this key. The history records it as changed when DDL replaces a table's rows or adds a trigger (R14)."""
 
+REDEFINED: Final[Key] = ((),)
+"""From feature level 5, this key is recorded instead if all rows keep their keys and values. Locked rows ignore it."""
+
 _first: Final = itemgetter(0)
 
 Touched = dict[Key, tuple[int, int]]
@@ -195,15 +198,16 @@ class CertificationHistory:
             table=store.name,
         )
 
-    def may_have_rewritten(self, store: StoredTable, position: int) -> bool:
-        """Whether an entry above `position` may have changed the key `REWRITTEN`."""
+    def may_have_rewritten(self, store: StoredTable, position: int, *, only_rows: bool = False) -> bool:
+        """Whether an entry above `position` may have changed the key `REWRITTEN`, or `REDEFINED` unless `only_rows`."""
         if position < self.summary.horizon and self.summary.may_have_deleted(store.definition.id, position):
             return self.has_changed(store.definition.id, position)
-        return store.touched.get(REWRITTEN, (0, 0))[0] > position
+        keys = (REWRITTEN,) if only_rows else (REWRITTEN, REDEFINED)
+        return any(store.touched.get(key, (0, 0))[0] > position for key in keys)
 
-    def has_replaced(self, store: StoredTable, position: int) -> bool:
-        """Whether an entry above `position` may have truncated the table. Below feature level 3, it lists the keys."""
-        return self.claims.are_required and self.may_have_rewritten(store, position)
+    def has_replaced(self, store: StoredTable, position: int, *, only_rows: bool) -> bool:
+        """Like `may_have_rewritten`, for reads. Below feature level 3, a TRUNCATE lists its keys."""
+        return self.claims.are_required and self.may_have_rewritten(store, position, only_rows=only_rows)
 
     def changed_since(self, table_id: int, position: int) -> Iterator[tuple[int, Iterable[Key]]]:
         """(origin node, keys of the table) of entries above `position`, newest first."""
@@ -346,7 +350,7 @@ def _write_conflict(
         conflict = _lost_against(store, rows, position) if is_changed else None
         return conflict or history.unlisted_conflict(store, rows, position, table.new_keys, has_ddl=has_ddl)
     marks = store.touched.items() if history.has_changed(table.table_id, position) else ()
-    changed = (key for key, mark in marks if mark[0] > position and key != REWRITTEN)
+    changed = (key for key, mark in marks if mark[0] > position and key not in (REWRITTEN, REDEFINED))
     conflict = _lost_against(store, {key: None for key in changed if key in rows}, position)
     if conflict is None and any(map(staged.key_range.overlaps, history.unlisted_since(table.table_id, position))):
         return history.unlisted_conflict(store, rows, position, has_ddl=has_ddl)
@@ -400,13 +404,15 @@ def proven_changes(
 
 def _lost_against(store: StoredTable, writes: Mapping[Key, Row | None], position: int) -> ConflictError | None:
     """Rule 1, and rule 3 for a table that has kept its shape."""
-    mark = store.touched.get(REWRITTEN)
-    if mark is not None and mark[0] > position:
+    touched = store.touched
+    if (REWRITTEN in touched and touched[REWRITTEN][0] > position) or (
+        REDEFINED in touched and touched[REDEFINED][0] > position
+    ):
         return constraints.missing_table_conflict(store.name)
-    if len(writes) >= BULK and max(map(_first, filter(None, map(store.touched.get, writes))), default=0) <= position:
+    if len(writes) >= BULK and max(map(_first, filter(None, map(touched.get, writes))), default=0) <= position:
         return None
     for key in writes:
-        mark = store.touched.get(key)
+        mark = touched.get(key)
         if mark is not None and mark[0] > position:
             return constraints.write_conflict(store, key, mark[1])
     return None

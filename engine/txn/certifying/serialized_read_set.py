@@ -11,6 +11,9 @@ outcome is deterministic (R2) and needs only the certification history (R3). The
 
 Indexes are identified by their columns, because another entry may have dropped or replaced them. An oversized read set
 is sent as a whole-table read, which can add conflicts but never hides one.
+
+Clients with waiting locks do not expect to retry. From feature level 5, their locked rows therefore have no size limit,
+and tolerate DDL that leaves the rows as they are, such as a new foreign key.
 """
 
 from collections.abc import Iterable, Mapping
@@ -43,6 +46,7 @@ class SerializedReads:
         keys: the keys looked up or returned.
         values: pairs of index columns and the values looked up.
         ranges: pairs of index columns and the ranges read.
+        are_locked: the keys are those of rows under waiting locks (level 5).
     """
 
     table_id: int
@@ -51,18 +55,22 @@ class SerializedReads:
     keys: tuple[Key, ...] = ()
     values: tuple[tuple[Columns, tuple[Any, ...]], ...] = ()
     ranges: tuple[tuple[Columns, tuple[Range, ...]], ...] = ()
+    are_locked: bool = False
 
     def to_wire(self) -> list[Any]:
         """Encode the reads for the codec."""
-        return [self.table_id, self.shape, self.whole, list(self.keys), list(self.values), list(self.ranges)]
+        packed = [self.table_id, self.shape, self.whole, list(self.keys), list(self.values), list(self.ranges)]
+        return [*packed, True] if self.are_locked else packed
 
 
-def serialize_reads(reads: ReadSet) -> tuple[SerializedReads, ...]:
+def serialize_reads(reads: ReadSet, *, are_locked: bool = False) -> tuple[SerializedReads, ...]:
     """Serialize the reads of replicated tables."""
-    return tuple(_guard(store, read) for store, read in reads.items() if store.kind is TableKind.REPLICATED)
+    return tuple(_guard(store, read, are_locked) for store, read in reads.items() if store.kind is TableKind.REPLICATED)
 
 
-def _guard(store: StoredTable, read: TableReads) -> SerializedReads:
+def _guard(store: StoredTable, read: TableReads, are_locked: bool) -> SerializedReads:
+    if are_locked and not read.whole:
+        return SerializedReads(store.definition.id, store.shape, False, tuple(read.keys), are_locked=True)
     columns = {index: _columns(index) for index in (*read.values, *read.ranges)}
     if read.whole or read.number > MAX_GUARDED or None in columns.values():
         return SerializedReads(store.definition.id, store.shape, True)
@@ -83,7 +91,7 @@ def _columns(index: Index) -> Columns | None:
 
 def reads_from_wire(packed: Any) -> SerializedReads:
     """Decode the result of `to_wire`. Invalid input raises TypeError or ValueError."""
-    table_id, shape, whole, keys, values, ranges = packed
+    table_id, shape, whole, keys, values, ranges, *flags = packed
     return SerializedReads(
         int(table_id),
         str(shape),
@@ -91,6 +99,7 @@ def reads_from_wire(packed: Any) -> SerializedReads:
         tuple(map(_tuple, keys)),
         tuple((_columns_from_wire(columns), tuple(map(_tuple, found))) for columns, found in values),
         tuple((_columns_from_wire(columns), tuple(map(_range, found))) for columns, found in ranges),
+        *map(bool, flags),
     )
 
 
@@ -110,8 +119,8 @@ def _range(packed: Any) -> Range:
 class ChangedKeys(Protocol):
     """The read interface of the certification history."""
 
-    def has_replaced(self, store: StoredTable, position: int) -> bool:
-        """Whether an entry above `position` may have removed the table's rows without naming their keys."""
+    def has_replaced(self, store: StoredTable, position: int, *, only_rows: bool) -> bool:
+        """Whether DDL above `position` may have replaced the table. With `only_rows`, a row must have changed."""
 
     def unlisted_conflict(self, store: StoredTable, keys: Iterable[Key] | None, position: int) -> ConflictError | None:
         """The conflict if one of `keys`, or for None any key, may have changed without being listed."""
@@ -129,7 +138,7 @@ def certify_reads(
         return constraints.missing_table_conflict(f"number {table_reads.table_id}")
     if store.shape != table_reads.shape or store.kind is not TableKind.REPLICATED:
         return constraints.missing_table_conflict(store.name)
-    if memory.has_replaced(store, snapshot_position):
+    if memory.has_replaced(store, snapshot_position, only_rows=table_reads.are_locked):
         return constraints.missing_table_conflict(store.name)
     touched = store.touched
     for key in table_reads.keys:

@@ -266,7 +266,7 @@ class SessionLocks(StatementLocks):
                 transaction, (one for store in transaction.by_table for one in outgoing.get(store, ()))
             )
         if self._shared:
-            transaction.shared = self._shared_reads(transaction) or None
+            transaction.shared = self.shared_reads(transaction) or None
             for store, reads in (transaction.shared or {}).items():
                 if store.kind is TableKind.DISTRIBUTED:
                     keys = reads.keys & self._held_keys(rows_of(store), CLAIM)
@@ -316,7 +316,8 @@ class SessionLocks(StatementLocks):
             self._refusal = conflict
         return conflict
 
-    def _shared_reads(self, transaction: Transaction) -> ReadSet:
+    def shared_reads(self, transaction: Transaction) -> ReadSet:
+        """The selected rows that the transaction has not written. It raises ConflictError if one has changed."""
         reads: ReadSet = {}
         for (locked, key), row in self._shared.items():
             if transaction.catalog is not None and not locked.is_committed:

@@ -7,8 +7,8 @@ import pytest
 import exdbsql
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.ddl import ddl_commits
-from exdbsql.engine.txn.certifying.serialized_read_set import serialize_reads
+from exdbsql.engine.txn import commits
+from exdbsql.engine.txn.commits import read_set_of
 
 from .. import real_nodes
 
@@ -124,7 +124,7 @@ def test_a_shared_row_keeps_the_ddl_from_being_repeated(sessions):
         reader.execute("COMMIT")
 
 
-@pytest.mark.parametrize(("database", "sessions"), [("embedded", "")], indirect=True)  # Certification gives 40001.
+@pytest.mark.parametrize("sessions", [""], indirect=True)  # A cluster cannot validate a LOCAL table.
 def test_a_waiting_lock_tolerates_a_new_foreign_key(sessions):
     reader, other = sessions
     for session in sessions:
@@ -165,7 +165,7 @@ def test_an_exchange_that_changes_a_locked_row_fails_the_holder(tmp_path):
 def test_a_row_under_a_waiting_lock_is_certified(sessions, monkeypatch):
     reader, _ = sessions
     sent = []
-    monkeypatch.setattr(ddl_commits, "serialize_reads", lambda reads: sent.append(serialize_reads(reads)) or sent[-1])
+    monkeypatch.setattr(commits, "read_set_of", lambda *arguments: sent.append(read_set_of(*arguments)) or sent[-1])
     reader.execute("SET row_locks = wait")
     share_first_row(reader, COMMENT, "READ COMMITTED")
     reader.execute("COMMIT")

@@ -18,7 +18,7 @@ from exdbsql.cluster.core.quorum import QuorumRule
 from exdbsql.cluster.replica.deduplication import _Settled
 from exdbsql.cluster.replica.replica import Replica
 from exdbsql.cluster.state_machine import Origin
-from exdbsql.engine.txn.certifying.certification import REWRITTEN
+from exdbsql.engine.txn.certifying.certification import REDEFINED, REWRITTEN
 from exdbsql.engine.txn.certifying.write_set import TableWrites, WriteSet
 
 
@@ -80,6 +80,7 @@ class _Shapeless:
         there = self._engine.tables_by_id
         for store in there.values():
             store.touched.pop(REWRITTEN, None)
+            store.touched.pop(REDEFINED, None)
         tables = tuple(
             TableWrites(one.table_id, there[one.table_id].shape, one.rows) if one.table_id in there else one
             for one in write_set.tables

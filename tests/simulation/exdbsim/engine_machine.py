@@ -66,6 +66,7 @@ class EngineMachine:
     opening = (*OPENING,)
     ddl: tuple[str, ...] = EXTRA
     ddl_share = 0.04
+    isolations = ("repeatable read", "serializable")
     memory_limit: int | None = None
     preparing_on_arrival: tuple[int, ...] = (1,)
     """The other nodes apply what they have not prepared in one step, as recovery does. The outcomes must be equal."""
@@ -111,7 +112,7 @@ class EngineMachine:
         return None
 
     def _work(self, rng: Random) -> Transaction | None:
-        isolation = rng.choice(("repeatable read", "serializable"))
+        isolation = rng.choice(self.isolations)
         work = rng.choice(self._works())
         if work == self._go_off_duty:
             isolation = "serializable"

@@ -1,0 +1,122 @@
+"""The holder of waiting row locks commits beside the DDL and the writes that PostgreSQL allows."""
+
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+
+import pytest
+
+import exdbsql
+from exdbsql.database.database import Database
+from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.txn.certifying.serialized_read_set import MAX_GUARDED
+from exdbsql.replication.replicator import Replication
+from exdbsql.session.locking.locks import SessionLocks
+
+from .. import real_nodes
+
+SCHEMA = """
+CREATE TABLE result (id int);
+CREATE FUNCTION pass() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; END';
+"""
+FOREIGN_KEY = "ALTER TABLE duty ADD FOREIGN KEY (id) REFERENCES duty"
+TRIGGER = "CREATE TRIGGER pass BEFORE UPDATE ON duty FOR EACH ROW EXECUTE FUNCTION pass()"
+OWN_WORK = ["SELECT 1", "CREATE SEQUENCE own"]
+
+
+@pytest.fixture(scope="module", params=["embedded", "three nodes"])
+def databases(request, tmp_path_factory):
+    if request.param == "three nodes":
+        with real_nodes.nodes(tmp_path_factory.mktemp("locked"), (1, 1, 1), SCHEMA) as cluster:
+            yield [*cluster.databases.values()][:2]
+    else:
+        with Database("test", Engine(exdbsql.load_dictionary(SCHEMA), debug=True)) as database:
+            yield database, database
+
+
+@pytest.fixture
+def sessions(databases):
+    with closing(databases[0].connect()) as holder, closing(databases[1].connect()) as other:
+        for session in holder, other:
+            session.autocommit = True
+            session.execute("SET row_locks = wait")
+        holder.execute("DROP TABLE IF EXISTS duty")
+        holder.execute("DROP SEQUENCE IF EXISTS own")
+        holder.execute("DELETE FROM result")
+        holder.execute("CREATE TABLE duty (id int PRIMARY KEY, turn int)")
+        holder.execute("INSERT INTO duty VALUES (0, 0), (1, 0)")
+        databases[1].catch_up()
+        yield holder, other
+
+
+@pytest.fixture
+def commit_beside(databases, sessions, monkeypatch):
+    """Commit the holder, and run statements of the other session at a given moment."""
+    holder, other = sessions
+
+    def run(statements):
+        with ThreadPoolExecutor() as pool:
+            for statement in statements:
+                pool.submit(other.execute, statement).result()
+        databases[0].catch_up()
+
+    def commit(moment, *statements):
+        if moment == "before COMMIT":
+            run(statements)
+        else:
+            owner, name = (
+                (SessionLocks, "before_commit") if moment == "before its checks" else (Replication, "_prepare_entry")
+            )
+            if owner is Replication and databases[0].replication is None:
+                pytest.skip("Only a cluster certifies a commit after its checks.")
+            original = getattr(owner, name)
+
+            def delayed(*arguments):
+                monkeypatch.setattr(owner, name, original)
+                result = original(*arguments)
+                run(statements)
+                return result
+
+            monkeypatch.setattr(owner, name, delayed)
+        holder.execute("COMMIT")
+        assert moment == "before COMMIT" or getattr(owner, name) is original
+
+    return commit
+
+
+def lock_rows(holder, work, level="READ COMMITTED"):
+    holder.execute(f"BEGIN ISOLATION LEVEL {level}")
+    holder.execute(work)
+    holder.execute("SELECT FROM duty WHERE id > 0 FOR UPDATE").fetchall()
+    holder.execute("INSERT INTO result VALUES (1)")
+
+
+@pytest.mark.parametrize("moment", ["before COMMIT", "before its checks", "before its entry"])
+@pytest.mark.parametrize("ddl", [FOREIGN_KEY, TRIGGER])
+@pytest.mark.parametrize("level", ["READ COMMITTED", "REPEATABLE READ"])
+@pytest.mark.parametrize("work", OWN_WORK)
+def test_the_table_may_be_redefined(sessions, commit_beside, work, level, ddl, moment):
+    holder, _ = sessions
+    lock_rows(holder, work, level)
+    commit_beside(moment, ddl)
+    assert holder.execute("TABLE result").fetchall() == [(1,)]
+
+
+@pytest.mark.parametrize("moment", ["before COMMIT", "before its checks", "before its entry"])
+@pytest.mark.parametrize("work", OWN_WORK)
+def test_a_change_is_found_behind_a_redefinition(sessions, commit_beside, work, moment):
+    holder, _ = sessions
+    for statement in ("SET row_locks = optimistic", "BEGIN", work, "SELECT FROM duty WHERE id = 1 FOR SHARE"):
+        holder.execute(statement)
+    holder.execute("SET row_locks = wait")  # The row has no lock, as in a race with an optimistic commit.
+    holder.execute("INSERT INTO result VALUES (1)")
+    with pytest.raises(exdbsql.ConflictError):
+        commit_beside(moment, "UPDATE duty SET turn = 1 WHERE id = 1", FOREIGN_KEY)
+
+
+@pytest.mark.parametrize("work", OWN_WORK)
+def test_other_rows_may_change_beside_many_locked_ones(sessions, commit_beside, work):
+    holder, _ = sessions
+    holder.execute(f"INSERT INTO duty SELECT generate_series(2, {MAX_GUARDED + 1}), 0")
+    lock_rows(holder, work)
+    commit_beside("before COMMIT", "UPDATE duty SET turn = 1 WHERE id = 0")
+    assert holder.execute("TABLE result").fetchall() == [(1,)]
