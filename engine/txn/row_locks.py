@@ -18,6 +18,7 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
 from exdbsql.schema.isolation.lock_modes import KEY_SHARE, PROBE
 from exdbsql.schema.threads.preemption import give_way, preempted, yielding
+from exdbsql.schema.types.codec import is_identical
 
 T = TypeVar("T")
 
@@ -63,6 +64,36 @@ def lock_rows(
     if gone := {key for key, row in changed.items() if row is None}:  # Their locks would delay new rows.
         txn.locker.unlock([(rows_of(store), gone, mode)], txn.locker.position - 1)
     return changed
+
+
+def lock_selected(
+    txn: Transaction, store: StoredTable, keys: Collection[Key], mode: int, snapshot: int
+) -> Mapping[Key, Row | None]:
+    """Like `lock_rows`, for a locking clause. Its table lock lets DDL replace the store while the query runs."""
+    changed = lock_rows(txn, store, keys, mode, snapshot)
+    altered = None if txn.catalog is None else txn.catalog.altered.get(store.definition.id)
+    if altered and not altered.has_other_stored_keys:  # A weak table lock admits writes that the private copy lacks.
+        for key in changed_rows(txn, altered.origin, keys, mode, altered.snapshot):
+            raise constraints.write_conflict(altered.origin, key, None)
+    if not store.dropped or (current := replacement(txn, store)) is store:
+        return changed
+    newest = dict(changed)
+    for key in yielding(keys):  # The replacement lacks the row versions of the snapshot, so the rows are compared.
+        seen = changed[key] if key in changed else store.get(key, snapshot)
+        if seen is not None and not is_identical(row := current.newest(key), seen):
+            newest[key] = row
+            txn.note_newer(store, key, row)
+    may_have_moved = None in newest.values() and (store.moves or current.moves)
+    if may_have_moved or (newest and txn.isolation != READ_COMMITTED):
+        raise constraints.altered_table_conflict(store.name)
+    return newest
+
+
+def replacement(txn: Transaction, store: StoredTable) -> StoredTable:
+    """The store that now has the same rows, or else `store`. ADD FOREIGN KEY does not wait for row locks."""
+    new = txn._database.tables_by_id.get(store.definition.id, store)
+    old, now = store.definition, new.definition
+    return new if (old.columns, old.key_positions) == (now.columns, now.key_positions) else store
 
 
 def changed_rows(

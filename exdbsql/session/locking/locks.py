@@ -31,6 +31,7 @@ from exdbsql.engine.txn.commits import changes_of, check_commit
 from exdbsql.engine.txn.integrity import constraints
 from exdbsql.engine.txn.lock_needs import commit_needs, deferred_needs, rows_of
 from exdbsql.engine.txn.reading.read_set import ReadSet, TableReads
+from exdbsql.engine.txn.row_locks import replacement
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.writes.references import verify_deferred_parents
 from exdbsql.schema.errors import ClusterError, ConflictError
@@ -210,6 +211,9 @@ class SessionLocks(StatementLocks):
 
     def share(self, transaction: Transaction, store: StoredTable, keys: Collection[Key]) -> None:
         """Require that selected rows stay unchanged until the commit."""
+        current = replacement(transaction, store) if store.dropped and transaction.takes_locks else store
+        if current.rebuilt_at <= transaction.snapshot:  # The query may have returned newer rows from there.
+            store = current
         own = transaction.by_table[store].writes if store in transaction.by_table else ()
         self.active = self.guarded = self.checks_commit = True
         for key in keys if transaction.is_shared(store) else ():
@@ -323,18 +327,12 @@ class SessionLocks(StatementLocks):
             if transaction.catalog is not None and not locked.is_committed:
                 _share_original(reads, transaction.catalog, locked.definition.id, key)
                 continue
-            store = self._replacement(locked) if locked.dropped and transaction.takes_locks else locked
+            store = replacement(transaction, locked) if locked.dropped and transaction.takes_locks else locked
             if store.newest(key) != row:
                 raise constraints.read_conflict(store, key, None)
             if store not in transaction.by_table or key not in transaction.by_table[store].writes:
                 reads.setdefault(store, TableReads()).keys.add(key)
         return reads
-
-    def _replacement(self, store: StoredTable) -> StoredTable:
-        """The store that now has the same rows, or else `store`. ADD FOREIGN KEY does not wait for row locks."""
-        new = self._engine.tables_by_id.get(store.definition.id, store)
-        old, now = store.definition, new.definition
-        return new if (old.columns, old.key_positions) == (now.columns, now.key_positions) else store
 
     def count_conflict(self, conflict: ConflictError) -> None:
         """Add a conflict to the statistics, unless it was the last one added."""

@@ -1,7 +1,7 @@
 """The holder of waiting row locks commits beside the DDL and the writes that PostgreSQL allows."""
 
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
+from contextlib import closing, nullcontext
 
 import pytest
 
@@ -11,6 +11,7 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.txn.certifying.serialized_read_set import MAX_GUARDED
 from exdbsql.replication.replicator import Replication
 from exdbsql.session.locking.locks import SessionLocks
+from waiting import eventually
 
 from .. import real_nodes
 
@@ -119,4 +120,62 @@ def test_other_rows_may_change_beside_many_locked_ones(sessions, commit_beside, 
     holder.execute(f"INSERT INTO duty SELECT generate_series(2, {MAX_GUARDED + 1}), 0")
     lock_rows(holder, work)
     commit_beside("before COMMIT", "UPDATE duty SET turn = 1 WHERE id = 0")
+    assert holder.execute("TABLE result").fetchall() == [(1,)]
+
+
+@pytest.mark.parametrize(
+    ("change", "level", "expected"),
+    [
+        ("SELECT 1", "READ COMMITTED", [(1, 0)]),
+        ("SELECT 1", "REPEATABLE READ", [(1, 0)]),
+        ("UPDATE duty SET turn = 1", "READ COMMITTED", [(1, 1)]),
+        ("UPDATE duty SET turn = 9", "READ COMMITTED", []),
+        ("DELETE FROM duty", "READ COMMITTED", []),
+        ("UPDATE duty SET turn = 1", "REPEATABLE READ", None),
+    ],
+)
+@pytest.mark.parametrize("storage", ["memory", "disk"])
+def test_a_waiter_gets_the_row_that_the_holder_has_left(sessions, storage, change, level, expected):
+    holder, waiter = sessions
+    holder.execute(f"ALTER TABLE duty SET (storage = {storage})")
+    lock_rows(holder, "SELECT 1")
+    waiter.execute(f"BEGIN ISOLATION LEVEL {level}")
+    with ThreadPoolExecutor() as pool, closing(waiter.session.database.connect()) as migration:
+        migration.autocommit = True
+        migration.execute("SET row_locks = wait")
+        found = pool.submit(
+            lambda: waiter.execute("SELECT * FROM duty WHERE id = 1 AND turn < 9 FOR UPDATE").fetchall()
+        )
+        eventually(lambda: migration.execute("SELECT FROM pg_locks WHERE NOT granted").fetchall())
+        migration.execute(FOREIGN_KEY)
+        holder.execute(change)
+        holder.execute("COMMIT")
+        if expected is None:
+            assert isinstance(found.exception(), exdbsql.ConflictError)
+            return
+        assert found.result() == expected
+    waiter.execute("INSERT INTO result VALUES (2)")
+    waiter.execute("COMMIT")
+    assert sorted(waiter.execute("TABLE result").fetchall()) == [(1,), (2,)]
+
+
+@pytest.mark.parametrize("changed", [0, 1])
+def test_a_private_copy_gives_no_stale_row(sessions, changed):
+    holder, other = sessions
+    holder.execute("BEGIN ISOLATION LEVEL READ COMMITTED")
+    holder.execute("ALTER TABLE duty SET (storage = disk)")
+    other.execute(f"UPDATE duty SET turn = 1 WHERE id = {changed}")
+    with pytest.raises(exdbsql.ConflictError) if changed == 1 else nullcontext():
+        assert holder.execute("SELECT * FROM duty WHERE id = 1 FOR UPDATE").fetchall() == [(1, 0)]
+        holder.execute("COMMIT")
+
+
+@pytest.mark.parametrize("storage", ["memory", "disk"])
+def test_a_locked_row_may_contain_nan(sessions, commit_beside, storage):
+    holder, _ = sessions
+    holder.execute("ALTER TABLE duty ADD f float8, ADD n numeric, ADD a float8[]")
+    holder.execute("UPDATE duty SET f = 'NaN', n = 'NaN', a = '{NaN}'")
+    holder.execute(f"ALTER TABLE duty SET (storage = {storage})")
+    lock_rows(holder, "SELECT 1")
+    commit_beside("before COMMIT", FOREIGN_KEY)
     assert holder.execute("TABLE result").fetchall() == [(1,)]
