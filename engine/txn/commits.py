@@ -197,7 +197,9 @@ def with_replaced_tables(reads: ReadSet, transaction: Transaction) -> ReadSet:
 
 def read_set_of(transaction: Transaction, reads: ReadSet) -> tuple[SerializedReads, ...]:
     """Serialize a transaction's reads for its log entry."""
-    are_locked = transaction.takes_locks and transaction.isolation != SERIALIZABLE
+    are_locked = transaction.takes_locks and not (
+        transaction.isolation == SERIALIZABLE or transaction.has_unlisted_locks
+    )
     return serialize_reads(reads, are_locked=are_locked and transaction._database.features.has_level_5())
 
 

@@ -73,20 +73,23 @@ def lock_selected(
     changed = lock_rows(txn, store, keys, mode, snapshot)
     altered = None if txn.catalog is None else txn.catalog.altered.get(store.definition.id)
     if altered and not altered.has_other_stored_keys:  # A weak table lock admits writes that the private copy lacks.
-        for key in changed_rows(txn, altered.origin, keys, mode, altered.snapshot):
-            raise constraints.write_conflict(altered.origin, key, None)
+        stale = changed_rows(txn, altered.origin, keys, mode, altered.snapshot)
+        if stale:
+            raise constraints.write_conflict(altered.origin, next(iter(stale)), None)
     if not store.dropped or (current := replacement(txn, store)) is store:
         return changed
-    newest = dict(changed)
-    for key in yielding(keys):  # The replacement lacks the row versions of the snapshot, so the rows are compared.
-        seen = changed[key] if key in changed else store.get(key, snapshot)
-        if seen is not None and not is_identical(row := current.newest(key), seen):
-            newest[key] = row
-            txn.note_newer(store, key, row)
+    rewritten, newest = {*current.changed_keys(snapshot, keys)}, dict(changed)
+    for key in yielding(keys):  # A store between the two may have had changes too, so the rows are also compared.
+        if (seen := changed[key] if key in changed else store.get(key, snapshot)) is not None:
+            row = current.newest(key)
+            if (key in rewritten or not is_identical(row, seen)) and _concerns(store, mode, seen, row):
+                newest[key] = row
+                txn.note_newer(store, key, row)
     may_have_moved = None in newest.values() and (store.moves or current.moves)
     if may_have_moved or (newest and txn.isolation != READ_COMMITTED):
         raise constraints.altered_table_conflict(store.name)
-    return newest
+    own = txn.by_table[current].writes if current in txn.by_table else ()
+    return newest | {key: None for key in keys if key in own}  # A cursor omits the rows of later own writes.
 
 
 def replacement(txn: Transaction, store: StoredTable) -> StoredTable:
@@ -101,14 +104,20 @@ def changed_rows(
 ) -> dict[Key, Row | None]:
     """The newest versions of the rows that others have changed. KEY_SHARE and PROBE regard only unique values."""
     own, changed = txn.by_table[store].writes if store in txn.by_table else (), {}
-    indexes = (*store.unique_indexes, *store.exclusions) if mode == PROBE else store.unique_indexes
     for key in store.changed_keys(snapshot, keys):
         if key not in own:
             row = store.newest(key)
-            old = store.get(key, snapshot) if mode & (KEY_SHARE | PROBE) else None
-            if old is None or row is None or any(one.value_of(old) != one.value_of(row) for one in indexes):
+            if not mode & (KEY_SHARE | PROBE) or _concerns(store, mode, store.get(key, snapshot), row):
                 changed[key] = row
     return changed
+
+
+def _concerns(store: StoredTable, mode: int, old: Row | None, new: Row | None) -> bool:
+    """Whether a change of a row matters to a lock of this mode."""
+    if old is None or new is None or not mode & (KEY_SHARE | PROBE):
+        return True
+    indexes = (*store.unique_indexes, *store.exclusions) if mode == PROBE else store.unique_indexes
+    return any(one.value_of(old) != one.value_of(new) for one in indexes)
 
 
 def lock_found(

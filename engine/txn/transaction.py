@@ -135,6 +135,7 @@ class Transaction(Reads):
         read_at: by table id, the snapshot of the first statement that has read the table since the first DDL.
         has_fired_event_triggers: if so, its DDL must not be repeated without them.
         has_unlisted_reads: whether statements may have run before the first DDL.
+        has_unlisted_locks: whether a query has locked so many rows that `shared` may lack some.
         first_snapshot: its first snapshot, once `refresh` has moved it.
         began_during_ddl: whether its snapshot may include DDL that its plans do not know.
         shares_snapshot: whether it has exported or imported a snapshot.
@@ -173,7 +174,7 @@ class Transaction(Reads):
     departures: Mapping[int, list[Key]] = MappingProxyType({})
     newer_tables: Mapping[StoredTable, int] = MappingProxyType({})
     has_unlisted_reads = True
-    has_fired_event_triggers = False
+    has_fired_event_triggers = has_unlisted_locks = False
     first_snapshot = review_offset = 0
     waivers: list[Waiver] | None = None
     needed_tables: set[int] | None = None

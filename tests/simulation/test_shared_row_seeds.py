@@ -81,7 +81,14 @@ class Gates(EngineMachine):
 
 
 class OlderGates(Gates):
+    """Nodes of level 4 know neither the flag of locked reads nor the key `REDEFINED`."""
+
     level = LEVEL_4_DDL
+
+    def _look(self):
+        super()._look()
+        assert certification.REDEFINED not in self.engine.table("gate").touched
+        assert not any(reads.are_locked for one in self._prepared for reads in one.write_set.read_set)
 
 
 class QuietGates(Gates):

@@ -178,6 +178,8 @@ class QueryLocks:
             keys = [newest[key][0] if key in newest else key for key in map(table.key, rows)]
         if not self._is_large or store.kind is TableKind.DISTRIBUTED:
             txn.locker.selected.append((store, keys, mode, self._snapshot))
+        else:
+            txn.has_unlisted_locks = True
         return rows
 
     def _without_own_changes(self, table: LockedTable, rows: list[Row]) -> list[Row]:

@@ -5,7 +5,7 @@ transaction is aborted if:
 
 1. The log changed a key that it wrote, or may have (:mod:`.history_summary`), after its snapshot position.
 2. Its snapshot is more than `WINDOW` positions old, and so outside the history.
-3. One of its tables was dropped, has a different shape, or was rewritten or got a trigger after its snapshot.
+3. A table that it wrote was dropped, has a different shape, or was rewritten or got a trigger after its snapshot.
 4. Another row has one of its unique values at this position, or excludes one of its rows. Functional indexes are
    checked with the keys that entries carry (:mod:`exdbsql.engine.txn.certifying.claims`).
 5. It would violate a foreign key at this position, with a value that it has not waived
@@ -55,7 +55,7 @@ REWRITTEN: Final[Key] = ()
 """No row has this key. The history records it as changed when DDL replaces a table's rows or adds a trigger (R14)."""
 
 REDEFINED: Final[Key] = ((),)
-"""From feature level 5, this key is recorded instead if all rows keep their keys and values. Locked rows ignore it."""
+"""From feature level 5, it takes the place of `REWRITTEN` if the DDL changes no row. Only locked rows tolerate it."""
 
 _first: Final = itemgetter(0)
 

@@ -12,8 +12,8 @@ outcome is deterministic (R2) and needs only the certification history (R3). The
 Indexes are identified by their columns, because another entry may have dropped or replaced them. An oversized read set
 is sent as a whole-table read, which can add conflicts but never hides one.
 
-Clients with waiting locks do not expect to retry. From feature level 5, their locked rows therefore have no size limit,
-and tolerate DDL that leaves the rows as they are, such as a new foreign key.
+Clients with waiting locks do not expect to retry. From feature level 5, a complete list of their locked rows is
+therefore sent at any size, and tolerates DDL that changes no row, such as a new foreign key.
 """
 
 from collections.abc import Iterable, Mapping
@@ -46,7 +46,7 @@ class SerializedReads:
         keys: the keys looked up or returned.
         values: pairs of index columns and the values looked up.
         ranges: pairs of index columns and the ranges read.
-        are_locked: the keys are those of rows under waiting locks (level 5).
+        are_locked: the keys are those of all unwritten rows under waiting locks (level 5).
     """
 
     table_id: int

@@ -212,7 +212,7 @@ class SessionLocks(StatementLocks):
     def share(self, transaction: Transaction, store: StoredTable, keys: Collection[Key]) -> None:
         """Require that selected rows stay unchanged until the commit."""
         current = replacement(transaction, store) if store.dropped and transaction.takes_locks else store
-        if current.rebuilt_at <= transaction.snapshot:  # The query may have returned newer rows from there.
+        if current.rebuilt_at <= transaction.snapshot:  # The query may have returned rows of the replacement.
             store = current
         own = transaction.by_table[store].writes if store in transaction.by_table else ()
         self.active = self.guarded = self.checks_commit = True

@@ -155,6 +155,18 @@ def test_a_parent_that_is_deleted_and_rewritten_meets_a_new_child(cluster):
     assert isinstance(cluster.order(proposal), IntegrityError)
 
 
+@pytest.mark.parametrize("has_level_5", [False, True])
+def test_a_rewrite_to_an_equal_definition_aborts_other_ddl(cluster, has_level_5):
+    for node in cluster.nodes:
+        node.features.marks_redefinitions = has_level_5
+    proposal = cluster.prepare(cluster.begin("ALTER TABLE child ADD n int"))
+    anew = (
+        "ALTER TABLE child DROP CONSTRAINT child_parent_fkey; ALTER TABLE child ADD FOREIGN KEY (parent) REFERENCES t"
+    )
+    cluster.commit(cluster.begin(anew, node=1))
+    assert "table child was dropped or changed" in str(cluster.order(proposal))
+
+
 def test_a_new_index_is_filled_only_for_a_statement_that_uses_it(cluster):
     migration = cluster.begin(
         "ALTER TABLE t ADD n int DEFAULT 1; ALTER TABLE t ALTER n DROP DEFAULT; CREATE INDEX ON t (n)"

@@ -561,16 +561,17 @@ def test_an_index_with_corrected_operators_stays_unique_under_concurrent_writes(
         assert sorted(row[2] for row in db.tables["t"].rows_at().values()) == sorted(set(notes))
 
 
-def replace_table(cluster: Cluster) -> None:
+def replace_table(cluster: Cluster, mark=certification.REWRITTEN) -> None:
     """Record an entry of node 0 that replaces the table `t` and keeps its shape."""
     cluster.position += 1
     for db in cluster.nodes:
-        db.certification.remember(cluster.position, 0, [(db.tables["t"], {certification.REWRITTEN: None})])
+        db.certification.remember(cluster.position, 0, [(db.tables["t"], {mark: None})])
 
 
-def test_a_write_to_a_table_that_was_replaced_meanwhile_fails(cluster: Cluster) -> None:
+@pytest.mark.parametrize("mark", [certification.REWRITTEN, certification.REDEFINED])
+def test_a_write_to_a_table_that_was_replaced_meanwhile_fails(cluster: Cluster, mark) -> None:
     late = cluster.propose(1, putting((1, 10, "a")))
-    replace_table(cluster)
+    replace_table(cluster, mark)
     assert isinstance(cluster.order(late), ConflictError)
 
 

@@ -8,7 +8,10 @@ import pytest
 import exdbsql
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.query.runtime import row_locks
+from exdbsql.engine.txn import commits
 from exdbsql.engine.txn.certifying.serialized_read_set import MAX_GUARDED
+from exdbsql.engine.txn.commits import read_set_of
 from exdbsql.replication.replicator import Replication
 from exdbsql.session.locking.locks import SessionLocks
 from waiting import eventually
@@ -124,27 +127,31 @@ def test_other_rows_may_change_beside_many_locked_ones(sessions, commit_beside, 
 
 
 @pytest.mark.parametrize(
-    ("change", "level", "expected"),
+    ("change", "level", "strength", "expected"),
     [
-        ("SELECT 1", "READ COMMITTED", [(1, 0)]),
-        ("SELECT 1", "REPEATABLE READ", [(1, 0)]),
-        ("UPDATE duty SET turn = 1", "READ COMMITTED", [(1, 1)]),
-        ("UPDATE duty SET turn = 9", "READ COMMITTED", []),
-        ("DELETE FROM duty", "READ COMMITTED", []),
-        ("UPDATE duty SET turn = 1", "REPEATABLE READ", None),
+        ("SELECT 1", "READ COMMITTED", "UPDATE", [(1, 0)]),
+        ("SELECT 1", "REPEATABLE READ", "UPDATE", [(1, 0)]),
+        ("UPDATE duty SET turn = 0", "READ COMMITTED", "UPDATE", [(1, 0)]),
+        ("UPDATE duty SET turn = 1", "READ COMMITTED", "UPDATE", [(1, 1)]),
+        ("UPDATE duty SET turn = 9", "READ COMMITTED", "UPDATE", []),
+        ("DELETE FROM duty", "READ COMMITTED", "UPDATE", []),
+        ("UPDATE duty SET turn = 1", "REPEATABLE READ", "UPDATE", None),
+        ("UPDATE duty SET turn = 1", "REPEATABLE READ", "KEY SHARE", [(1, 0)]),
+        ("DELETE FROM duty", "REPEATABLE READ", "KEY SHARE", None),
     ],
 )
 @pytest.mark.parametrize("storage", ["memory", "disk"])
-def test_a_waiter_gets_the_row_that_the_holder_has_left(sessions, storage, change, level, expected):
+def test_a_waiter_gets_the_row_that_the_holder_has_left(sessions, storage, change, level, strength, expected):
     holder, waiter = sessions
     holder.execute(f"ALTER TABLE duty SET (storage = {storage})")
     lock_rows(holder, "SELECT 1")
     waiter.execute(f"BEGIN ISOLATION LEVEL {level}")
+    waiter.execute("INSERT INTO result VALUES (2)")
     with ThreadPoolExecutor() as pool, closing(waiter.session.database.connect()) as migration:
         migration.autocommit = True
         migration.execute("SET row_locks = wait")
         found = pool.submit(
-            lambda: waiter.execute("SELECT * FROM duty WHERE id = 1 AND turn < 9 FOR UPDATE").fetchall()
+            lambda: waiter.execute(f"SELECT * FROM duty WHERE id = 1 AND turn < 9 FOR {strength}").fetchall()
         )
         eventually(lambda: migration.execute("SELECT FROM pg_locks WHERE NOT granted").fetchall())
         migration.execute(FOREIGN_KEY)
@@ -154,7 +161,6 @@ def test_a_waiter_gets_the_row_that_the_holder_has_left(sessions, storage, chang
             assert isinstance(found.exception(), exdbsql.ConflictError)
             return
         assert found.result() == expected
-    waiter.execute("INSERT INTO result VALUES (2)")
     waiter.execute("COMMIT")
     assert sorted(waiter.execute("TABLE result").fetchall()) == [(1,), (2,)]
 
@@ -179,3 +185,26 @@ def test_a_locked_row_may_contain_nan(sessions, commit_beside, storage):
     lock_rows(holder, "SELECT 1")
     commit_beside("before COMMIT", FOREIGN_KEY)
     assert holder.execute("TABLE result").fetchall() == [(1,)]
+
+
+def test_a_cursor_omits_a_row_that_it_has_written_in_the_replacement(sessions):
+    holder, other = sessions
+    holder.execute("BEGIN ISOLATION LEVEL READ COMMITTED")
+    holder.execute("DECLARE c CURSOR FOR SELECT * FROM duty ORDER BY id FOR UPDATE")
+    assert holder.execute("FETCH 1 FROM c").fetchall() == [(0, 0)]
+    other.execute(FOREIGN_KEY)
+    holder.execute("UPDATE duty SET turn = 1 WHERE id = 1")
+    assert holder.execute("FETCH ALL FROM c").fetchall() == []
+    holder.execute("COMMIT")
+
+
+@pytest.mark.parametrize("databases", ["three nodes"], indirect=True)
+def test_an_incomplete_list_of_rows_is_sent_as_a_scan(sessions, monkeypatch):
+    holder, _ = sessions
+    sent = []
+    monkeypatch.setattr(row_locks, "room_for", lambda *_: MAX_GUARDED + 1)
+    monkeypatch.setattr(commits, "read_set_of", lambda *arguments: sent.extend(read_set_of(*arguments)) or (*sent,))
+    holder.execute(f"INSERT INTO duty SELECT generate_series(2, {3 * MAX_GUARDED}), 0")
+    lock_rows(holder, "SELECT 1")
+    holder.execute("COMMIT")
+    assert [reads.whole for reads in sent] == [True]
