@@ -68,28 +68,38 @@ def lock_rows(
 
 def lock_selected(
     txn: Transaction, store: StoredTable, keys: Collection[Key], mode: int, snapshot: int
-) -> Mapping[Key, Row | None]:
-    """Like `lock_rows`, for a locking clause. Its table lock lets DDL replace the store while the query runs."""
+) -> dict[Key, tuple[Key, Row | None]]:
+    """Lock the rows of a locking clause, and return what `follow_moves` returns.
+
+    The table lock of a query lets DDL replace the store, so the rows are followed into the replacement too.
+    """
     changed = lock_rows(txn, store, keys, mode, snapshot)
-    altered = None if txn.catalog is None else txn.catalog.altered.get(store.definition.id)
-    if altered and not altered.has_other_stored_keys:  # A weak table lock admits writes that the private copy lacks.
-        stale = changed_rows(txn, altered.origin, keys, mode, altered.snapshot)
-        if stale:
-            raise constraints.write_conflict(altered.origin, next(iter(stale)), None)
+    newest = follow_moves(txn, store, keys, changed, mode, snapshot) if changed or store.moves else {}
     if not store.dropped or (current := replacement(txn, store)) is store:
-        return changed
-    rewritten, newest = {*current.changed_keys(snapshot, keys)}, dict(changed)
-    for key in yielding(keys):  # A store between the two may have had changes too, so the rows are also compared.
-        if (seen := changed[key] if key in changed else store.get(key, snapshot)) is not None:
-            row = current.newest(key)
-            if (key in rewritten or not is_identical(row, seen)) and _concerns(store, mode, seen, row):
-                newest[key] = row
-                txn.note_newer(store, key, row)
-    may_have_moved = None in newest.values() and (store.moves or current.moves)
-    if may_have_moved or (newest and txn.isolation != READ_COMMITTED):
-        raise constraints.altered_table_conflict(store.name)
+        return newest
+    last = {old: newest.get(old) or (old, store.get(old, snapshot)) for old in yielding(keys)}
+    rows = {key: row for key, row in last.values() if row is not None}
+    later = follow_moves(
+        txn, current, rows, _changed_in_replacement(txn, current, rows, mode, snapshot), mode, snapshot
+    )
     own = txn.by_table[current].writes if current in txn.by_table else ()
-    return newest | {key: None for key in keys if key in own}  # A cursor omits the rows of later own writes.
+    later |= {key: (key, None) for key in rows if key in own}  # A cursor omits the rows of later own writes.
+    return newest | {old: later[key] for old, (key, row) in last.items() if row is not None and key in later}
+
+
+def _changed_in_replacement(
+    txn: Transaction, store: StoredTable, rows: Mapping[Key, Row], mode: int, snapshot: int
+) -> dict[Key, Row | None]:
+    """Like the check of `lock_rows`. The store lacks the changes of earlier replacements, so the rows are compared."""
+    written, changed = {*store.changed_keys(snapshot, rows)}, {}
+    for key, old in yielding(rows.items()):
+        row = store.newest(key)
+        if (key in written or not is_identical(old, row)) and _concerns(store, mode, old, row):
+            if txn.isolation != READ_COMMITTED:
+                raise constraints.write_conflict(store, key, None)
+            txn.note_newer(store, key, row)
+            changed[key] = row
+    return changed
 
 
 def replacement(txn: Transaction, store: StoredTable) -> StoredTable:

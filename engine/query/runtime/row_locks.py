@@ -23,7 +23,7 @@ from exdbsql.engine.txn.integrity.constraints import write_conflict
 from exdbsql.engine.txn.large.backlog import room_for
 from exdbsql.engine.txn.large.pending_rows import BATCH_BYTES
 from exdbsql.engine.txn.row_locker import RowLocker
-from exdbsql.engine.txn.row_locks import changed_rows, follow_moves, lock_selected
+from exdbsql.engine.txn.row_locks import changed_rows, lock_selected
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ConflictError, OperationalError
@@ -172,8 +172,7 @@ class QueryLocks:
         keys = list(map(table.key, rows))
         if txn.takes_locks and store.kind is TableKind.DISTRIBUTED and not table.clause.option:
             txn.locker.await_reservations(store, keys)
-        if txn.takes_locks and ((changed := lock_selected(txn, store, keys, mode, self._snapshot)) or store.moves):
-            newest = follow_moves(txn, store, keys, changed, mode, self._snapshot)
+        if txn.takes_locks and (newest := lock_selected(txn, store, keys, mode, self._snapshot)):
             rows = list(_surviving(rows, table, newest, newer))
             keys = [newest[key][0] if key in newest else key for key in map(table.key, rows)]
         if not self._is_large or store.kind is TableKind.DISTRIBUTED:

@@ -135,6 +135,7 @@ def test_other_rows_may_change_beside_many_locked_ones(sessions, commit_beside, 
         ("UPDATE duty SET turn = 1", "READ COMMITTED", "UPDATE", [(1, 1)]),
         ("UPDATE duty SET turn = 9", "READ COMMITTED", "UPDATE", []),
         ("DELETE FROM duty", "READ COMMITTED", "UPDATE", []),
+        ("UPDATE duty SET id = 5 WHERE id = 1", "READ COMMITTED", "UPDATE", []),
         ("UPDATE duty SET turn = 1", "REPEATABLE READ", "UPDATE", None),
         ("UPDATE duty SET turn = 1", "REPEATABLE READ", "KEY SHARE", [(1, 0)]),
         ("DELETE FROM duty", "REPEATABLE READ", "KEY SHARE", None),
@@ -165,15 +166,30 @@ def test_a_waiter_gets_the_row_that_the_holder_has_left(sessions, storage, chang
     assert sorted(waiter.execute("TABLE result").fetchall()) == [(1,), (2,)]
 
 
-@pytest.mark.parametrize("changed", [0, 1])
-def test_a_private_copy_gives_no_stale_row(sessions, changed):
+@pytest.mark.parametrize(("parameter", "admits_writers"), [("storage = disk", False), ("fillfactor = 70", True)])
+def test_a_transaction_that_sets_a_parameter_misses_no_commit(sessions, parameter, admits_writers):
     holder, other = sessions
     holder.execute("BEGIN ISOLATION LEVEL READ COMMITTED")
-    holder.execute("ALTER TABLE duty SET (storage = disk)")
-    other.execute(f"UPDATE duty SET turn = 1 WHERE id = {changed}")
-    with pytest.raises(exdbsql.ConflictError) if changed == 1 else nullcontext():
-        assert holder.execute("SELECT * FROM duty WHERE id = 1 FOR UPDATE").fetchall() == [(1, 0)]
-        holder.execute("COMMIT")
+    holder.execute(f"ALTER TABLE duty SET ({parameter})")
+    other.execute("SET lock_timeout = 0" if admits_writers else "SET lock_timeout = 20")
+    with nullcontext() if admits_writers else pytest.raises(exdbsql.OperationalError, match="lock timeout"):
+        other.execute("UPDATE duty SET turn = 1")
+    assert holder.execute("SELECT turn FROM duty WHERE id = 1 FOR UPDATE").fetchall() == [(int(admits_writers),)]
+    holder.execute("COMMIT")
+
+
+@pytest.mark.parametrize("moves", [(5, 5), (1, 6), (5, 6)], ids=["before", "after", "both"])
+def test_a_cursor_follows_a_new_key_into_the_replacement(sessions, moves):
+    (holder, other), (first, second) = sessions, moves
+    holder.execute("BEGIN ISOLATION LEVEL READ COMMITTED")
+    holder.execute("DECLARE c CURSOR FOR SELECT * FROM duty ORDER BY id FOR UPDATE")
+    assert holder.execute("FETCH 1 FROM c").fetchall() == [(0, 0)]
+    other.execute(f"UPDATE duty SET id = {first} WHERE id = 1")
+    other.execute(FOREIGN_KEY)
+    other.execute(f"UPDATE duty SET id = {second}, turn = 1 WHERE id = {first}")
+    assert holder.execute("FETCH ALL FROM c").fetchall() == [(second, 1)]
+    holder.execute("INSERT INTO result VALUES (1)")
+    holder.execute("COMMIT")
 
 
 @pytest.mark.parametrize("storage", ["memory", "disk"])
