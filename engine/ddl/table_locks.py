@@ -88,7 +88,7 @@ def indexed_tables(before: Dictionary, made: Dictionary) -> dict[int, bool]:
 
 
 def _mode_of(action: AlterAction) -> int:
-    if isinstance(action, StorageSetting) and action != StorageSetting(action.column, action.index):
+    if isinstance(action, StorageSetting) and action.has_effect:
         return modes.SHARE_ROW_EXCLUSIVE_LOCK  # The transaction's private copy of the table would miss other writes.
     if isinstance(action, ValidateConstraint | StorageSetting):
         return modes.SHARE_UPDATE_EXCLUSIVE_LOCK

@@ -95,7 +95,8 @@ def _changed_in_replacement(
     for key, old in yielding(rows.items()):
         row = store.newest(key)
         if (key in written or not is_identical(old, row)) and _concerns(store, mode, old, row):
-            if txn.isolation != READ_COMMITTED:
+            may_have_moved = row is None and key not in written  # Only an earlier replacement could tell.
+            if may_have_moved or txn.isolation != READ_COMMITTED:
                 raise constraints.write_conflict(store, key, None)
             txn.note_newer(store, key, row)
             changed[key] = row

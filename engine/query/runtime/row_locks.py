@@ -23,7 +23,7 @@ from exdbsql.engine.txn.integrity.constraints import write_conflict
 from exdbsql.engine.txn.large.backlog import room_for
 from exdbsql.engine.txn.large.pending_rows import BATCH_BYTES
 from exdbsql.engine.txn.row_locker import RowLocker
-from exdbsql.engine.txn.row_locks import changed_rows, lock_selected
+from exdbsql.engine.txn.row_locks import changed_rows, lock_selected, replacement
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ConflictError, OperationalError
@@ -177,7 +177,7 @@ class QueryLocks:
             keys = [newest[key][0] if key in newest else key for key in map(table.key, rows)]
         if not self._is_large or store.kind is TableKind.DISTRIBUTED:
             txn.locker.selected.append((store, keys, mode, self._snapshot))
-        else:
+        elif mode != KEY_SHARE:
             txn.has_unlisted_locks = True
         return rows
 
@@ -197,7 +197,7 @@ class QueryLocks:
     def _claimed(self, rows: list[Row], table: LockedTable, mode: int) -> list[Row]:
         """The rows that can be locked without a wait."""
         txn, store, keys = self._txn, table.store, list(map(table.key, rows))
-        if txn.locker.claim(txn, store, keys, mode) and (not store.moves or self._claims_moved(store, keys, mode)):
+        if txn.locker.claim(txn, store, keys, mode) and self._claims_moved(store, keys, mode):
             return rows
         if not table.clause.skips:
             raise OperationalError(
@@ -208,12 +208,18 @@ class QueryLocks:
         verdicts = [False] if len(rows) == 1 else []
         while rest := keys[len(verdicts) :]:
             verdicts += txn.locker.claim_first(txn, store, rest, mode, len(rest))
-        rows = list(compress(rows, verdicts))
-        return [row for row in rows if self._claims_moved(store, [table.key(row)], mode)] if store.moves else rows
+        return [row for row in compress(rows, verdicts) if self._claims_moved(store, [table.key(row)], mode)]
 
     def _claims_moved(self, store: StoredTable, keys: list[Key], mode: int) -> bool:
-        moved = [key for key in moved_keys(store, keys, self._snapshot).values() if key is not None]
-        return not moved or self._txn.locker.claim(self._txn, store, moved, mode)
+        """Claim the new keys of the rows that have moved, which `lock_selected` would wait for."""
+        txn = self._txn
+        current = replacement(txn, store) if store.dropped and txn.takes_locks else store
+        for one in (store,) if current is store else (store, current):
+            if one.moves and (moved := moved_keys(one, keys, self._snapshot)):
+                if not txn.locker.claim(txn, one, [key for key in moved.values() if key is not None], mode):
+                    return False
+                keys = [new for key in keys if (new := moved.get(key, key)) is not None]
+        return True
 
 
 class SkippingLocks(QueryLocks):

@@ -84,7 +84,7 @@ def _inherited(
                 yield replace(action, name=copy)
         case actions.RenameConstraint(name, new_name):
             yield actions.RenameConstraint(sibling_name(partition.name, name), sibling_name(partition.name, new_name))
-        case actions.StorageSetting(column, index) if action != actions.StorageSetting(column, index):
+        case actions.StorageSetting(has_effect=True):
             yield action
         case actions.SetFiring(includes_keys=True):
             yield action

@@ -204,6 +204,11 @@ class StorageSetting(AlterAction):
     on_error: ErrorAction | None = None
     counters: tuple[str, ...] | None = None
 
+    @property
+    def has_effect(self) -> bool:
+        """Whether it sets a table parameter."""
+        return self != StorageSetting(self.column, self.index)
+
 
 @lazy_dataclass(frozen=True)
 class SetFiring(AlterAction):

@@ -87,6 +87,12 @@ def commit_beside(databases, sessions, monkeypatch):
     return commit
 
 
+def open_cursor(holder, option=""):
+    holder.execute("BEGIN ISOLATION LEVEL READ COMMITTED")
+    holder.execute(f"DECLARE c CURSOR FOR SELECT * FROM duty ORDER BY id FOR UPDATE {option}")
+    assert holder.execute("FETCH 1 FROM c").fetchall() == [(0, 0)]
+
+
 def lock_rows(holder, work, level="READ COMMITTED"):
     holder.execute(f"BEGIN ISOLATION LEVEL {level}")
     holder.execute(work)
@@ -181,9 +187,7 @@ def test_a_transaction_that_sets_a_parameter_misses_no_commit(sessions, paramete
 @pytest.mark.parametrize("moves", [(5, 5), (1, 6), (5, 6)], ids=["before", "after", "both"])
 def test_a_cursor_follows_a_new_key_into_the_replacement(sessions, moves):
     (holder, other), (first, second) = sessions, moves
-    holder.execute("BEGIN ISOLATION LEVEL READ COMMITTED")
-    holder.execute("DECLARE c CURSOR FOR SELECT * FROM duty ORDER BY id FOR UPDATE")
-    assert holder.execute("FETCH 1 FROM c").fetchall() == [(0, 0)]
+    open_cursor(holder)
     other.execute(f"UPDATE duty SET id = {first} WHERE id = 1")
     other.execute(FOREIGN_KEY)
     other.execute(f"UPDATE duty SET id = {second}, turn = 1 WHERE id = {first}")
@@ -205,9 +209,7 @@ def test_a_locked_row_may_contain_nan(sessions, commit_beside, storage):
 
 def test_a_cursor_omits_a_row_that_it_has_written_in_the_replacement(sessions):
     holder, other = sessions
-    holder.execute("BEGIN ISOLATION LEVEL READ COMMITTED")
-    holder.execute("DECLARE c CURSOR FOR SELECT * FROM duty ORDER BY id FOR UPDATE")
-    assert holder.execute("FETCH 1 FROM c").fetchall() == [(0, 0)]
+    open_cursor(holder)
     other.execute(FOREIGN_KEY)
     holder.execute("UPDATE duty SET turn = 1 WHERE id = 1")
     assert holder.execute("FETCH ALL FROM c").fetchall() == []
@@ -224,3 +226,25 @@ def test_an_incomplete_list_of_rows_is_sent_as_a_scan(sessions, monkeypatch):
     lock_rows(holder, "SELECT 1")
     holder.execute("COMMIT")
     assert [reads.whole for reads in sent] == [True]
+
+
+@pytest.mark.parametrize(("change", "expected"), [("turn = 1", [(1, 1)]), ("id = 5", None)])
+def test_a_change_between_two_replacements_is_not_lost(sessions, change, expected):
+    holder, other = sessions
+    open_cursor(holder)
+    for statement in FOREIGN_KEY, f"UPDATE duty SET {change} WHERE id = 1", FOREIGN_KEY:
+        other.execute(statement)
+    with nullcontext() if expected else pytest.raises(exdbsql.ConflictError):
+        assert holder.execute("FETCH ALL FROM c").fetchall() == expected
+
+
+@pytest.mark.parametrize("option", ["NOWAIT", "SKIP LOCKED"])
+def test_a_claim_does_not_wait_for_a_new_key_in_the_replacement(databases, sessions, option):
+    holder, other = sessions
+    holder.execute("SET lock_timeout = '5s'")
+    open_cursor(holder, option)
+    for statement in FOREIGN_KEY, "UPDATE duty SET id = 5 WHERE id = 1", "BEGIN", "DELETE FROM duty WHERE id = 5":
+        other.execute(statement)
+    databases[0].catch_up()
+    with pytest.raises(exdbsql.OperationalError, match="could not obtain") if option == "NOWAIT" else nullcontext():
+        assert holder.execute("FETCH ALL FROM c").fetchall() == []
