@@ -11,7 +11,14 @@ from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.altering.altered_table import AlteredTable
 from exdbsql.engine.txn.altering.catalogs import PrivateCatalog
-from exdbsql.engine.txn.altering.rebuilds import RowChange, clash_in_build, duplicate_key, moved_writes, rekeyed
+from exdbsql.engine.txn.altering.rebuilds import (
+    RowChange,
+    clash_in_build,
+    duplicate_key,
+    key_change,
+    moved_writes,
+    rekeyed,
+)
 from exdbsql.engine.txn.commits import changes_of
 from exdbsql.engine.txn.integrity import constraints
 from exdbsql.engine.txn.large.spilling import spill_table
@@ -38,6 +45,8 @@ def move_writes(
         for batch in batches_of(own):
             moved.put_many(dict(moved_writes(old, private, batch, change)))
             give_way()
+    if old in transaction.origins and key_change(old, private) is None:  # A savepoint may restore those of `old`.
+        transaction.origins = {**transaction.origins, private: dict(transaction.origins[old])}
     check_indexes(moved, transaction.snapshot, unchecked)
 
 

@@ -95,7 +95,7 @@ def _changed_in_replacement(
     for key, old in yielding(rows.items()):
         row = store.newest(key)
         if (key in written or not is_identical(old, row)) and _concerns(store, mode, old, row):
-            may_have_moved = row is None and key not in written  # Only an earlier replacement could tell.
+            may_have_moved = row is None and key not in written  # It vanished before this store began.
             if may_have_moved or txn.isolation != READ_COMMITTED:
                 raise constraints.write_conflict(store, key, None)
             txn.note_newer(store, key, row)

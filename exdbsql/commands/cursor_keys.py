@@ -60,7 +60,9 @@ class KeyChanges:
 
     def __init__(self, txn: Transaction, *, locks_rows: bool) -> None:
         self._txn, self._snapshot = ref(txn), txn.snapshot
-        self._origins = {store.definition.id: dict(origins) for store, origins in txn.origins.items()}
+        self._origins = {
+            store.definition.id: dict(txn.origins[store]) for store in txn.origins if store in txn.by_table
+        }
         self._reinsertions = txn.reinsertions = txn.reinsertions or Reinsertions()
         self._opened_at = self._reinsertions.clock
         self._sees_others = not locks_rows and txn.isolation == READ_COMMITTED

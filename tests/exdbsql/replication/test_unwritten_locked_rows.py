@@ -248,3 +248,29 @@ def test_a_claim_does_not_wait_for_a_new_key_in_the_replacement(databases, sessi
     databases[0].catch_up()
     with pytest.raises(exdbsql.OperationalError, match="could not obtain") if option == "NOWAIT" else nullcontext():
         assert holder.execute("FETCH ALL FROM c").fetchall() == []
+
+
+@pytest.mark.parametrize("ddl", ["CREATE INDEX ON duty (turn)", "ALTER TABLE duty SET (storage = disk)"])
+@pytest.mark.parametrize("ending", ["RELEASE s", "ROLLBACK TO s"])
+def test_a_new_key_is_followed_although_its_transaction_went_on_with_ddl(sessions, ddl, ending):
+    holder, other = sessions
+    open_cursor(holder)
+    for statement in "BEGIN", "UPDATE duty SET id = 5 WHERE id = 1", "SAVEPOINT s", ddl:
+        other.execute(statement)
+    for statement in "UPDATE duty SET id = 6 WHERE id = 5", ending, "COMMIT":
+        other.execute(statement)
+    assert holder.execute("FETCH ALL FROM c").fetchall() == [(6 if ending == "RELEASE s" else 5, 0)]
+
+
+def test_a_cursor_ignores_the_new_keys_of_undone_ddl(sessions):
+    holder, _ = sessions
+    for statement in "BEGIN", "UPDATE duty SET id = 5 WHERE id = 1", "SAVEPOINT s", "CREATE INDEX ON duty (turn)":
+        holder.execute(statement)
+    for statement in (
+        "ROLLBACK TO s",
+        "UPDATE duty SET id = 6 WHERE id = 5",
+        "DECLARE c CURSOR FOR SELECT * FROM duty WHERE id = 6",
+    ):
+        holder.execute(statement)
+    assert holder.execute("FETCH c").fetchall() == [(6, 0)]
+    assert holder.execute("UPDATE duty SET turn = 1 WHERE CURRENT OF c").rowcount == 1
