@@ -46,7 +46,7 @@ QUERIES = [
     "SELECT has_tablespace_privilege('pg_default', 'usage')",
     "SELECT has_server_privilege('absent', 'usage')",
     "SELECT pg_tablespace_size('pg_default') >= 0, count(*) > 0 FROM pg_tablespace_databases(1663)",
-    "SELECT pg_last_wal_replay_lsn(), pg_current_wal_lsn() > '0/0', pg_safe_snapshot_blocking_pids(1)",
+    "SELECT pg_current_wal_lsn() > '0/0', pg_safe_snapshot_blocking_pids(1)",
     "SELECT pg_is_wal_replay_paused()",
     "SELECT count(*) FROM pg_stat_get_backend_idset() b WHERE pg_stat_get_backend_pid(b) = pg_backend_pid()",
     "SELECT state FROM pg_stat_get_activity(NULL) JOIN pg_stat_get_activity(pg_backend_pid()) p USING (pid, state)",
@@ -93,6 +93,11 @@ def test_results_are_those_of_postgresql(ours, theirs):
     assert results[OBJECTS] == (None, None)
     different = [f"{query}\n{own}\n{other}" for query, (own, other) in results.items() if own != other]
     assert not different, "\n".join(different)
+
+
+def test_a_node_reports_no_replay(ours):
+    """PostgreSQL does the same, unless its last start has followed a crash."""
+    assert outcome(ours, "SELECT pg_last_wal_replay_lsn()") == [(None,)]
 
 
 @pytest.mark.sampled
