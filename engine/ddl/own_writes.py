@@ -45,7 +45,8 @@ def move_writes(
         for batch in batches_of(own):
             moved.put_many(dict(moved_writes(old, private, batch, change)))
             give_way()
-    if old in transaction.origins and key_change(old, private) is None:  # A savepoint may restore those of `old`.
+    if old in transaction.origins and key_change(old, private) is None:
+        # They are copied, because a savepoint may return to `old`.
         transaction.origins = {**transaction.origins, private: dict(transaction.origins[old])}
     check_indexes(moved, transaction.snapshot, unchecked)
 

@@ -60,9 +60,8 @@ class KeyChanges:
 
     def __init__(self, txn: Transaction, *, locks_rows: bool) -> None:
         self._txn, self._snapshot = ref(txn), txn.snapshot
-        self._origins = {
-            store.definition.id: dict(txn.origins[store]) for store in txn.origins if store in txn.by_table
-        }
+        current = (store for store in txn.origins if txn.definitions.tables.get(store.name) is store)
+        self._origins = {store.definition.id: dict(txn.origins[store]) for store in current}
         self._reinsertions = txn.reinsertions = txn.reinsertions or Reinsertions()
         self._opened_at = self._reinsertions.clock
         self._sees_others = not locks_rows and txn.isolation == READ_COMMITTED

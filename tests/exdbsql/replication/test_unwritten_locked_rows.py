@@ -274,3 +274,13 @@ def test_a_cursor_ignores_the_new_keys_of_undone_ddl(sessions):
         holder.execute(statement)
     assert holder.execute("FETCH c").fetchall() == [(6, 0)]
     assert holder.execute("UPDATE duty SET turn = 1 WHERE CURRENT OF c").rowcount == 1
+
+
+def test_a_cursor_ignores_the_new_keys_before_a_rewrite(sessions):
+    holder, _ = sessions
+    for statement in "BEGIN", "UPDATE duty SET id = 5 WHERE id = 1", "ALTER TABLE duty ADD r float DEFAULT random()":
+        holder.execute(statement)
+    holder.execute("DECLARE c CURSOR FOR SELECT id FROM duty WHERE id = 5")
+    assert holder.execute("FETCH c").fetchall() == [(5,)]
+    holder.execute("UPDATE duty SET id = 8 WHERE id = 0")
+    assert holder.execute("UPDATE duty SET turn = 1 WHERE CURRENT OF c").rowcount == 1
