@@ -75,7 +75,7 @@ def lock_selected(
     """
     changed = lock_rows(txn, store, keys, mode, snapshot)
     newest = follow_moves(txn, store, keys, changed, mode, snapshot) if changed or store.moves else {}
-    if not store.dropped or (current := replacement(txn, store)) is store:
+    if (current := replacement(txn, store)) is store:
         return newest
     last = {old: newest.get(old) or (old, store.get(old, snapshot)) for old in yielding(keys)}
     rows = {key: row for key, row in last.values() if row is not None}
@@ -104,7 +104,9 @@ def _changed_in_replacement(
 
 
 def replacement(txn: Transaction, store: StoredTable) -> StoredTable:
-    """The store that now has the same rows, or else `store`. ADD FOREIGN KEY does not wait for row locks."""
+    """The store that now has the rows under waiting locks, or else `store`. ADD FOREIGN KEY does not wait for them."""
+    if not (store.dropped and txn.takes_locks):
+        return store
     new = txn._database.tables_by_id.get(store.definition.id, store)
     old, now = store.definition, new.definition
     return new if (old.columns, old.key_positions) == (now.columns, now.key_positions) else store

@@ -213,7 +213,7 @@ class QueryLocks:
     def _claims_moved(self, store: StoredTable, keys: list[Key], mode: int) -> bool:
         """Claim the new keys of the rows that have moved, which `lock_selected` would wait for."""
         txn = self._txn
-        current = replacement(txn, store) if store.dropped and txn.takes_locks else store
+        current = replacement(txn, store)
         for one in (store,) if current is store else (store, current):
             if one.moves and (moved := moved_keys(one, keys, self._snapshot)):
                 if not txn.locker.claim(txn, one, [key for key in moved.values() if key is not None], mode):

@@ -211,7 +211,7 @@ class SessionLocks(StatementLocks):
 
     def share(self, transaction: Transaction, store: StoredTable, keys: Collection[Key]) -> None:
         """Require that selected rows stay unchanged until the commit."""
-        current = replacement(transaction, store) if store.dropped and transaction.takes_locks else store
+        current = replacement(transaction, store)
         if current.rebuilt_at <= transaction.snapshot:  # The query may have returned rows of the replacement.
             store = current
         own = transaction.by_table[store].writes if store in transaction.by_table else ()
@@ -327,7 +327,7 @@ class SessionLocks(StatementLocks):
             if transaction.catalog is not None and not locked.is_committed:
                 _share_original(reads, transaction.catalog, locked.definition.id, key)
                 continue
-            store = replacement(transaction, locked) if locked.dropped and transaction.takes_locks else locked
+            store = replacement(transaction, locked)
             if store.newest(key) != row:
                 raise constraints.read_conflict(store, key, None)
             if store not in transaction.by_table or key not in transaction.by_table[store].writes:
