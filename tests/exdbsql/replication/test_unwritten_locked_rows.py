@@ -87,6 +87,11 @@ def commit_beside(databases, sessions, monkeypatch):
     return commit
 
 
+def place(databases, session, storage):
+    session.execute(f"ALTER TABLE duty SET (storage = {storage})")
+    eventually(lambda: all(one.engine.table("duty").is_on_disk == (storage == "disk") for one in databases))
+
+
 def open_cursor(holder, option=""):
     holder.execute("BEGIN ISOLATION LEVEL READ COMMITTED")
     holder.execute(f"DECLARE c CURSOR FOR SELECT * FROM duty ORDER BY id FOR UPDATE {option}")
@@ -148,9 +153,11 @@ def test_other_rows_may_change_beside_many_locked_ones(sessions, commit_beside, 
     ],
 )
 @pytest.mark.parametrize("storage", ["memory", "disk"])
-def test_a_waiter_gets_the_row_that_the_holder_has_left(sessions, storage, change, level, strength, expected):
+def test_a_waiter_gets_the_row_that_the_holder_has_left(
+    databases, sessions, storage, change, level, strength, expected
+):
     holder, waiter = sessions
-    holder.execute(f"ALTER TABLE duty SET (storage = {storage})")
+    place(databases, holder, storage)
     lock_rows(holder, "SELECT 1")
     waiter.execute(f"BEGIN ISOLATION LEVEL {level}")
     waiter.execute("INSERT INTO result VALUES (2)")
@@ -197,11 +204,11 @@ def test_a_cursor_follows_a_new_key_into_the_replacement(sessions, moves):
 
 
 @pytest.mark.parametrize("storage", ["memory", "disk"])
-def test_a_locked_row_may_contain_nan(sessions, commit_beside, storage):
+def test_a_locked_row_may_contain_nan(databases, sessions, commit_beside, storage):
     holder, _ = sessions
     holder.execute("ALTER TABLE duty ADD f float8, ADD n numeric, ADD a float8[]")
     holder.execute("UPDATE duty SET f = 'NaN', n = 'NaN', a = '{NaN}'")
-    holder.execute(f"ALTER TABLE duty SET (storage = {storage})")
+    place(databases, holder, storage)
     lock_rows(holder, "SELECT 1")
     commit_beside("before COMMIT", FOREIGN_KEY)
     assert holder.execute("TABLE result").fetchall() == [(1,)]
@@ -229,11 +236,12 @@ def test_an_incomplete_list_of_rows_is_sent_as_a_scan(sessions, monkeypatch):
 
 
 @pytest.mark.parametrize(("change", "expected"), [("turn = 1", [(1, 1)]), ("id = 5", None)])
-def test_a_change_between_two_replacements_is_not_lost(sessions, change, expected):
+def test_a_change_between_two_replacements_is_not_lost(databases, sessions, change, expected):
     holder, other = sessions
     open_cursor(holder)
     for statement in FOREIGN_KEY, f"UPDATE duty SET {change} WHERE id = 1", FOREIGN_KEY:
         other.execute(statement)
+    databases[0].catch_up()
     with nullcontext() if expected else pytest.raises(exdbsql.ConflictError):
         assert holder.execute("FETCH ALL FROM c").fetchall() == expected
 
@@ -284,3 +292,12 @@ def test_a_cursor_ignores_the_new_keys_before_a_rewrite(sessions):
     assert holder.execute("FETCH c").fetchall() == [(5,)]
     holder.execute("UPDATE duty SET id = 8 WHERE id = 0")
     assert holder.execute("UPDATE duty SET turn = 1 WHERE CURRENT OF c").rowcount == 1
+
+
+@pytest.mark.parametrize("databases", ["three nodes"], indirect=True)
+def test_a_table_lock_waits_for_an_optimistic_commit_that_is_under_way(sessions, commit_beside):
+    writer, other = sessions
+    for statement in "SET row_locks = optimistic", "BEGIN", "UPDATE duty SET turn = 1 WHERE id = 1":
+        writer.execute(statement)
+    with pytest.raises(exdbsql.OperationalError, match="lock timeout"):
+        commit_beside("before its entry", "SET lock_timeout = 50", "BEGIN", "LOCK TABLE duty")
