@@ -296,7 +296,7 @@ def test_a_cursor_ignores_the_new_keys_before_a_rewrite(sessions):
 
 @pytest.mark.parametrize("databases", ["three nodes"], indirect=True)
 def test_a_table_lock_waits_for_an_optimistic_commit_that_is_under_way(sessions, commit_beside):
-    writer, other = sessions
+    writer, _ = sessions
     for statement in "SET row_locks = optimistic", "BEGIN", "UPDATE duty SET turn = 1 WHERE id = 1":
         writer.execute(statement)
     with pytest.raises(exdbsql.OperationalError, match="lock timeout"):
