@@ -75,7 +75,10 @@ LEVEL_5_FORMS: Final = 5
 QUIET_SITES: Final = 5
 """Notices of changes for sites, and rare heartbeats for confined ones. Only the peer needs this level."""
 
-SUPPORTED_LEVEL: Final = 5
+LEVEL_6_FORMS: Final = 6
+"""Definitions, values and records that a node of level 5 cannot read or applies differently."""
+
+SUPPORTED_LEVEL: Final = 6
 """The highest level of this version. A level includes all lower ones."""
 
 VERSION: Final = f"{PACKAGE_VERSION}+level{SUPPORTED_LEVEL}"

@@ -22,7 +22,8 @@ LEVEL_1_COMMIT = "2b5eeb6c"
 LEVEL_2_COMMIT = "9c5b04e6"
 LEVEL_3_COMMIT = "c407822d"
 LEVEL_4_COMMIT = "8b4e2471"
-LATEST_COMMIT, LATEST_VERSION = LEVEL_4_COMMIT, "0.4.0+level4"
+LEVEL_5_COMMIT = "43e79f8a3"
+LATEST_COMMIT, LATEST_VERSION = LEVEL_5_COMMIT, "0.5.0+level5"
 ROOT = Path(__file__).parent.parent
 LIBRARIES = Path(sys.prefix, "released")
 """make installs here the versions of libraries that the releases require."""
@@ -33,7 +34,7 @@ SOURCES = Path(sys.prefix, "released-sources")
 @functools.cache
 def source(commit=COMMIT):
     """The folder with the released source. Outside CI, the test is skipped if the history lacks the commit."""
-    if commit in (LEVEL_3_COMMIT, LEVEL_4_COMMIT):
+    if commit in (LEVEL_3_COMMIT, LEVEL_4_COMMIT, LEVEL_5_COMMIT):
         pytest.importorskip("rocksdict")
     folder = SOURCES / commit
     if folder.exists():
@@ -72,7 +73,7 @@ class MixedCluster(LocalCluster):
     """Three nodes that the release configured. The nodes in `upgraded` start with the current code."""
 
     upgraded = frozenset()
-    commit = LATEST_COMMIT
+    commit = LEVEL_4_COMMIT
 
     def initialize(self, first_port, schema, is_disk):
         run(CLI, "init", self.folder, "--sql-port", first_port, "--cluster-port", first_port + 3, commit=self.commit)
@@ -147,7 +148,7 @@ class MixedCluster(LocalCluster):
 
 
 @contextmanager
-def running(folder, schema, *, is_disk=False, upgraded=(), commit=LATEST_COMMIT):
+def running(folder, schema, *, is_disk=False, upgraded=(), commit=LEVEL_4_COMMIT):
     cluster = MixedCluster(folder)
     cluster.commit = commit
     cluster.initialize(loopback.free_ports(6).start, schema, is_disk)

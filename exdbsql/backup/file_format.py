@@ -37,8 +37,8 @@ from exdbsql.schema.sqlstate import DATA_CORRUPTED
 from exdbsql.schema.types.codec import pack, unpack
 
 MAGIC: Final = b"exdbsql backup\n\0"
-VERSION: Final = 4
-EARLIER_VERSIONS: Final = {0: 1, 1: 1, 2: 1, 3: 2, 4: 3}
+VERSION: Final = 5
+EARLIER_VERSIONS: Final = {0: 1, 1: 1, 2: 1, 3: 2, 4: 3, 5: 4}
 """By feature level. The layout is the same, but a release would skip or misread the contents of a later level."""
 DIGEST_BYTES: Final = hashlib.sha256().digest_size
 REPLICATED: Final = -1

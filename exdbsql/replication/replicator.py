@@ -30,6 +30,7 @@ from exdbsql.cluster.features import (
     LEVEL_4_DDL,
     LEVEL_4_ROWS,
     LEVEL_5_FORMS,
+    LEVEL_6_FORMS,
     LOCK_EPOCHS,
     STAGED_COMMITS,
     STORED_READS,
@@ -154,6 +155,7 @@ class Replication:
         self.node: Any = None
         engine.features.has_level_4 = partial(self._has_level, LEVEL_4_ROWS)
         engine.features.has_level_5 = partial(self._has_level, LEVEL_5_FORMS)
+        engine.features.has_level_6 = partial(self._has_level, LEVEL_6_FORMS)
         self._prepared: dict[bytes, PreparedCommit] = {}
         self._unknown: dict[str, bytes] = {}
         self._tokens = itertools.count()

@@ -27,7 +27,7 @@ def definitions(folder):
 @pytest.mark.slow
 def test_dumps_load_in_both_directions(tmp_path):
     def release(*arguments):
-        released.run(released.CLI, *arguments, commit=released.LATEST_COMMIT)
+        released.run(released.CLI, *arguments, commit=released.LEVEL_4_COMMIT)
 
     old, new, back = (tmp_path / name for name in ("old", "new", "back"))
     release("shell", old, "-c", TABLES)

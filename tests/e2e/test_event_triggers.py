@@ -114,4 +114,4 @@ def test_dumps_restore_them_without_firing(cluster, app):
 
 
 def test_the_released_shell_works_beside_them(cluster, app):
-    assert "public.old" in released.run(CLIENT, f"exdb://{cluster.address(0)}/app", commit=released.LATEST_COMMIT)
+    assert "public.old" in released.run(CLIENT, f"exdb://{cluster.address(0)}/app", commit=released.LEVEL_4_COMMIT)

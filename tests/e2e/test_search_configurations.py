@@ -31,4 +31,4 @@ def test_all_nodes_agree_after_a_restart(tmp_path):
                     assert con.execute(QUERY).fetchall() == [("Hôtels", "own", "'hotel':1")]
             cluster.stop()
             cluster.start_all()
-        assert "Hôtels" in released.run(SHELL, cluster.url(1), commit=released.LATEST_COMMIT)
+        assert "Hôtels" in released.run(SHELL, cluster.url(1), commit=released.LEVEL_4_COMMIT)
