@@ -16,6 +16,7 @@ from exdbsql.engine.compat.level_1 import (
     grammar,
     numbers,
     patterns,
+    privileges,
     renames,
     texts,
 )
@@ -33,6 +34,7 @@ MODULES: Final = (
     grammar,
     numbers,
     patterns,
+    privileges,
     renames,
     texts,
     binding_0,

@@ -167,7 +167,6 @@ class CommandSession(Protocol):
     engine: Engine
     settings: Settings
     prepared: dict[str, Prepare]
-    skipped_roles: set[str]
     may_use_files: bool
     history_bytes: int | None
 

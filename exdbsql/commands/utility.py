@@ -12,6 +12,7 @@ from typing import Final
 from exdbsql.commands.cluster_calls import ClusterSession
 from exdbsql.commands.cluster_statements import alter_cluster
 from exdbsql.commands.configuration.setting_definitions import DECLARED, OF_TRANSACTION
+from exdbsql.commands.configuration.settings import IDENTITY
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.copy.copy_in import CopyingSession
 from exdbsql.commands.copy.running import run_copy
@@ -76,6 +77,7 @@ from exdbsql.schema.model.statements import ddl_statements as ddl
 from exdbsql.schema.model.statements.access_actions import ConfigureRole
 from exdbsql.schema.notices import Notice
 from exdbsql.schema.values.object_names import with_names
+from exdbsql.schema.versioning.overrides import in_startup_schema
 
 NO_TRANSACTION: Final = Notice("WARNING: there is no transaction in progress", states.NO_ACTIVE_SQL_TRANSACTION)
 _ROLLED_BACK: Final = Notice(
@@ -347,8 +349,10 @@ def _set(session: CommandSession, statement: SetVariable) -> Answer:
         session.settings.reset_all(in_transaction=in_transaction)
     elif statement.local and not in_transaction:
         _warn_of_no_block(session, "SET LOCAL")
-        if name not in ("role", "session_authorization"):
+        if name not in IDENTITY:
             session.settings.copy().set(name, statement.value)  # only checks the value
+        elif statement.value is not None and not in_startup_schema():
+            session.settings.check_identity(name, statement.value)
     elif not skips_unknown_role(session, name, statement.value):
         undone = statement.local or _is_undone(session, name)
         change = partial(session.settings.set, name, statement.value, local=statement.local, in_transaction=undone)

@@ -148,6 +148,7 @@ def _empty(session: Session) -> None:
     for name in _names(session, "SELECT nspname FROM pg_namespace WHERE nspname !~ '^(pg_|information_schema$)'"):
         session.execute(f"DROP SCHEMA {name} CASCADE")
     session.execute("CREATE SCHEMA public AUTHORIZATION pg_database_owner")
+    session.execute("GRANT USAGE ON SCHEMA public TO PUBLIC")
     for name in _names(session, "SELECT pubname FROM pg_publication"):
         session.execute(f"DROP PUBLICATION {name}")
     session.execute("SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots")

@@ -101,7 +101,6 @@ class Session:
         unnamed_portal: returns the statement of the protocol's unnamed portal, if there is one.
         notices: those that the client has not received yet.
         prepared: statements that PREPARE has given a name.
-        skipped_roles: the unknown roles that statements have skipped with a warning.
         copying: the COPY FROM that is under way.
         history_bytes: the size up to which a cursor without SCROLL keeps the rows that it has passed, or None for any.
         may_use_files: whether COPY may read and write files of this process's machine.
@@ -116,7 +115,6 @@ class Session:
         self.may_use_files = True
         self.copying: CopyIn | None = None
         self.prepared: dict[str, Prepare] = {}
-        self.skipped_roles: set[str] = set()
         self.engine, self.settings = database.engine, Settings()
         self._database, self.cancellation, self.cluster = database, Cancellation(), NodeCalls(database, self)
         self.notices: list[Notice] = []

@@ -9,7 +9,7 @@ from exdbsql.schema.changes.drops import without_owned
 from exdbsql.schema.changes.entries import routines_in, with_routines
 from exdbsql.schema.changes.moves import with_new_names
 from exdbsql.schema.changes.ownership import members_of, relation_key, require_schema
-from exdbsql.schema.changes.privilege_changes import with_owner
+from exdbsql.schema.changes.privilege_changes import with_owner, without_grantees
 from exdbsql.schema.changes.role_changes import changed_settings
 from exdbsql.schema.changes.schema_objects import with_moved_objects
 from exdbsql.schema.changes.type_rules import require_new_type, require_no_such_type
@@ -30,6 +30,7 @@ from exdbsql.schema.model.entries.optional_parts import DatabaseFlags
 from exdbsql.schema.model.entries.parts import changed_entries, parts_of, with_entries
 from exdbsql.schema.model.entries.refs import Changes, Ref, routine_ref
 from exdbsql.schema.model.objects.access import (
+    PUBLIC,
     SUPERUSER,
     Access,
     ObjectKey,
@@ -44,6 +45,7 @@ from exdbsql.schema.model.statements import ddl_statements as ddl
 from exdbsql.schema.model.table_rules import TakenNames, require_new_relation
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.versioning.overrides import overridable
 
 
 def _with_owner(access: Access, user: str, owner: str | None, *keys: ObjectKey) -> Access:
@@ -72,8 +74,17 @@ def create_schema(dictionary: Dictionary, statement: ddl.CreateSchema) -> Dictio
     if statement.if_not_exists and name in dictionary.schemas:
         return dictionary
     _require_new_schema(dictionary, name, statement.role)
-    access = _with_owner(dictionary.access, statement.role, statement.owner, ObjectKey("schema", name))
-    return dictionary.changed(schemas=dictionary.schemas | {name}, access=access)
+    key = ObjectKey("schema", name)
+    access = _with_owner(dictionary.access, statement.role, statement.owner, key)
+    return dictionary.changed(schemas=dictionary.schemas | {name}, access=closed_to_public(access, key))
+
+
+@overridable
+def closed_to_public(access: Access, schema: ObjectKey) -> Access:
+    """Only the schema public that comes with a database is open to all roles, and not a later one of that name."""
+    acl = access.acl(schema)
+    closed = without_grantees(acl, (PUBLIC,))
+    return access if closed == acl else access.with_acl(schema, closed)
 
 
 def rename_schema(dictionary: Dictionary, statement: ddl.AlterSchema) -> Dictionary:

@@ -51,6 +51,7 @@ from exdbsql.schema.model.statements.ddl_statements import (
 )
 from exdbsql.schema.notices import Notice
 from exdbsql.schema.structures.copies import replace
+from exdbsql.schema.versioning.overrides import overridable
 
 _ROUTINE_WORDS: Final = {
     "function": ("function", "aggregate"),
@@ -62,7 +63,7 @@ _ROUTINE_WORDS: Final = {
 
 def change_access(dictionary: Dictionary, statement: AccessChange) -> tuple[Dictionary, list[str]]:
     """The dictionary after the statement, or the same one if nothing changes, and the notices for the client."""
-    changes = _Changes(dictionary, statement)
+    changes = PrivilegeChanges(dictionary, statement)
     changes.apply(statement.action)
     made = changes.dictionary
     return made if changes.access == made.access else made.changed(access=changes.access), changes.notices
@@ -80,12 +81,15 @@ def _trusted_language(name: str) -> str:
     return name
 
 
-class _Changes(RoleChanges):
+class PrivilegeChanges(RoleChanges):
+    """The state of one statement on roles, owners or privileges."""
+
     def __init__(self, dictionary: Dictionary, statement: AccessChange) -> None:
         super().__init__(dictionary, statement.role, is_basic=statement.is_basic)
         self._database = statement.database
 
     def apply(self, action: actions.AccessAction) -> None:
+        """Execute the statement."""
         self.access.role(self.user)
         match action:
             case actions.DefineRole():
@@ -162,8 +166,18 @@ class _Changes(RoleChanges):
         elif action.columns and action.kind != "table":
             raise _invalid("column privileges are only valid for relations")
         if action.kind not in kinds:
-            self.notices.append(f"WARNING: privileges on {action.kind.upper()} objects are not supported, skipping")
+            self.skip_unsupported(action)
         return action.kind in kinds
+
+    @overridable
+    def skip_unsupported(self, action: actions.GrantPrivileges) -> None:
+        """Handle a kind of object without privileges. Only a REVOKE that would have taken a right away is refused."""
+        grantees = self.existing(action.grantees, public=True)
+        if action.revoke and action.kind in ("type", "domain") and PUBLIC in grantees and not action.option:
+            raise NotSupportedError(
+                "revoking USAGE on types from PUBLIC is not supported", hint="Revoke USAGE on their schema instead."
+            )
+        self.notices.append(f"WARNING: privileges on {action.kind.upper()} objects are not supported, skipping")
 
     def _grant(self, action: actions.GrantPrivileges) -> None:
         if not self._is_supported(
@@ -260,11 +274,12 @@ class _Changes(RoleChanges):
         change = replace(action.change, kind="function") if action.change.kind == "routine" else action.change
         if change.columns and not self.is_basic:
             raise _invalid("default privileges cannot be set for columns")
+        roles = self.existing(action.roles)
         if not self._is_supported(change, "table", "sequence", "function"):
             return
         grantees, privileges = self.existing(change.grantees, public=True), _privileges(change, change.kind)
         schemas = [require_schema(self.dictionary, name).name for name in action.schemas]
-        for role, schema in product(self.existing(action.roles), schemas or [stored_schema(self._database, "")]):
+        for role, schema in product(roles, schemas or [stored_schema(self._database, "")]):
             self._require_member(role)
             key = DefaultsKey(role, change.kind, schema)
             self._set_defaults(
@@ -279,6 +294,7 @@ class _Changes(RoleChanges):
             self.notices.append(f'NOTICE: relation "{action.name}" does not exist, skipping')
             return
         if action.kind in ("table", "index") and relation is not None and relation.name != action.name:
+            self.existing((action.owner,))
             message = f'WARNING: index "{action.name}" always has the owner of its table'
             self.notices.append(Notice(message, sqlstate.WRONG_OBJECT_TYPE))
             return

@@ -23,6 +23,7 @@ from exdbsql.schema.model.statements.access_actions import ConfigureRole, Define
 from exdbsql.schema.model.statements.ddl_statements import AlterDatabase
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.structures.persistent_map import PersistentMap, persistent
+from exdbsql.schema.versioning.overrides import overridable
 
 
 def with_roles_renamed(acl: Acl, names: Mapping[str, str]) -> Acl:
@@ -70,18 +71,21 @@ class RoleChanges:
         self.user = user
         self.notices: list[str] = []
 
+    @overridable
     def existing(self, names: tuple[str, ...], *, public: bool = False) -> list[str]:
-        """The roles that exist. For a superuser the others give a warning instead of an error, so that dumps load."""
+        """The roles that a statement names. An unknown one raises 42704. With `public`, PUBLIC counts as a role."""
         found = []
         for name in names:
-            if public and name == PUBLIC:
-                found.append(name)
-            elif self.is_basic and name in PREDEFINED_ROLES:
+            if self.is_basic and name in PREDEFINED_ROLES:
                 self.notices.append(f'WARNING: role "{name}" needs ALTER CLUSTER UPGRADE, skipping')
-            elif name in self.access.roles or name == PUBLIC or not self.access.is_superuser(self.user):
-                found.append(self.access.role(name).name)
+            elif name in self.access.roles or (public and name == PUBLIC):
+                found.append(name)
             else:
-                self.notices.append(f'WARNING: role "{name}" does not exist, skipping')
+                raise ProgrammingError(
+                    f'role "{name}" does not exist',
+                    sqlstate=sqlstate.UNDEFINED_OBJECT,
+                    hint="Create the role first. A dump of a database does not contain its roles.",
+                )
         return found
 
     def lists_naming(self, *roles: str) -> list[tuple[ObjectKey, Acl]]:
@@ -224,6 +228,7 @@ class RoleChanges:
 
     def grant_roles(self, action: GrantRoles) -> None:
         """GRANT and REVOKE of membership."""
+        self.existing(action.grantors)
         for name, member in product(self.existing(action.roles), self.existing(action.members)):
             access = self.access
             reaches_superuser = any(map(access.is_superuser, access.memberships(name)))

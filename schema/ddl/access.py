@@ -86,12 +86,12 @@ class AccessParser:
         self._reader = reader
         self._user = current_user
         self._session_user = session_user
+        self._is_from_session = isinstance(reader, ResolvingReader)
 
     def statement(self) -> AccessChange:
         """Consume a statement for which `is_access_statement` is true."""
         tag, action = self._action()
-        is_logged = not isinstance(self._reader, ResolvingReader)
-        return AccessChange(tag.upper(), action, self._database, is_logged, role=self._user)
+        return AccessChange(tag.upper(), action, self._database, not self._is_from_session, role=self._user)
 
     def _action(self) -> tuple[str, actions.AccessAction]:
         reader = self._reader
@@ -230,11 +230,10 @@ class AccessParser:
         members = self._roles()
         if not revoke and reader.accept("with"):
             admin = "admin" in self._list(self._membership_option)
-        if reader.accept("granted", "by"):
-            self._role()
+        grantors = (self._role(),) if reader.accept("granted", "by") else ()
         if revoke:
             read_cascade(reader)
-        return actions.GrantRoles(roles, members, admin, revoke)
+        return actions.GrantRoles(roles, members, admin, revoke, grantors if self._is_from_session else ())
 
     def _membership_option(self) -> str:
         option = self._reader.expect_one_of("admin", "inherit", "set", expected="ADMIN OPTION")
@@ -303,9 +302,9 @@ class AccessParser:
         if kind in ROUTINE_KINDS:
             self._routines = reader.list_of(partial(read_routine_name, kind=kind))
             return kind, ()
-        if kind == "language" and isinstance(reader, ResolvingReader):  # In a logged text, the statement has no effect.
+        if kind == "language" and self._is_from_session:  # In a logged text, the statement has no effect.
             return kind, self._list(reader.name)
-        if kind == "large" and isinstance(reader, ResolvingReader):
+        if kind == "large" and self._is_from_session:
             reader.expect("object")
             return LARGE_OBJECT, self._list(lambda: str(read_oid(reader)))
         while not (reader.key in ("to", "from")):

@@ -27,3 +27,21 @@ def test_columns_and_predefined_roles_were_skipped():
         assert replay_text(database, f"AS ROLE exdb {text}") is None
     access = database.dictionary.access
     assert access.allows("ann", key, "DELETE") and not access.allows("ann", key, "SELECT", columns=())
+
+
+def test_unknown_roles_were_skipped_and_a_recreated_public_was_open():
+    database = Database(Dictionary())
+    for text in (
+        "CREATE ROLE ann",
+        "DROP SCHEMA public",
+        "CREATE SCHEMA public",
+        "CREATE TABLE t (id int)",
+        "GRANT SELECT ON t TO absent, ann",
+        "GRANT absent TO ann GRANTED BY absent",
+        "ALTER TABLE t OWNER TO absent",
+        "REVOKE USAGE ON TYPE absent FROM PUBLIC",
+    ):
+        assert replay_text(database, f"AS ROLE exdb {text}") is None
+    access = database.dictionary.access
+    assert access.allows("ann", ObjectKey("table", "t"), "SELECT")
+    assert access.allows("ann", ObjectKey("schema", "public"), "USAGE")

@@ -58,7 +58,7 @@ def change_privileges(session: CommandSession, change: AccessChange) -> bool:
             one, access = objects.get(int(name)), txn.below.access
             single = change if isinstance(action, SetOwner) else replace(change, action=replace(action, names=(name,)))
             made, notices = change_access(new_dictionary(access=one.listed_in(access)), single)
-            report_change(session, action, access, notices)
+            report_change(session, notices)
             objects.save(one.with_acl(made.access.acl(one.key), access))
 
     _perform(session, work)

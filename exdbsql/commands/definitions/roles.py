@@ -9,6 +9,7 @@ from datetime import UTC, datetime
 from typing import Final
 
 from exdbsql.cluster.features import LEVEL_3_DDL
+from exdbsql.commands.configuration.settings import IDENTITY
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.syntax.control import AccessText
 from exdbsql.engine.ddl.temporary import for_temporary, split_by_sort
@@ -19,7 +20,6 @@ from exdbsql.schema.ddl.resolution import ResolvingReader
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import without_prefixes
 from exdbsql.schema.lexer.tokens import tokenize
-from exdbsql.schema.model.objects.access import PUBLIC, Access
 from exdbsql.schema.model.statements.access_actions import (
     AccessAction,
     AlterDefaults,
@@ -90,17 +90,16 @@ def has_effect(session: CommandSession, change: AccessChange) -> bool:
         for name in (action.name,) if isinstance(action, SetOwner) else action.names or ():
             is_known = name in session.dictionary.databases or session.database.name in (name, STARTUP_DATABASE)
             if action.kind == "database" and not is_known:
-                if _revokes(action) and not _loads_dump(session) and name not in ("postgres", "template1"):
-                    raise ProgrammingError(f'database "{name}" does not exist', sqlstate=INVALID_CATALOG_NAME)
-                _notice(session, f'WARNING: database "{name}" does not exist, skipping')
-                return False
+                if in_startup_schema():
+                    return False
+                raise ProgrammingError(f'database "{name}" does not exist', sqlstate=INVALID_CATALOG_NAME)
     is_mixed = bool(split_by_sort(change))
     is_temporary = _is_temporary(session, change)
     if session.database.replication is not None and not is_temporary:
         session.database.replication.read_mark()  # a REVOKE must see the GRANT that another node has committed
     before = session.dictionary if is_temporary or is_mixed else session.permanent_dictionary
     after, notices = change_access(before, change)
-    report_change(session, action, before.access, notices)
+    report_change(session, notices)
     if isinstance(action, GrantPrivileges) and action.kind == "language" and after is not before:
         try:
             session.database.require_level(LEVEL_3_DDL, "a privilege on a language")
@@ -110,28 +109,10 @@ def has_effect(session: CommandSession, change: AccessChange) -> bool:
     return after is not before or before.access != session.engine.dictionary.access
 
 
-def report_change(session: CommandSession, action: AccessAction, access: Access, notices: list[str]) -> None:
-    """Send the notices of a statement. Outside a dump, REVOKE from an unknown role is an error."""
-    for role in _named_roles(action):
-        if role != PUBLIC and role not in access.roles:
-            if _revokes(action) and not _loads_dump(session) and role not in session.skipped_roles:
-                access.role(role)  # It raises 42704.
-            session.skipped_roles.add(role)
+def report_change(session: CommandSession, notices: list[str]) -> None:
+    """Send the notices of a statement."""
     for notice in dict.fromkeys(notices):
         _notice(session, notice)
-
-
-def _named_roles(action: AccessAction) -> tuple[str, ...]:
-    match action:
-        case GrantPrivileges():
-            return action.grantees
-        case GrantRoles():
-            return (*action.roles, *action.members)
-        case AlterDefaults():
-            return (*action.roles, *action.change.grantees)
-        case SetOwner():
-            return (action.owner,)
-    return ()
 
 
 def _revokes(action: AccessAction) -> bool:
@@ -139,25 +120,9 @@ def _revokes(action: AccessAction) -> bool:
     return isinstance(change, GrantPrivileges | GrantRoles) and change.revoke
 
 
-def _loads_dump(session: CommandSession) -> bool:
-    """A dump turns this setting off, because it names objects that are absent. These may be roles and databases."""
-    return session.settings.get("check_function_bodies") == "off"
-
-
 def skips_unknown_role(session: CommandSession, setting: str, name: str | None) -> bool:
-    """Whether a superuser's SET names a role of another server, as in a dump, and gives only a warning.
-
-    Applications use both settings to give up privileges. If other roles exist, only a dump's change of user is skipped.
-    """
-    if name in (None, "none") or setting not in ("role", "session_authorization"):
-        return False
-    access = session.dictionary.access
-    if name in access.roles or not access.is_superuser(session.settings.current_user):
-        return False
-    if access.has_created_roles and (setting == "role" or not _loads_dump(session)):
-        return False
-    _notice(session, f'WARNING: role "{name}" does not exist, skipping')
-    return True
+    """Whether SET names an unknown role in a start-up schema of an earlier release, which skipped it."""
+    return in_startup_schema() and setting in IDENTITY and name not in (None, "none", *session.dictionary.access.roles)
 
 
 def _notice(session: CommandSession, text: str) -> None:

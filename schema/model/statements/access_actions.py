@@ -11,12 +11,16 @@ from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 @lazy_dataclass(frozen=True)
 class GrantRoles:
-    """GRANT or REVOKE of membership. With `admin`, REVOKE removes only the admin option."""
+    """GRANT or REVOKE of membership. With `admin`, REVOKE removes only the admin option.
+
+    `grantors` has the role of GRANTED BY, which is checked and not stored.
+    """
 
     roles: tuple[str, ...]
     members: tuple[str, ...]
     admin: bool = False
     revoke: bool = False
+    grantors: tuple[str, ...] = ()
 
 
 @lazy_dataclass(frozen=True)

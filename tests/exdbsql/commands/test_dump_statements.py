@@ -107,26 +107,46 @@ def test_read_committed_repeats_a_statement_with_its_own_settings(auto, connect)
     assert one(auto, "SELECT owner FROM cup") == "xab"
 
 
-def test_unknown_roles_give_a_warning(auto):
-    auto.execute("SET client_min_messages = warning")
-    for sql in [
+@pytest.mark.parametrize("checks_bodies", ["on", "off"])
+def test_unknown_roles_are_errors(auto, checks_bodies):
+    auto.execute(f"SET check_function_bodies = {checks_bodies}")
+    auto.execute("SELECT lo_create(7)")
+    undefined = [
         "ALTER TABLE ONLY public.cup OWNER TO app",
         "ALTER TABLE cup_id_seq OWNER TO app",
+        "ALTER INDEX cup_pkey OWNER TO app",
         "ALTER SCHEMA public OWNER TO app",
-        "GRANT ALL ON ALL TABLES IN SCHEMA public TO app",
+        "ALTER LARGE OBJECT 7 OWNER TO app",
+        "GRANT ALL ON ALL TABLES IN SCHEMA public TO PUBLIC, app",
+        "GRANT ALL ON TABLESPACE pg_default TO app",
+        "GRANT EXECUTE ON FUNCTION lower(text) TO app",
         "REVOKE ALL ON SCHEMA public FROM app",
         "ALTER DEFAULT PRIVILEGES FOR ROLE app GRANT SELECT ON TABLES TO PUBLIC",
-        "SET SESSION AUTHORIZATION 'app'",
-        "SET ROLE app",
-    ]:
+        "ALTER DEFAULT PRIVILEGES FOR ROLE app GRANT USAGE ON TYPES TO PUBLIC",
+        "ALTER DEFAULT PRIVILEGES REVOKE SELECT ON TABLES FROM app",
+        "GRANT app TO exdb",
+        "GRANT pg_monitor TO exdb GRANTED BY app",
+        "REVOKE pg_monitor FROM app",
+        "CREATE SCHEMA s AUTHORIZATION app",
+        "CREATE DATABASE d OWNER app",
+        "CREATE POLICY p ON cup TO app USING (true)",
+        "REASSIGN OWNED BY app TO exdb",
+        "DROP OWNED BY app",
+    ]
+    invalid = ["SET SESSION AUTHORIZATION 'app'", "SET ROLE app", "SET LOCAL ROLE app"]
+    expected = dict.fromkeys(undefined, "42704") | dict.fromkeys(invalid, "22023")
+    expected["GRANT CONNECT ON DATABASE absent TO PUBLIC"] = "3D000"
+    expected["ALTER DEFAULT PRIVILEGES REVOKE USAGE ON TYPES FROM PUBLIC"] = "0A000"
+    assert {sql: state_of(auto, sql) for sql in expected} == expected
+
+
+@pytest.mark.parametrize("owner", ["", "AUTHORIZATION ann"])
+def test_a_recreated_public_grants_nothing(auto, owner):
+    for sql in ("CREATE ROLE app", "CREATE ROLE ann", "DROP SCHEMA public CASCADE", f"CREATE SCHEMA public {owner}"):
         auto.execute(sql)
-        assert auto.take_notices() == ['WARNING: role "app" does not exist, skipping']
-    auto.execute("GRANT SELECT(id),UPDATE(id) ON TABLE public.cup TO PUBLIC")
-    assert auto.take_notices() == []
-    auto.execute("SET client_min_messages = error")
-    auto.execute("GRANT a TO b")
-    auto.execute("COMMIT")
-    assert auto.take_notices() == []
+    assert not one(auto, "SELECT has_schema_privilege('app', 'public', 'USAGE')")
+    auto.execute("GRANT USAGE ON SCHEMA public TO PUBLIC")
+    assert one(auto, "SELECT has_schema_privilege('app', 'public', 'USAGE')")
 
 
 def test_a_column_may_be_named_owner(auto):

@@ -69,7 +69,8 @@ def test_definitions_survive_every_form_that_carries_them(tmp_path, database):
         assert canonical(made).difference(made) == []
         dump = DumpScript(made, "")
         script = "\n".join([*dump.before_rows(), *dump.after_rows({})])
-        assert run(copy, f"DROP SCHEMA public CASCADE; CREATE SCHEMA public; CREATE ROLE ann; {script}") is None
+        emptied = "DROP SCHEMA public CASCADE; CREATE SCHEMA public; GRANT USAGE ON SCHEMA public TO PUBLIC"
+        assert run(copy, f"{emptied}; CREATE ROLE ann; {script}") is None
         assert database.dictionary.difference(made) == []
         assert database.dictionary.access == made.access
         run(copy, "ALTER FUNCTION bump STRICT; DROP TRIGGER d ON a")

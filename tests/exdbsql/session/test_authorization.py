@@ -14,7 +14,7 @@ CREATE USER app PASSWORD 'correct horse' /* correct horse */;
 CREATE TABLE pay (id int PRIMARY KEY, amount int CHECK (amount >= 0), secret text);
 CREATE DISTRIBUTED TABLE samples (id int PRIMARY KEY);
 INSERT INTO pay VALUES (4711, 5, 'hidden');
-GRANT ALL ON pay TO app, role_of_another_server;
+GRANT ALL ON pay TO app;
 GRANT CREATE ON SCHEMA public TO app
 """
 

@@ -258,12 +258,9 @@ def test_the_privileges_on_a_language_follow_their_database(database, admin):
 
 
 def test_what_has_no_effect_gives_a_warning(admin):
-    admin.run("SET check_function_bodies = off")
     for sql in (
-        "REVOKE ALL ON SCHEMA public FROM postgres",
-        "REVOKE CONNECT ON DATABASE elsewhere FROM PUBLIC",
         "REVOKE EXECUTE ON FUNCTION pg_sleep FROM PUBLIC",
-        "ALTER DEFAULT PRIVILEGES REVOKE USAGE ON TYPES FROM PUBLIC",
+        "ALTER DEFAULT PRIVILEGES GRANT USAGE ON TYPES TO PUBLIC",
         "CREATE DATABASE german ENCODING 'UTF-8' LOCALE 'de_DE'",
     ):
         assert [notice.partition(":")[0] for notice in admin.execute(sql).notices] == ["WARNING"], sql
