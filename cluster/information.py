@@ -1,6 +1,16 @@
 """Immutable values that describe a cluster to applications: nodes, counters, state, quorum and exchange results."""
 
+from collections.abc import Sequence
 from dataclasses import dataclass, field
+from typing import Final, Literal
+
+CONNECTED: Final = "connected"
+
+ExchangeNodes = Sequence[int] | Literal["connected"] | None
+"""The other nodes of an exchange: these IDs, the nodes that are connected, or with None all members.
+
+A member that has detached does not count. On a site, only the voters do.
+"""
 
 
 @dataclass(frozen=True, slots=True)

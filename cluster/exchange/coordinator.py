@@ -52,7 +52,7 @@ from exdbsql.cluster.exchange.participant import TIMEOUT_CHECKS, Participant
 from exdbsql.cluster.exchange.peer_vectors import PeerVectors
 from exdbsql.cluster.exchange.scatter import Scatter
 from exdbsql.cluster.exchange.sweep import Sweep
-from exdbsql.cluster.information import ExchangeReport
+from exdbsql.cluster.information import CONNECTED, ExchangeNodes, ExchangeReport
 from exdbsql.cluster.state_machine import DistributedTables
 from exdbsql.cluster.transport.wire import Frame
 from exdbsql.schema.distribution.shipment import Condition, Progress
@@ -104,7 +104,7 @@ class ExchangeCoordinator:
     def scatter(
         self,
         tables: Sequence[str] | None,
-        nodes: Sequence[int] | None,
+        nodes: ExchangeNodes,
         done: Done,
         keep: str | None = None,
         filters: Mapping[str, str] | None = None,
@@ -115,7 +115,7 @@ class ExchangeCoordinator:
     def gather(
         self,
         tables: Sequence[str] | None,
-        nodes: Sequence[int] | None,
+        nodes: ExchangeNodes,
         done: Done,
         keep: str | None = None,
         filters: Mapping[str, str] | None = None,
@@ -127,14 +127,15 @@ class ExchangeCoordinator:
         self,
         command: str,
         tables: Sequence[str] | None,
-        nodes: Sequence[int] | None,
+        nodes: ExchangeNodes,
         keep: str | None = None,
         filters: Mapping[str, str] | None = None,
     ) -> bool:
         """Whether a schedule may skip a "scatter" or "gather". Any thread may call. Raises as ``vectors`` does."""
         vectors = self._store.vectors(list(self._store.distributed_tables() if tables is None else tables))
         request = _request(Scatter if command == "scatter" else Gather, vectors, keep, filters)
-        return bool(nodes) and all(self._idle_runs.result(node, request, vectors) for node in nodes or ())
+        named = () if nodes is None or isinstance(nodes, str) else nodes
+        return bool(named) and all(self._idle_runs.result(node, request, vectors) for node in named)
 
     def evict(self, conditions: Mapping[str, Condition | None], nodes: Sequence[int], done: Done) -> None:
         """Begin to remove the matching rows that all `nodes` have; `done` gets the report or the error, once."""
@@ -156,7 +157,7 @@ class ExchangeCoordinator:
         self,
         kind: Callable[..., Operation],
         tables: Sequence[str] | None,
-        nodes: Sequence[int] | None,
+        nodes: ExchangeNodes,
         done: Done,
         keep: str | None = None,
         filters: Mapping[str, str] | None = None,
@@ -233,23 +234,27 @@ class ExchangeCoordinator:
             nodes = sorted(members.intersection(self._host.connected()))
             self._begin(partial(Sweep, self._idle_runs), tables, nodes, lambda _: None, runs_alone=True)
 
-    def _others(
-        self, nodes: Sequence[int] | None, outcome: str = "nothing was shipped to or from any node"
-    ) -> list[int]:
+    def _others(self, nodes: ExchangeNodes, outcome: str = "nothing was shipped to or from any node") -> list[int]:
         connected: list[int] = self._host.connected()
-        if nodes is None:
+        if nodes == CONNECTED:
             return connected
-        others = [node for node in dict.fromkeys(nodes) if node != self.node_id]
-        missing = [node for node in others if node not in connected]
-        if missing:
-            members = self._host.members()
+        members = self._host.members()
+        if nodes is None and not members:
+            raise ClusterError(f"this node has not joined its cluster, so {outcome}", retryable=True)
+        named = sorted(self._host.neighbours()) if nodes is None else nodes
+        others = [node for node in dict.fromkeys(named) if node != self.node_id]
+        if missing := [node for node in others if node not in connected]:
             unknown = bool(members) and not members.issuperset(missing)
+            if unknown:
+                hint = f"The members are {_listed(sorted(members))}."
+            elif nodes is None:
+                hint = (
+                    'Wait until all members are connected. To skip the others, write CONNECTED, or nodes="connected".'
+                )
+            else:
+                hint = "Name only connected nodes, or wait until all nodes are connected."
             raise ClusterError(
-                f"node {_listed(missing)} cannot be reached, so {outcome}",
-                hint=f"The members are {_listed(sorted(members))}."
-                if unknown
-                else "Name only connected nodes, or wait until all nodes are connected.",
-                retryable=not unknown,
+                f"node {_listed(missing)} cannot be reached, so {outcome}", hint=hint, retryable=not unknown
             )
         return others
 

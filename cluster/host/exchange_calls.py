@@ -11,7 +11,7 @@ from typing import Any, Final, cast
 from exdbsql.cluster.exchange.coordinator import ExchangeCoordinator
 from exdbsql.cluster.exchange.peer_vectors import offered
 from exdbsql.cluster.host.listener import Listener
-from exdbsql.cluster.information import ExchangeReport
+from exdbsql.cluster.information import ExchangeNodes, ExchangeReport
 from exdbsql.cluster.parameters import wrong
 from exdbsql.cluster.state_machine import Vector
 from exdbsql.cluster.threads.request_queue import Request
@@ -60,7 +60,7 @@ class ExchangeCalls:
         self,
         command: str,
         tables: Sequence[str] | None = None,
-        nodes: Sequence[int] | None = None,
+        nodes: ExchangeNodes = None,
         timeout: float | None = None,
         keep: str | None = None,
         wait: Wait | None = None,
@@ -71,7 +71,7 @@ class ExchangeCalls:
 
         Args:
             command: "scatter" pushes to the nodes, and "gather" pulls from them.
-            tables, nodes: None means all tables, or all connected nodes.
+            tables, nodes: None means all tables, or all members.
             timeout: seconds to wait for the result.
             keep: "source" or "target": whose row stays where both sides changed it; None: refuse. Or `RELOAD`.
             wait: cancels this call, from another thread.
@@ -177,7 +177,7 @@ class ExchangeCalls:
         self,
         call: str,
         start: Start,
-        nodes: Sequence[int] | None,
+        nodes: ExchangeNodes,
         timeout: float | None,
         wait: Wait,
     ) -> ExchangeReport:
@@ -205,7 +205,8 @@ class ExchangeCalls:
         try:
             self._running[wait] = call.removesuffix("()").upper(), progress
             with suppress(ClusterError):  # what keeps a node from it is said by the exchange
-                self._wait_everywhere(DEFINED_S if timeout is None else min(timeout, DEFINED_S), nodes, wait.check)
+                awaited = None if isinstance(nodes, str) else nodes
+                self._wait_everywhere(DEFINED_S if timeout is None else min(timeout, DEFINED_S), awaited, wait.check)
             result = self._listener.call(call, begin, timeout, check=pass_on_cancellation)
         except BaseException:
             # After an interrupt or a timeout, the exchange must not commit without its caller.

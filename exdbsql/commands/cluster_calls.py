@@ -13,7 +13,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Protocol, cast
 
 from exdbsql.cluster.features import LEVEL_5_FORMS, PARTIAL_REPLICAS, SUPPORTED_LEVEL
-from exdbsql.cluster.information import ClusterInfo, ExchangeReport, NodeInfo
+from exdbsql.cluster.information import ClusterInfo, ExchangeNodes, ExchangeReport, NodeInfo
 from exdbsql.cluster.parameters import ClusterParams, ClusterWindow, wrong
 from exdbsql.cluster.threads.waits import Wait
 from exdbsql.commands.context import CommandDatabase, CommandSession
@@ -258,19 +258,19 @@ class NodeCalls:
         self.node.window = window
 
     def scatter(
-        self, tables: Sequence[str] | None, nodes: Sequence[int] | None, on_conflict: str = "error", where: Where = None
+        self, tables: Sequence[str] | None, nodes: ExchangeNodes, on_conflict: str = "error", where: Where = None
     ) -> ExchangeReport:
         """Send changes of `tables` to `nodes`."""
         return self._exchange("scatter", tables, nodes, on_conflict, where)
 
     def gather(
-        self, tables: Sequence[str] | None, nodes: Sequence[int] | None, on_conflict: str = "error", where: Where = None
+        self, tables: Sequence[str] | None, nodes: ExchangeNodes, on_conflict: str = "error", where: Where = None
     ) -> ExchangeReport:
         """Fetch changes of `tables` from `nodes`."""
         return self._exchange("gather", tables, nodes, on_conflict, where)
 
     def _exchange(
-        self, call: str, tables: Sequence[str] | None, nodes: Sequence[int] | None, on_conflict: str, where: Where
+        self, call: str, tables: Sequence[str] | None, nodes: ExchangeNodes, on_conflict: str, where: Where
     ) -> ExchangeReport:
         with self._exchanging(call) as wait:
             chosen = ExchangeTables(self._session, tables, where)

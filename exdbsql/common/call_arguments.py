@@ -7,6 +7,7 @@ caller's context. Each check raises InvalidParameterError.
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from exdbsql.cluster.information import CONNECTED, ExchangeNodes
 from exdbsql.cluster.parameters import MAX_NODE_ID, ClusterWindow, check_int, check_str, wrong
 
 
@@ -22,9 +23,13 @@ def check_tables(tables: Sequence[str] | None) -> list[str] | None:
     return None if tables is None else [check_str("tables", name) for name in _listed("tables", tables)]
 
 
-def check_nodes(nodes: Sequence[int] | None) -> list[int] | None:
-    """Ids of nodes, or None for all."""
-    return None if nodes is None else [check_int("nodes", one, 0, MAX_NODE_ID) for one in _listed("nodes", nodes)]
+def check_nodes(nodes: ExchangeNodes) -> ExchangeNodes:
+    """The nodes of a scatter or gather."""
+    return nodes if nodes is None or (isinstance(nodes, str) and nodes == CONNECTED) else _ids(nodes)
+
+
+def _ids(nodes: Sequence[int]) -> list[int]:
+    return [check_int("nodes", one, 0, MAX_NODE_ID) for one in _listed("nodes", nodes)]
 
 
 def check_where(where: object) -> str | dict[str, str] | None:
@@ -38,7 +43,7 @@ def check_where(where: object) -> str | dict[str, str] | None:
 
 def check_eviction(tables: Sequence[str], nodes: Sequence[int]) -> tuple[list[str], list[int]]:
     """The tables and nodes of an eviction, which has no default for them."""
-    names, ids = check_tables(tables), check_nodes(nodes)
+    names, ids = check_tables(tables), None if nodes is None else _ids(nodes)
     if names is None or not ids:
         raise wrong("tables" if names is None else "nodes", "evict() needs them listed", 'evict(["reading"], [0])')
     return names, ids

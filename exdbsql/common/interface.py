@@ -8,7 +8,7 @@
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Protocol
 
-from exdbsql.cluster.information import ClusterInfo, ExchangeReport, NodeInfo
+from exdbsql.cluster.information import ClusterInfo, ExchangeNodes, ExchangeReport, NodeInfo
 from exdbsql.cluster.parameters import ClusterParams, ClusterWindow
 from exdbsql.common.notifications import Notification
 from exdbsql.common.result import Answer, ColumnInfo, Parameters, Result
@@ -98,12 +98,12 @@ class ClusterCalls(Protocol):
         """Replace the window's parameters."""
 
     def scatter(
-        self, tables: Sequence[str] | None, nodes: Sequence[int] | None, on_conflict: str = "error", where: Where = None
+        self, tables: Sequence[str] | None, nodes: ExchangeNodes, on_conflict: str = "error", where: Where = None
     ) -> ExchangeReport:
         """Push to `nodes` what they lack of `tables`."""
 
     def gather(
-        self, tables: Sequence[str] | None, nodes: Sequence[int] | None, on_conflict: str = "error", where: Where = None
+        self, tables: Sequence[str] | None, nodes: ExchangeNodes, on_conflict: str = "error", where: Where = None
     ) -> ExchangeReport:
         """Pull from `nodes` what this node lacks of `tables`."""
 

@@ -136,7 +136,7 @@ class ExchangeSchedule(NodeSchedule):
 
     Args:
         name: identifies the schedule in the log, the status and the metrics.
-        tables, nodes, on_conflict: as for `Connection.scatter`, but ``nodes=None`` includes offline members.
+        tables, nodes, on_conflict: as for `Connection.scatter`. Each node has an exchange of its own.
         where: as there. ``$1`` is the ID of the receiving or evicting node.
         database_name: the database of the tables, or None for the default one.
         all_databases: whether each database with DISTRIBUTED tables gets an exchange instead.

@@ -14,7 +14,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from exdbsql.backup.information import BackupInfo, Place, Progress, canceled
-from exdbsql.cluster.information import ClusterInfo, ExchangeReport, NodeInfo
+from exdbsql.cluster.information import ClusterInfo, ExchangeNodes, ExchangeReport, NodeInfo
 from exdbsql.cluster.parameters import ClusterParams, ClusterWindow
 from exdbsql.common.interface import Where
 from exdbsql.dbapi.connection import Connection
@@ -87,7 +87,7 @@ class AsyncClusterCalls(ABC):
     async def scatter(
         self,
         tables: Sequence[str] | None = None,
-        nodes: Sequence[int] | None = None,
+        nodes: ExchangeNodes = None,
         *,
         on_conflict: str = "error",
         where: Where = None,
@@ -98,7 +98,7 @@ class AsyncClusterCalls(ABC):
     async def gather(
         self,
         tables: Sequence[str] | None = None,
-        nodes: Sequence[int] | None = None,
+        nodes: ExchangeNodes = None,
         *,
         on_conflict: str = "error",
         where: Where = None,

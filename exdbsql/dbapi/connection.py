@@ -17,7 +17,7 @@ from types import TracebackType
 from typing import Any, NoReturn, Self, TypeVar
 
 from exdbsql.backup.information import BackupInfo, Place, Progress, canceled
-from exdbsql.cluster.information import ClusterInfo, ExchangeReport, NodeInfo
+from exdbsql.cluster.information import ClusterInfo, ExchangeNodes, ExchangeReport, NodeInfo
 from exdbsql.cluster.parameters import MAX_NODE_ID, MAX_RANK, ClusterParams, ClusterWindow, check_int, check_str
 from exdbsql.common.call_arguments import check_eviction, check_nodes, check_tables, check_where, check_window
 from exdbsql.common.interface import DISCONNECTED, SessionInterface, Where
@@ -434,7 +434,7 @@ class Connection:
     def scatter(
         self,
         tables: Sequence[str] | None = None,
-        nodes: Sequence[int] | None = None,
+        nodes: ExchangeNodes = None,
         *,
         on_conflict: str = "error",
         where: Where = None,
@@ -444,7 +444,8 @@ class Connection:
         `take_notices` has a warning for each target that was lost, or no longer awaited, after the commit.
 
         Args:
-            tables, nodes: the tables and the receiving nodes. None means all.
+            tables, nodes: the tables and the receiving nodes. None means all tables, or all members that have not
+                detached; on a site, the voters. ``nodes="connected"`` skips the members that are offline.
             on_conflict: how to handle a row changed on both sides since their last exchange. "error" aborts, "source"
                 keeps the sender's row, and "target" keeps the receiver's. The kept row counts as a new change by the
                 receiver, so the next exchange propagates it.
@@ -461,7 +462,7 @@ class Connection:
     def gather(
         self,
         tables: Sequence[str] | None = None,
-        nodes: Sequence[int] | None = None,
+        nodes: ExchangeNodes = None,
         *,
         on_conflict: str = "error",
         where: Where = None,

@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import astuple
 from typing import Any, TypeVar
 
-from exdbsql.cluster.information import ClusterInfo, ExchangeReport, NodeInfo
+from exdbsql.cluster.information import CONNECTED, ClusterInfo, ExchangeNodes, ExchangeReport, NodeInfo
 from exdbsql.cluster.parameters import ClusterParams, ClusterWindow
 from exdbsql.common.interface import ClusterCalls, Where
 from exdbsql.schema.errors import NotSupportedError, ProtocolError
@@ -43,7 +43,9 @@ def serve_call(calls: ClusterCalls, name: str, arguments: list[Any]) -> Any:
             return list(astuple(calls.get_window()))
         case "set_window", [int(bsize), int(length), int(timeout)]:
             return calls.set_window(ClusterWindow(bsize, length, timeout))
-        case "scatter" | "gather", [tables, nodes, str(on_conflict), *where] if _names(tables) and _ids(nodes):
+        case "scatter" | "gather", [tables, nodes, str(on_conflict), *where] if _names(tables) and (
+            nodes == CONNECTED or _ids(nodes)
+        ):
             exchange = calls.scatter if name == "scatter" else calls.gather
             return _report_to_wire(exchange(tables, nodes, on_conflict, _where_from_wire(where)))
         case "evict" | "evict_cascade", [list(tables), list(nodes), *where] if _names(tables) and _ids(nodes):
@@ -161,21 +163,21 @@ class RemoteCalls:
         self._call("set_window", list(astuple(window)))
 
     def scatter(
-        self, tables: Sequence[str] | None, nodes: Sequence[int] | None, on_conflict: str = "error", where: Where = None
+        self, tables: Sequence[str] | None, nodes: ExchangeNodes, on_conflict: str = "error", where: Where = None
     ) -> ExchangeReport:
         """Have the node push."""
         return self._exchange("scatter", tables, nodes, on_conflict, where)
 
     def gather(
-        self, tables: Sequence[str] | None, nodes: Sequence[int] | None, on_conflict: str = "error", where: Where = None
+        self, tables: Sequence[str] | None, nodes: ExchangeNodes, on_conflict: str = "error", where: Where = None
     ) -> ExchangeReport:
         """Have the node pull."""
         return self._exchange("gather", tables, nodes, on_conflict, where)
 
     def _exchange(
-        self, name: str, tables: Sequence[str] | None, nodes: Sequence[int] | None, on_conflict: str, where: Where
+        self, name: str, tables: Sequence[str] | None, nodes: ExchangeNodes, on_conflict: str, where: Where
     ) -> ExchangeReport:
-        arguments = [None if tables is None else list(tables), None if nodes is None else list(nodes), on_conflict]
+        arguments = [None if tables is None else list(tables), nodes, on_conflict]
         return _made(_report_from_wire, [self._call_if_known(name, arguments + _where_to_wire(where), "filter rows")])
 
     def evict(

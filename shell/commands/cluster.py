@@ -92,10 +92,11 @@ def exchange_statement(verb: str, direction: str, argument: str) -> str:
         tables.append(tables.pop() + word.text if is_qualified else word.text)
     table_part = ", ".join(tables) or "ALL"
     node_names = [word.text for word in found[split + 1 :]]
-    to_all = not node_names or [name.lower() for name in node_names] == ["all"]
-    if not (to_all or all(map(str.isdecimal, node_names))) or any(map(str.isdecimal, tables)):
-        raise CommandError(f"\\{verb.lower()} takes tables, then {direction.lower()} and node ids or all")
-    node_part = "ALL" if to_all else f"NODE {', '.join(node_names)}"
+    group = " ".join(node_names).upper() or "ALL"
+    is_group = group in ("ALL", "CONNECTED")
+    if not (is_group or all(map(str.isdecimal, node_names))) or any(map(str.isdecimal, tables)):
+        raise CommandError(f"\\{verb.lower()} takes tables, then {direction.lower()} and node ids, all or connected")
+    node_part = group if is_group else f"NODE {', '.join(node_names)}"
     return f"{verb} {table_part} {direction} {node_part}{end}"
 
 

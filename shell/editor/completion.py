@@ -25,8 +25,8 @@ from exdbsql.shell.render.settings import BY_NAME, FORMATS, Settings
 _BEFORE_TABLE = frozenset({"FROM", "JOIN", "INTO", "UPDATE", "TABLE"})
 _BEFORE_ROUTINE = frozenset({"CALL", "FUNCTION", "PROCEDURE", "ROUTINE", "AGGREGATE"})
 _EXCHANGE = {
-    "SCATTER": ("ALL", "TO"),
-    "GATHER": ("ALL", "FROM", "RELOAD"),
+    "SCATTER": ("ALL", "CONNECTED", "TO"),
+    "GATHER": ("ALL", "CONNECTED", "FROM", "RELOAD"),
     "EVICT": ("RECEIVED", "BY", "CASCADE"),
     "QUARANTINE": ("ALL", "FROM"),
 }
@@ -77,7 +77,7 @@ class ShellCompleter(Completer):
             case "node":
                 return map(str, catalog.nodes)
             case "table" if command.name.upper() in _EXCHANGE and {"to", "from"} & {*argument.lower().split(" ")[:-1]}:
-                return [*map(str, catalog.nodes), "all"]
+                return [*map(str, catalog.nodes), "all", "connected"]
             case "table":
                 return catalog.tables
             case "relation":

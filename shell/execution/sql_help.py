@@ -234,16 +234,16 @@ DEALLOCATE {name | ALL}""",
     ),
     "SCATTER": (
         "push changes of DISTRIBUTED tables to other nodes, atomically",
-        """SCATTER [TABLE] {table [WHERE (condition)], ... | ALL} TO {[NODE] id, ... | ALL}
+        """SCATTER [TABLE] {table [WHERE (condition)], ... | ALL} TO {[NODE] id, ... | ALL | CONNECTED}
     [ON CONFLICT KEEP {SOURCE | TARGET}]
-    ALL means all connected nodes; a node given by id must be connected""",
+    ALL means every member, and fails if one is offline; CONNECTED skips those""",
     ),
     "GATHER": (
         "pull changes of DISTRIBUTED tables from other nodes, atomically",
-        """GATHER [TABLE] {table [WHERE (condition)], ... | ALL} FROM {[NODE] id, ... | ALL}
+        """GATHER [TABLE] {table [WHERE (condition)], ... | ALL} FROM {[NODE] id, ... | ALL | CONNECTED}
     [ON CONFLICT KEEP {SOURCE | TARGET} | RELOAD]
     RELOAD fetches all rows of one node again, and keeps the changes that it lacks
-    ALL means all connected nodes; a node given by id must be connected""",
+    ALL means every member, and fails if one is offline; CONNECTED skips those""",
     ),
     "EVICT": (
         "remove rows of DISTRIBUTED tables from this node only, once other nodes have them",

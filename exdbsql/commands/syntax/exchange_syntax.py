@@ -1,7 +1,7 @@
 """Parses SCATTER, GATHER, EVICT and QUARANTINE::
 
-    SCATTER [TABLE] {table, … | ALL} TO   {ALL | [NODE] 1, …} [ON CONFLICT KEEP {SOURCE | TARGET}]
-    GATHER  [TABLE] {table, … | ALL} FROM {ALL | [NODE] 1, …} [ON CONFLICT KEEP {SOURCE | TARGET}]
+    SCATTER [TABLE] {table, … | ALL} TO   {ALL | CONNECTED | [NODE] 1, …} [ON CONFLICT KEEP {SOURCE | TARGET}]
+    GATHER  [TABLE] {table, … | ALL} FROM {ALL | CONNECTED | [NODE] 1, …} [ON CONFLICT KEEP {SOURCE | TARGET}]
     GATHER  [TABLE] {table, … | ALL} FROM [NODE] 1 RELOAD
     EVICT   [TABLE] table, … RECEIVED BY [NODE] 1, … [CASCADE]
     QUARANTINE RETRY [TABLE] {table, … | ALL} [FROM [NODE] 1, …] [ON CONFLICT KEEP {SOURCE | TARGET}]
@@ -14,6 +14,7 @@ could be read as belonging to all, so it needs parentheses there, unless every t
 from dataclasses import field
 from typing import Any, Final
 
+from exdbsql.cluster.information import CONNECTED, ExchangeNodes
 from exdbsql.commands.statement import Control
 from exdbsql.engine.query.filters.constants import with_parameters
 from exdbsql.engine.query.semantics.parameters import in_order
@@ -54,7 +55,7 @@ class Exchange(Control):
 
     push: bool
     tables: tuple[str, ...] | None
-    nodes: tuple[int, ...] | None
+    nodes: ExchangeNodes
     keep: str | None = None
     where: Conditions = field(default_factory=Conditions)
     parameters: Any = None
@@ -90,11 +91,11 @@ def read_exchange(reader: UtilityReader, *, push: bool) -> Exchange:
     tables, where = (None, Conditions()) if reader.accept("all") else _tables(reader)
     _refuse_where(reader)
     reader.expect("to" if push else "from")
-    nodes = None if reader.accept("all") else _nodes(reader)
+    nodes: ExchangeNodes = None if reader.accept("all") else CONNECTED if reader.accept(CONNECTED) else _nodes(reader)
     _refuse_where(reader)
     if push or not reader.next_is(RELOAD):
         return Exchange(push, tables, nodes, _keep(reader), where)
-    if nodes is None or len(nodes) > 1:
+    if not isinstance(nodes, tuple) or len(nodes) > 1:
         raise reader.error(hint="RELOAD takes the rows of one node.")
     reader.take()
     return Exchange(push, tables, nodes, RELOAD, where)

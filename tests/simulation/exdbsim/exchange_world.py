@@ -33,7 +33,7 @@ from exdbsql.cluster.core.phases import ENDED, LEFT, NORMAL
 from exdbsql.cluster.core.ready import Event, PhaseChanged, QuorumChanged, VerdictReached
 from exdbsql.cluster.exchange.coordinator import ExchangeCoordinator
 from exdbsql.cluster.host.proposals import Proposals
-from exdbsql.cluster.information import ExchangeReport
+from exdbsql.cluster.information import CONNECTED, ExchangeNodes, ExchangeReport
 from exdbsql.cluster.transport.wire import Frame
 from exdbsql.engine.mvcc.dots import memory_dots
 from exdbsql.schema.errors import (
@@ -263,7 +263,7 @@ class ExchangeWorld(World):
         if not others:
             done()
             return
-        some = only
+        some: ExchangeNodes = CONNECTED if only is None else only
         if self.faults and only is None:
             some = self.rng.sample(others, self.rng.randrange(1, len(others) + 1))
         name = coordinator._name_of(coordinator._count + 1, list(coordinator._store.distributed_tables()))
