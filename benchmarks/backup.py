@@ -87,7 +87,7 @@ def opened(folder: Path, table: str, is_disk: bool) -> Iterator[Setup]:
             yield database.connect(), database.connect(), Path("/proc/self")
         return
     port = loopback.free_ports(6).start
-    write_cluster(folder, InitPlan(sql_port=port, cluster_port=port + 3))
+    write_cluster(folder, InitPlan(sql_port=port, cluster_port=port + 3, is_disk=False))
     (folder / "schema.sql").write_text(TABLES[table])
     os.environ["EXDBSQL_DATABASE_IS_DISK"] = str(is_disk).lower()
     with local_cluster.running(folder) as cluster:

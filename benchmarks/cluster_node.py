@@ -111,6 +111,7 @@ class Exdbsql:
             clusterParams=exdb.ClusterParams(
                 nwtype="TCP", nodeId=node, nodes=members, mode_mask=self.mode_mask, **self.security(state_dir)
             ),
+            is_disk=False,
             state_dir=state_dir,
         )
         self.listener = threading.Thread(target=self._listen, daemon=True)

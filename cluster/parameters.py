@@ -303,6 +303,7 @@ class ClusterParams:
     fallback_secret: str | None = field(default=None, repr=False)
     founding: str | None = None
     provisional_id: bool = False
+    tls_required: bool = True
     tcp: TcpParameters = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
@@ -317,6 +318,7 @@ class ClusterParams:
         if self.fallback_secret is not None and self.secret is None:
             raise wrong("fallback_secret", "needs a secret")
         check_bool("secret_required", self.secret_required)
+        check_bool("tls_required", self.tls_required)
         check_bool("provisional_id", self.provisional_id)
         if self.founding not in (None, "all", "quorum"):
             raise wrong("founding", f"{self.founding!r} is unknown", '"all" or "quorum"')
@@ -331,6 +333,16 @@ class ClusterParams:
         for name in ("notifyCallback", "quorumCallback"):
             if (callback := getattr(self, name)) is not None and not callable(callback):
                 raise wrong(name, f"expected something callable, got {type(callback).__name__} {callback!r}")
+
+    @property
+    def founds_with_all(self) -> bool:
+        """Whether empty nodes found a cluster only with every listed node.
+
+        That is the default, except where `quorumCallback` decides when a node may start. A site never founds one.
+        """
+        if self.founding is None:
+            return self.quorumCallback is None and not self.hub_only
+        return self.founding == "all"
 
     def _network(self) -> str:
         if self.nwtype is None:

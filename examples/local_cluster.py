@@ -49,8 +49,8 @@ def init(
     cluster_port: int | None = None,
     http_port: int | None = None,
 ) -> None:
-    """Write configurations with `exdbsql init`; raises CalledProcessError with its message."""
-    command = [EXDBSQL, "init", "--nodes", str(nodes), str(folder)]
+    """Write configurations with `exdbsql init --memory`; raises CalledProcessError with its message."""
+    command = [EXDBSQL, "init", "--memory", "--nodes", str(nodes), str(folder)]
     if sql_port is not None:
         command += ["--sql-port", str(sql_port)]
     if cluster_port is not None:

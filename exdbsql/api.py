@@ -26,6 +26,7 @@ from exdbsql.cluster.information import NodeInfo
 from exdbsql.cluster.parameters import ClusterParams, ModeMask, SslParameters, check_bool
 from exdbsql.cluster.threads import callbacks
 from exdbsql.cluster.transport.discover import discover as discover_members
+from exdbsql.cluster.transport.exposure import require_protection
 from exdbsql.database.database import Database
 from exdbsql.database.startup_schema import load_startup_schema, split_seed
 from exdbsql.engine.database import Database as Engine
@@ -52,7 +53,7 @@ from exdbsql.schema.errors import (
     NotSupportedError,
     OperationalError,
 )
-from exdbsql.schema.files.local_paths import refuse_url
+from exdbsql.schema.files.local_paths import local_path, refuse_url
 from exdbsql.schema.model import dictionary as model
 from exdbsql.schema.model.objects.table import StorageOption, TableKind
 from exdbsql.server import name_lock
@@ -139,7 +140,7 @@ def open_database(
     dbname: str,
     dictionary: Dictionary,
     clusterParams: ClusterParams | None = None,
-    is_disk: bool = False,
+    is_disk: bool | None = None,
     is_shm: Literal[False] = False,
     db_segment_size: int | None = None,
     state_dir: str | Path | None = None,
@@ -155,7 +156,7 @@ def open_database(
     dbname: str,
     dictionary: Dictionary,
     clusterParams: ClusterParams | None = None,
-    is_disk: bool = False,
+    is_disk: bool | None = None,
     *,
     is_shm: Literal[True],
     db_segment_size: int | None = None,
@@ -171,7 +172,7 @@ def open_database(
     dbname: str,
     dictionary: Dictionary,
     clusterParams: ClusterParams | None = None,
-    is_disk: bool = False,
+    is_disk: bool | None = None,
     is_shm: bool = False,
     db_segment_size: int | None = None,
     state_dir: str | Path | None = None,
@@ -186,7 +187,7 @@ def open_database(
     dbname: str,
     dictionary: Dictionary,
     clusterParams: ClusterParams | None = None,
-    is_disk: bool = False,
+    is_disk: bool | None = None,
     is_shm: bool = False,
     db_segment_size: int | None = None,
     state_dir: str | Path | None = None,
@@ -201,7 +202,8 @@ def open_database(
         dbname: the database name.
         dictionary: the result of `load_dictionary`.
         clusterParams: the parameters of this cluster node, or None for a standalone database.
-        is_disk: make the database durable. Each commit is on disk when it returns.
+        is_disk: make the database durable. Each commit is on disk when it returns. The default is False, but with
+            `state_dir` the value must be given.
         is_shm: let other processes of this user open the database by `dbname`. The first process holds the data and
             serves the others from background threads. Later processes use only `dictionary`, `is_disk` and the node ID,
             which must match. See :mod:`exdbsql.server.shared_database`.
@@ -234,7 +236,14 @@ def open_database(
         raise InvalidParameterError(
             f"dictionary: expected a Dictionary, got {type(dictionary).__name__}", hint="load_dictionary() makes one"
         )
-    check_bool("is_disk", is_disk)
+    if is_disk is None and state_dir is not None:
+        raise InvalidParameterError(
+            "is_disk: must be given with state_dir, because a directory alone keeps no rows",
+            hint="To keep an existing database as it is, and restart one node at a time, pass is_disk=False: its rows "
+            "are then only in memory. To store commits, pass is_disk=True, also to init_runtime(). Switching needs a "
+            "stop of all nodes, which empties a cluster in memory, so take a backup first.",
+        )
+    is_disk = is_disk is not None and check_bool("is_disk", is_disk)
     if is_disk:
         _require_disk("is_disk")
     check_bool("is_shm", is_shm)
@@ -245,8 +254,10 @@ def open_database(
         raise InvalidParameterError("clusterParams: init_runtime() was called without cluster=True")
     if clusterParams is not None and not isinstance(clusterParams, ClusterParams):
         raise InvalidParameterError(f"clusterParams: expected ClusterParams, got {type(clusterParams).__name__}")
+    if clusterParams is not None:
+        require_protection(clusterParams)  # before the directory is written
     if state_dir is not None:
-        refuse_url("state_dir", state_dir)
+        state_dir = local_path("state_dir", state_dir)
     elif is_disk:  # The name is then part of the path.
         refuse_url("dbname", dbname)
     memory_limit, archive = _memory_limit(db_segment_size), archive_params(archive)
@@ -395,7 +406,7 @@ def join_cluster(
         max_bytes=params.sync_msg_size,
         storage=storage,
         hub_only=params.hub_only,
-        founds_with_all=params.founding == "all",
+        founds_with_all=params.founds_with_all,
         uses_tls=params.tcp.ssl_params is not None,
         confined=params.confined,
         **options,

@@ -27,7 +27,7 @@ def connect(
     """Open a connection.
 
     Args:
-        target: None or "" creates an in-memory database that closes with the connection. ``exdb://host:port/`` connects
+        target: None creates an in-memory database that closes with the connection. ``exdb://host:port/`` connects
             to a server, and ``exdb://h1:p1,h2:p2/`` to the first that responds; :mod:`exdbsql.client.options` lists the
             URL options. A ``postgresql://`` URL of an exdbsql server takes missing parts from libpq's variables.
             ``exdb:///NAME`` connects to a database opened with ``is_shm=True``. A directory path opens a
@@ -54,7 +54,7 @@ def _connect(target: str | Path | None, archive: ArchiveParams | None) -> Connec
         from exdbsql.client.remote_session import connect_remote
 
         return Connection(connect_remote(target))
-    if target is None or target == "":
+    if target is None:
         _load("exdbsql.database.private")
         from exdbsql.database.private import connect_private
 

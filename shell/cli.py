@@ -255,13 +255,19 @@ def shell(
     """Open a SQL shell on TARGET.
 
     TARGET is host:port or a postgresql:// or exdb:// URL for a server, path/to/folder for a durable database, or
-    exdb:///NAME for a database shared by a local process. The default is an in-memory database.
+    exdb:///NAME for a database shared by a local process. The word memory opens a database that ends with the shell.
+    That is the default at a terminal, but commands and scripts need a TARGET.
 
     Exit codes: 0 done, 1 a statement failed, 2 no connection, 3 a script stopped at an error.
     """
     from exdbsql.schema.files.local_paths import refuse_url
     from exdbsql.shell.app import ShellOptions, run_shell
 
+    if target is None and (commands or files or not sys.stdin.isatty()):
+        raise click.UsageError(
+            "commands and scripts need a TARGET, such as ./data or host:port. "
+            "For a database that ends with the shell, write: exdbsql shell memory"
+        )
     for file in files:
         or_exit(partial(refuse_url, "--file", file), code=3)
     for variable in variables:

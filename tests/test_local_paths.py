@@ -108,7 +108,7 @@ def test_command_line(line, url):
 )
 def test_shell_commands(command, quote):
     result = CliRunner().invoke(
-        main, ["shell", "-c", "CREATE TABLE t (n int)", "-c", f"\\{command} {quote}{URL}{quote}"]
+        main, ["shell", "memory", "-c", "CREATE TABLE t (n int)", "-c", f"\\{command} {quote}{URL}{quote}"]
     )
     assert result.exit_code == 1
     assert f"\\{command.split()[0]}: {REFUSED}" in result.output

@@ -46,8 +46,8 @@ DISCOVERY_ROUNDS: Final = 3
 """Rounds (retry_ms each) that a node waits for those it has not heard of before it founds without them."""
 SPREAD: Final = 0x9E3779B97F4A7C15
 _FOUNDS_WITH_ALL: Final = (
-    '; with founding = "all", every listed node must answer that it is empty: start them all, and read their logs; only'
-    " if one is lost for good, restore a backup or take it out of every list"
+    "; every listed node must answer that it is empty: start them all, and read their logs; only if one is lost for good,"
+    ' restore a backup, take it out of every list, or set founding = "quorum"'
 )
 
 
@@ -478,7 +478,7 @@ class Bootstrap:
         c.recovery.forget()
         self.founder = founder
         self._founded_ms = c.now
-        c.events.append(Founded(m.cluster, m.anew, () if m.anew else tuple(self.may_hold_data())))
+        c.events.append(Founded(m.cluster, m.anew))
         c.enter(FOUNDED)
         c.refresh()
 

@@ -122,8 +122,6 @@ class Founded(NamedTuple):
     cluster: int
     anew: bool
     """The members were those of an earlier cluster whose state nobody held any more."""
-    absent: tuple[int, ...] = ()
-    """The listed nodes that had not answered that they are empty."""
 
 
 class LeaderChanged(NamedTuple):

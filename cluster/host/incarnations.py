@@ -11,6 +11,7 @@ from exdbsql.cluster.parameters import ClusterParams
 from exdbsql.cluster.replica.disk import LogDisk
 from exdbsql.cluster.replica.membership_file import MembershipFile
 from exdbsql.cluster.state_machine import DistributedTables
+from exdbsql.cluster.transport.exposure import require_protection
 from exdbsql.cluster.transport.handshake import check_size
 from exdbsql.cluster.transport.mpi_job import settled
 from exdbsql.cluster.transport.sockets import Sockets
@@ -94,8 +95,9 @@ class RuntimeFactory:
 
 
 def usable(params: ClusterParams) -> ClusterParams:
-    """Validate the TLS files and the MPI rank now, instead of in `listen()`."""
+    """Validate the protection, the TLS files and the MPI rank now, instead of in `listen()`."""
     if params.nwtype == "MPI":
         return settled(params)
+    require_protection(params)
     Sockets(params.tcp)
     return params

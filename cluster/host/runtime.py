@@ -75,7 +75,6 @@ from exdbsql.cluster.transport.handshake import ANOTHER_CLUSTER
 from exdbsql.cluster.transport.link import Traffic
 from exdbsql.cluster.transport.mpi_job import this_job
 from exdbsql.cluster.transport.mpi_network import MpiNetwork
-from exdbsql.cluster.transport.sockets import is_local
 from exdbsql.cluster.transport.tcp import TcpTransport
 from exdbsql.cluster.transport.wire import Frame
 from exdbsql.schema.errors import (
@@ -213,7 +212,7 @@ class Runtime:
         )
         self._first_level = FirstLevel(self.replica, self.levels, self.ask)
         self._id_requests = IdRequests(self.replica, self.ask)
-        self._wait_log = WaitLog(f"node {self.node_id}") if params.founding == "all" else None
+        self._wait_log = WaitLog(f"node {self.node_id}") if params.founds_with_all else None
         self.departure = Departure(self)
         self.locks = NodeLockHost(self.ready_loop, weak_locks, machine.sequences)
         self.ready_loop.flush_locks = self.locks.service.flush
@@ -251,7 +250,7 @@ class Runtime:
             lazy=True,
             hub_only=self.params.hub_only,
             confined=self.params.confined,
-            founds_with_all=self.params.founding == "all",
+            founds_with_all=self.params.founds_with_all,
             has_provisional_id=self.params.provisional_id and marker is None,
             debug=debug,
             quorum_callback=None if callback is None else partial(callbacks.decide, callback),
@@ -308,8 +307,6 @@ class Runtime:
             raise await asyncio.to_thread(self._duplicate_or, error) from error
         for warning in exposure_warnings(params):
             log.warning("node %d: %s", self.node_id, warning)
-        if _may_found_by_mistake(params):
-            log.warning('node %d: emptied nodes could found a second cluster: set founding = "all"', self.node_id)
         ready_loop.transport = self._transport
         work_watch = WorkWatch(ready_loop, self._disk_folder)
         try:
@@ -563,8 +560,6 @@ class Runtime:
                     self._notify(0, member)
                 elif self._there.pop(member.node_id, None) is not None:
                     self._notify(1, member)
-            case core_ready.Founded(absent=absent):
-                self._warn_of_founding([one for one in absent if self.params.nodes[one].qrank])
             case core_ready.QuorumChanged(has_quorum):
                 self.proposal_timeout.quorum_changed(has_quorum)
             case core_ready.Refused(reason, text):
@@ -593,15 +588,6 @@ class Runtime:
                 self.finish()
             case core_ready.Left():
                 self.departure.taken_off()
-
-    def _warn_of_founding(self, absent_voters: list[int]) -> None:
-        """Only a server warns. A program that embeds its nodes often starts them one after another."""
-        if absent_voters and self.params.founding is None and self.ready_loop.strand.fibers is not None:
-            log.warning(
-                "node %d founds an empty cluster without the nodes %s. If one of them has data, it will be refused. "
-                'Set founding = "all" to wait for every listed node',
-                *(self.node_id, absent_voters),
-            )
 
     def _notify(self, code: int, node: Member) -> None:
         callback = self.params.notifyCallback
@@ -801,13 +787,6 @@ class Runtime:
     def traffic(self) -> Traffic:
         """Bytes sent and received."""
         return Traffic() if self._transport is None else self._transport.traffic
-
-
-def _may_found_by_mistake(params: ClusterParams) -> bool:
-    """Whether a voter on a network has the default, under which a quorum of empty nodes suffices (R8)."""
-    voters = [node.addr for node in params.nodes if node.qrank and node.addr]
-    is_deployed = params.nwtype == "TCP" and not all(map(is_local, voters))
-    return params.founding is None and not params.hub_only and is_deployed and len(voters) > 2
 
 
 def _lane(transport: TcpTransport, operation: str) -> int:

@@ -34,6 +34,7 @@ from pydantic import (
 from exdbsql.backup.information import ArchiveParams
 from exdbsql.cluster.core.messages import MAX_MEMBERS
 from exdbsql.cluster.parameters import (
+    MIN_SECRET_LENGTH,
     ClusterNodeParams,
     ClusterParams,
     ClusterWindow,
@@ -41,6 +42,7 @@ from exdbsql.cluster.parameters import (
     TcpParameters,
     check_secret,
 )
+from exdbsql.cluster.transport.exposure import require_protection
 from exdbsql.common.address import DEFAULT_HTTP_ADDRESS, Address, check_host_name, parse_address
 from exdbsql.common.machine_memory import budget_bytes, size_bytes
 from exdbsql.daemon.environment import apply_overrides
@@ -113,7 +115,7 @@ class DatabaseSection(_Section):
     name: str = Field(min_length=1, max_length=63)
     schema_file: LocalPath = Field(alias="schema", min_length=1)
     state_dir: LocalPath | None = None
-    is_disk: bool = False
+    is_disk: bool
     memory: Annotated[str, _accepted_by(budget_bytes)] | None = None
     db_segment_size: int = Field(default=0, ge=0)
     storage: StorageOption = "auto"
@@ -326,6 +328,7 @@ class ClusterSection(_Section):
     secret_file: LocalPath | None = Field(default=None, min_length=1)
     fallback_secret_file: LocalPath | None = Field(default=None, min_length=1)
     secret_required: bool = True
+    tls_required: bool = True
     hub_only: bool = False
     confined: bool = False
     election_timeout_ms: int = 1000
@@ -351,9 +354,11 @@ class ClusterSection(_Section):
 
     @model_validator(mode="after")
     def _as_parameters(self) -> "ClusterSection":
-        """What only the cluster's own check finds."""
+        """Apply the cluster's own checks. The secret's file is read later, so a placeholder stands for it."""
+        secret = "-" * MIN_SECRET_LENGTH if self.secret is None and self.secret_file else self.secret
+        section = self.model_copy(update=dict.fromkeys(_SECRET_FILES) | {"secret": secret})
         try:
-            self.model_copy(update=dict.fromkeys(_SECRET_FILES)).parameters(resolve=lambda name: Path(name).absolute())
+            require_protection(section.parameters(resolve=lambda name: Path(name).absolute()))
         except InvalidParameterError as error:
             raise ValueError(_in_one_line(error)) from None
         return self
@@ -532,12 +537,21 @@ def file_error(path: Path, message: str, *, detail: str | None = None, hint: str
     return InterfaceError(message, sqlstate=states.CONFIG_FILE_ERROR, detail=detail, hint=hint, file=str(path))
 
 
+_CHOOSING_DURABILITY = (
+    "To keep an existing node as it is, and restart one node at a time, set is_disk = false under [database]: its rows "
+    "are then only in memory. To store commits, set is_disk = true on all nodes. Switching needs a stop of all nodes, "
+    "which empties a cluster in memory, so take a backup first"
+)
+
+
 def _explain(item: Any) -> str:
     """One of pydantic's findings in our words: the key as in the file, then what is wrong."""
     key = _key_of(item["loc"])
     match item["type"]:
         case "extra_forbidden":
             return f"{key}: unknown key{_did_you_mean(item['loc'])}"
+        case "missing" if key == "database.is_disk":
+            return f"{key}: missing required key. {_CHOOSING_DURABILITY}"
         case "missing":
             return f"{key}: missing required key"
         case "value_error":

@@ -50,7 +50,7 @@ _CONFIG = """\
 [database]
 name = {name}
 schema = "schema.sql"
-is_disk = {is_disk:<5}              # true: commits are stored on disk; use the same value on all nodes
+is_disk = {is_disk:<5}              # true stores commits on disk, false only in memory; the same on all nodes
 state_dir = "state{node_id}"      # folder for the membership file and the stored data
 memory = "{memory}%"               # this node's share of the machine's or container's memory, or a size such as "2GB"
 
@@ -95,7 +95,7 @@ class InitPlan:
     name: str = "exdb"
     host: str = "127.0.0.1"
     http_port: int | None = None
-    is_disk: bool = False
+    is_disk: bool = True
 
     def check(self) -> None:
         """Refuse plans that cannot work.

@@ -129,7 +129,8 @@ class JoiningNode:
     def _config(self, own: Address, identity: Identity) -> NodeConfig:
         values, host = deepcopy(self._values), _bind_host(own)
         sql, http, cluster = (values.setdefault(section, {}) for section in ("sql", "http", "cluster"))
-        cluster |= {"nodeId": identity.node_id, "nodes": identity.nodes(own, self._founders), "founding": "all"}
+        cluster |= {"nodeId": identity.node_id, "nodes": identity.nodes(own, self._founders)}
+        cluster.setdefault("tls_required", not self._no_tls)
         for address in own, _listen(cluster, Address(host, own.port)):
             self._require_protection(address)
         require_name(cluster.get("nwparams", {}).get("ssl_params", {}), own.host)

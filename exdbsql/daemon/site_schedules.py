@@ -89,5 +89,8 @@ def read_schedules(path: Path, hub: list[int]) -> str:
 
 def _minimal_config(node_id: int) -> dict[str, object]:
     """The required sections, without which schedules cannot be checked."""
-    nodes = [{"addr": f"node{other}:5600"} for other in range(node_id + 1)]
-    return {"database": {"name": "exdb", "schema": "schema.sql"}, "cluster": {"nodeId": node_id, "nodes": nodes}}
+    nodes = [{"addr": f"localhost:{other + 1}"} for other in range(node_id + 1)]
+    return {
+        "database": {"name": "exdb", "schema": "schema.sql", "is_disk": True},
+        "cluster": {"nodeId": node_id, "nodes": nodes},
+    }

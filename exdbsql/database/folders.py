@@ -4,6 +4,7 @@ Only one process can open a directory at a time. Its connections share one datab
 A missing directory is created. A directory with unrelated contents is rejected, because the path is probably mistyped.
 """
 
+import re
 from pathlib import Path
 from typing import Any, Final
 
@@ -68,6 +69,15 @@ def checked_folder(target: str | Path) -> Path:
     text = str(target)
     if ":memory:" in text or "\0" in text:
         raise InterfaceError(f"{text!r} is not a directory", hint="connect() opens a database in memory")
+    if not text.strip():
+        raise InterfaceError("the target is empty", hint=TARGETS)
+    if isinstance(target, str) and re.match(
+        r"\s*\w+\s*=", text
+    ):  # The message omits it, because it may have a password.
+        raise InterfaceError(
+            "the target is a connection string of the form keyword=value, which is not supported",
+            hint="Write a URL, such as postgresql://user:password@host:port/database. Write a folder as ./name.",
+        )
     try:
         path = local_path("target", target).expanduser().resolve()
         if not path.exists():

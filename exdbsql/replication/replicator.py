@@ -114,7 +114,7 @@ class Replication:
         max_rows, max_bytes: limits of one snapshot chunk. 0 bytes selects the default.
         start_timeout_s: how long the first use of a replicated table waits for membership.
         hub_only: whether the node starts as a site.
-        founds_with_all: whether it has ``founding = "all"``.
+        founds_with_all: see `ClusterParams.founds_with_all`.
         uses_tls: whether its cluster port has a certificate.
         confined: whether it starts as a confined one.
 

@@ -28,7 +28,9 @@ def refuse_url(option: str, name: str | os.PathLike[str], sqlstate: str | None =
 
 
 def local_path(option: str, name: str | os.PathLike[str]) -> Path:
-    """Call `refuse_url`, and return a path that passes it again."""
+    """Call `refuse_url`, and return a path that passes it again. An empty name would mean the current folder."""
+    if name == "":
+        raise InvalidParameterError(f"{option}: the path is empty")
     refuse_url(option, name)
     path = Path(name)
     return path.absolute() if _SCHEME.match(str(path)) else path

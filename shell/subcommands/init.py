@@ -40,11 +40,15 @@ _TRUSTED: Final = (
 @click.option("--cluster-port", default=5600, show_default=True, help="Cluster port. Without --hosts, node i adds i.")
 @click.option("--http-port", type=int, help="Port for the status page and metrics. Without --hosts, node i adds i.")
 @click.option("--name", default="exdb", show_default=True, help="Name of the database.")
-@click.option("--disk", is_flag=True, help="Store commits on disk. --hosts and --sites always do.")
+@click.option(
+    "--disk/--memory",
+    default=True,
+    help="Store commits on disk, or keep the rows only while a node runs.  [default: disk]",
+)
 @click.option(
     "--founding",
     type=click.Choice(["all", "quorum"]),
-    help="With --hosts or --sites: the voters that must be up and empty for the first start.  [default: quorum]",
+    help="With --hosts or --sites: the voters that must be up and empty for the first start.  [default: all]",
 )
 def init(
     folder: Path,
@@ -87,6 +91,8 @@ def _check_options(context: click.Context) -> None:
         raise click.UsageError(f"--{min(for_sites)} needs --sites or --add-site")
     if "founding" in given and not given & {"hosts", "sites"}:
         raise click.UsageError("--founding needs --hosts or --sites")
+    if not context.params["disk"] and given & {"hosts", "sites"}:
+        raise click.UsageError("--memory cannot be combined with --hosts or --sites")
     if "sites" in given and context.params["sites"].isdigit():
         raise click.UsageError("--sites takes the names of the sites, such as north,south")
 

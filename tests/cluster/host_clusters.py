@@ -41,6 +41,7 @@ class HostedNode:
         self.machine = KeyValueMachine(dictionary)
         self.store = ModelStore(node_id)
         self.disk = disk
+        more.setdefault("founding", "quorum")  # Tests add listed nodes later, and "all" would delay each start.
         params = ClusterParams(nodeId=node_id, nwtype="TCP", nodes=nodes, nwparams=FAST | (nwparams or {}), **more)
         self.node = ClusterNode(params, self.machine, self.store, state_dir=state_dir, disk=disk)
         self.error: Exception | None = None

@@ -419,7 +419,7 @@ exdb.init_runtime(cluster=True)
 nodes = [exdb.ClusterNodeParams(sys.argv[2])]
 params = exdb.ClusterParams(nodeId=0, nwtype="TCP", nodes=nodes, mode_mask=int(sys.argv[1]))
 dictionary = exdb.load_dictionary("CREATE TABLE t (id integer PRIMARY KEY)")
-with exdb.open_database("traced", dictionary, params, state_dir=sys.argv[3]) as db:
+with exdb.open_database("traced", dictionary, params, False, state_dir=sys.argv[3]) as db:
     threading.Thread(target=db.connect().listen, daemon=True).start()
     with db.connect() as con:
         con.execute("INSERT INTO t VALUES (1)")

@@ -20,7 +20,7 @@ def cluster_folder(tmp_path: Path) -> Path:
     """Three configurations of `exdbsql init`, on free ports."""
     base = loopback.free_ports(6).start
     folder = tmp_path / "cluster"
-    write_cluster(folder, InitPlan(nodes=3, sql_port=base, cluster_port=base + 3))
+    write_cluster(folder, InitPlan(nodes=3, sql_port=base, cluster_port=base + 3, is_disk=False))
     return folder
 
 

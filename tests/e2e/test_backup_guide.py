@@ -65,7 +65,7 @@ def write(cluster, history, stop):
 @pytest.mark.parametrize("is_disk", ["false", "true"])
 def test_a_destroyed_cluster_returns_to_the_snapshot(tmp_path, is_disk):
     folder, base = tmp_path / "mycluster", loopback.free_ports(6).start
-    for path in write_cluster(folder, InitPlan(sql_port=base, cluster_port=base + 3))[:3]:
+    for path in write_cluster(folder, InitPlan(sql_port=base, cluster_port=base + 3, is_disk=False))[:3]:
         path.write_text(path.read_text().replace("is_disk = false", f"is_disk = {is_disk}"))
     back_up, (restore, *serve), (compare,) = guide(f"127.0.0.1:{base}")
     history, stop = [], threading.Event()

@@ -48,7 +48,9 @@ def test_ddl_reaches_every_node(cluster: LocalCluster) -> None:
 
 
 def test_an_embedded_database_without_a_node() -> None:
-    done = run("shell", "-c", "CREATE TABLE t (a integer); INSERT INTO t VALUES (1), (2); SELECT sum(a) AS s FROM t")
+    done = run(
+        "shell", "memory", "-c", "CREATE TABLE t (a integer); INSERT INTO t VALUES (1), (2); SELECT sum(a) AS s FROM t"
+    )
     assert done.returncode == 0, done.stderr
     assert "3" in done.stdout
 

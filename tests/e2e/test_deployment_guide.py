@@ -229,5 +229,4 @@ def test_a_deployment_with_configuration_files(machines):
     assert machines.query("db4", "SELECT item FROM orders WHERE id = 1") == [("tea",)]
     for host in HOSTS:
         assert b"sql.example.net" in ssl.PEM_cert_to_DER_cert((machines.prod / host / "node.crt").read_text())
-        assert 'founding = "all"' in (machines.prod / host / "node.toml").read_text()
     assert not page

@@ -163,7 +163,9 @@ def test_the_timeout_rolls_a_transaction_back(tmp_path):
 
 
 def test_a_session_has_a_grace_between_its_statements_until_the_last_call(tmp_path):
-    config = check_config({"database": {"name": "exdb", "schema": os.devnull, "state_dir": "s"}}, tmp_path / "toml")
+    config = check_config(
+        {"database": {"name": "exdb", "schema": os.devnull, "state_dir": "s", "is_disk": False}}, tmp_path / "toml"
+    )
     with open_configured(config) as database, ExitStack() as stack:
         service = SqlService(database, Address("127.0.0.1", 0))
         service.start()

@@ -15,7 +15,7 @@ from forked import Popen
 def test_a_dead_machine_is_replaced(tmp_path: Path) -> None:
     base = loopback.free_ports(8).start
     folder = tmp_path / "cluster"
-    write_cluster(folder, InitPlan(nodes=4, sql_port=base, cluster_port=base + 4))
+    write_cluster(folder, InitPlan(nodes=4, sql_port=base, cluster_port=base + 4, is_disk=False))
     for node in range(3):  # three know of three; the fourth is bought later
         path = folder / f"node{node}.toml"
         lines = path.read_text(encoding="utf-8").splitlines()

@@ -58,7 +58,7 @@ def test_each_request_for_the_disk_says_what_to_do(monkeypatch):
         "CREATE TABLE t (n int); ALTER TABLE t SET (storage = disk)",
     ]
     Path("script.sql").write_text(";\n".join(requests))
-    done = without_rocksdict("shell", "--on-error", "continue", "-f", "script.sql")
+    done = without_rocksdict("shell", "memory", "--on-error", "continue", "-f", "script.sql")
     assert done.stderr.count("pip install rocksdict") == len(requests)
     Path("script.sql").write_text(requests[0])
     serve = ("serve", "./data", "--port", "0", "--until-eof")

@@ -15,7 +15,7 @@ SCHEDULES = '\n[[scatter]]\nname = "out"\ninterval = "1s"\n[[gather]]\nnodes = [
 @pytest.mark.slow
 def test_rows_travel_despite_a_kill_and_a_conflict(tmp_path):
     ports = free_ports(9)
-    first, *_ = write_cluster(tmp_path, InitPlan(3, ports[0], ports[3], http_port=ports[6]))
+    first, *_ = write_cluster(tmp_path, InitPlan(3, ports[0], ports[3], http_port=ports[6], is_disk=False))
     first.write_text(first.read_text(encoding="utf-8") + SCHEDULES, encoding="utf-8")
 
     def run(node, statement):

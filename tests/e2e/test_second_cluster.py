@@ -44,7 +44,8 @@ def split(request, tmp_path):
     cluster.popen, cluster.environment["EXDBSQL_CLUSTER_SECRET"] = forked.Popen, "the secret of both clusters"
     for path in tmp_path.glob("node*.toml"):
         lines = path.read_text().splitlines(keepends=True)
-        path.write_text("".join(line for line in lines if not line.startswith(("founding", "secret"))))
+        path.write_text("".join(line for line in lines if not line.startswith("secret")))
+        path.write_text(path.read_text().replace("[cluster]\n", '[cluster]\nfounding = "quorum"\n'))
     with ExitStack() as stack:
         stack.enter_context(cluster)
         eventually(lambda: readiness(cluster.status_page(2)))

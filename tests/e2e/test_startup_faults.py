@@ -21,7 +21,7 @@ MIGRATION = "ALTER TABLE t ADD COLUMN v text"
 
 def configured(folder, nodes):
     base = loopback.free_ports(2 * nodes).start
-    write_cluster(folder, InitPlan(nodes=nodes, sql_port=base, cluster_port=base + nodes))
+    write_cluster(folder, InitPlan(nodes=nodes, sql_port=base, cluster_port=base + nodes, is_disk=False))
     (folder / "schema.sql").write_text(ORIGINAL)
     return LocalCluster(folder, popen=Popen)
 

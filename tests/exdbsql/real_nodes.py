@@ -54,6 +54,7 @@ class Nodes:
         """The parameters of one node; all know the same list unless told otherwise."""
         nodes = [exdb.ClusterNodeParams(a, r) for a, r in zip(self.addresses, self.ranks, strict=True)]
         values = {"nwtype": "TCP", "nodeId": node_id, "nodes": nodes, "nwparams": {"connectInterval": 20}}
+        values["founding"] = "quorum"  # Tests add listed nodes later, and "all" would delay each start.
         return exdb.ClusterParams(**(values | self.common | more))
 
     def start(self, node_id: int, schema: str | None = None, **more: Any) -> Database:

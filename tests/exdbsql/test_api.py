@@ -138,7 +138,7 @@ def test_cluster_parameters_must_be_such(tmp_path: Path) -> None:
     exdb.init_runtime(cluster=True)
     wrong: Any = {"nodeId": 0}
     with pytest.raises(exdb.InvalidParameterError, match="clusterParams"):
-        exdb.open_database("x", exdb.load_dictionary(SCHEMA), clusterParams=wrong, state_dir=tmp_path)
+        exdb.open_database("x", exdb.load_dictionary(SCHEMA), clusterParams=wrong, is_disk=False, state_dir=tmp_path)
 
 
 @pytest.mark.slow
@@ -147,7 +147,7 @@ def test_a_schema_that_is_too_long_to_tell_other_nodes_is_refused_at_once(tmp_pa
     params = exdb.ClusterParams(0, "TCP", [exdb.ClusterNodeParams("127.0.0.1:1")])
     long = exdb.load_dictionary(f"{SCHEMA}; COMMENT ON TABLE t IS '{'x' * 5_000_000}'")
     with pytest.raises(exdb.InvalidParameterError, match=r"dictionary: it has 50\d+ bytes") as caught:
-        exdb.open_database("x", long, clusterParams=params, state_dir=tmp_path)
+        exdb.open_database("x", long, clusterParams=params, is_disk=False, state_dir=tmp_path)
     assert "once the cluster is running" in (caught.value.hint or "")
 
 
@@ -179,7 +179,7 @@ def test_a_schema_with_a_mistake_is_shown_with_its_place(tmp_path: Path) -> None
 
 
 def test_connect_without_a_target_is_a_database_of_its_own() -> None:
-    with exdb.connect() as one, exdb.connect("") as two:
+    with exdb.connect() as one, exdb.connect(None) as two:
         one.execute(SCHEMA)
         one.execute("INSERT INTO t VALUES (1)")
         one.commit()

@@ -69,7 +69,9 @@ class NamespaceCluster(LocalCluster):
 
 def write_configurations(folder: Path, nodes: int) -> None:
     """`exdbsql init`, with the addresses of the namespaces."""
-    subprocess.run([EXDBSQL, "init", "--nodes", str(nodes), str(folder)], check=True, stdout=subprocess.DEVNULL)
+    subprocess.run(
+        [EXDBSQL, "init", "--memory", "--nodes", str(nodes), str(folder)], check=True, stdout=subprocess.DEVNULL
+    )
     (folder / "schema.sql").write_text("CREATE TABLE nothing (id integer PRIMARY KEY);\n")
     for node in range(nodes):
         path = folder / f"node{node}.toml"
@@ -79,6 +81,7 @@ def write_configurations(folder: Path, nodes: int) -> None:
         listen = f'listen = "127.0.0.1:{SQL_PORT + node}"'
         assert listen in text
         text = text.replace(listen, f'listen = "{address_of(node)}:{SQL_PORT}"\nallow_remote = true')
+        text = text.replace("[cluster]\n", "[cluster]\ntls_required = false\n")
         text = text.replace("keepAliveTime = 1000", "keepAliveTime = 200").replace(
             "keepAliveProbes = 10", "keepAliveProbes = 5"
         )

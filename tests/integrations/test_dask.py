@@ -32,7 +32,7 @@ SEGMENT_SIZE = 12_000_000
 @contextmanager
 def three_nodes(folder):
     base = free_ports(6).start
-    write_cluster(folder, InitPlan(nodes=3, sql_port=base, cluster_port=base + 3))
+    write_cluster(folder, InitPlan(nodes=3, sql_port=base, cluster_port=base + 3, is_disk=False))
     for path in folder.glob("node*.toml"):
         path.write_text(path.read_text().replace("[database]", f"[database]\ndb_segment_size = {SEGMENT_SIZE}"))
     with local_cluster.running(folder) as cluster:

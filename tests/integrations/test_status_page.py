@@ -54,7 +54,7 @@ def page(browser):
 @pytest.fixture
 def cluster(tmp_path):
     ports = free_ports(9)
-    write_cluster(tmp_path, InitPlan(3, ports[0], ports[3], http_port=ports[6]))
+    write_cluster(tmp_path, InitPlan(3, ports[0], ports[3], http_port=ports[6], is_disk=False))
     for path in tmp_path.glob("*.toml"):
         text = path.read_text(encoding="utf-8").replace("is_disk = false", "is_disk = true")
         text = text.replace("[sql]\n", '[sql]\nactivity_scope = "cluster"\n')

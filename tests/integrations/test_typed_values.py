@@ -50,7 +50,7 @@ def test_parquet(tmp_path):
 
 def test_dask(tmp_path):
     base = free_ports(6).start
-    write_cluster(tmp_path, InitPlan(nodes=3, sql_port=base, cluster_port=base + 3))
+    write_cluster(tmp_path, InitPlan(nodes=3, sql_port=base, cluster_port=base + 3, is_disk=False))
     with local_cluster.running(tmp_path) as cluster, ExitStack() as stack:
         nodes = [stack.enter_context(closing(cluster.connect(node))) for node in range(3)]
         url, con = f"exdb://{cluster.address(0)}/", nodes[0]

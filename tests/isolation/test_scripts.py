@@ -201,6 +201,7 @@ class Cluster:
                 f"isolation{node_id}",
                 exdb.load_dictionary(""),
                 exdb.ClusterParams(nwtype="TCP", nodeId=node_id, nodes=nodes),
+                is_disk=False,
                 state_dir=folder / str(node_id),
             )
             for node_id in range(3)

@@ -111,7 +111,7 @@ def _serving(name: str, nodes: int) -> Iterator[Target]:
     ports = loopback.free_ports(2 * nodes)
     with tempfile.TemporaryDirectory() as temporary, ExitStack() as stack:
         folder = Path(temporary)
-        write_cluster(folder, InitPlan(nodes=nodes, sql_port=ports[0], cluster_port=ports[nodes]))
+        write_cluster(folder, InitPlan(nodes=nodes, sql_port=ports[0], cluster_port=ports[nodes], is_disk=False))
         if nodes > 1:
             stack.enter_context(local_cluster.running(folder, nodes, popen=Popen))
         else:

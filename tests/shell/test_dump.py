@@ -112,7 +112,9 @@ def test_everything_reloads(tmp_path):
 
 def test_a_named_database_loads_into_another(tmp_path):
     made = ["CREATE DATABASE shop", "CREATE TABLE other (a int)", '\\c "shop"', "CREATE TABLE t AS SELECT 7 AS n"]
-    done = run(tmp_path, "shell", *(part for command in [*made, "\\dump shop.sql"] for part in ("-c", command)))
+    done = run(
+        tmp_path, "shell", "memory", *(part for command in [*made, "\\dump shop.sql"] for part in ("-c", command))
+    )
     assert "other databases are not included: memory" in done.stderr
     run(tmp_path, "shell", "./copy", "-f", "shop.sql")
     with closing(exdbsql.connect(tmp_path / "copy")) as con:
@@ -135,7 +137,7 @@ def test_a_large_table_is_split_and_may_reference_later_rows(tmp_path, monkeypat
 def test_a_failed_dump_keeps_the_earlier_file(tmp_path):
     (tmp_path / "dump.sql").write_text("earlier")
     commands = ["CREATE ROLE guest", "SET ROLE guest", "\\dump dump.sql"]
-    done = forked.run([EXDBSQL, "shell", *(part for one in commands for part in ("-c", one))], cwd=tmp_path)
+    done = forked.run([EXDBSQL, "shell", "memory", *(part for one in commands for part in ("-c", one))], cwd=tmp_path)
     assert done.returncode == 1 and "superuser" in done.stderr
     assert forked.run([EXDBSQL, "dump", "./missing", "-f", "dump.sql"], cwd=tmp_path).returncode == 2
     assert [path.name for path in tmp_path.iterdir()] == ["dump.sql"]

@@ -16,7 +16,7 @@ GOLDEN = Path(__file__).parent / "psql"
 
 
 def run(script, *options):
-    return CliRunner().invoke(main, ["shell", "-At", *options], input=script)
+    return CliRunner().invoke(main, ["shell", "memory", "-At", *options], input=script)
 
 
 def test_conditions_give_the_output_of_psql():

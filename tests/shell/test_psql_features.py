@@ -9,7 +9,7 @@ from exdbsql.shell.cli import main
 
 
 def run(script, *options):
-    return CliRunner().invoke(main, ["shell", *(options or ["-At"])], input=script)
+    return CliRunner().invoke(main, ["shell", "memory", *(options or ["-At"])], input=script)
 
 
 @pytest.mark.parametrize(

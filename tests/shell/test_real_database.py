@@ -22,7 +22,7 @@ def run(*arguments: str, **places: Path) -> subprocess.CompletedProcess[str]:
 @pytest.mark.parametrize("script", sorted(path.stem for path in GOLDEN.glob("*.sql")))
 def test_golden(script: str) -> None:
     """`script`.out is standard output, `script`.err standard error; REGOLD=1 writes them anew, to be read in the diff."""
-    done = run("shell", "--format", "table", "--on-error", "continue", "-f", f"{script}.sql", cwd=GOLDEN)
+    done = run("shell", "memory", "--format", "table", "--on-error", "continue", "-f", f"{script}.sql", cwd=GOLDEN)
     for suffix, text in ((".out", done.stdout), (".err", done.stderr)):
         path = GOLDEN / (script + suffix)
         if "REGOLD" in os.environ:
@@ -32,15 +32,20 @@ def test_golden(script: str) -> None:
 
 
 def test_a_notice_is_marked_once() -> None:
-    done = run("shell", "-c", "CREATE TABLE t AS SELECT 1 AS a; CREATE TABLE IF NOT EXISTS t AS SELECT 2 AS a; COMMIT")
+    done = run(
+        "shell",
+        "memory",
+        "-c",
+        "CREATE TABLE t AS SELECT 1 AS a; CREATE TABLE IF NOT EXISTS t AS SELECT 2 AS a; COMMIT",
+    )
     assert done.stderr == (
         'NOTICE: relation "t" already exists, skipping\nWARNING: there is no transaction in progress\n'
     )
 
 
 def test_readonly() -> None:
-    assert run("shell", "--readonly", "-c", "SELECT 1 AS one").stdout == "one\n1\n"
-    refused = run("shell", "--readonly", "-c", "CREATE TABLE t (a integer)")
+    assert run("shell", "memory", "--readonly", "-c", "SELECT 1 AS one").stdout == "one\n1\n"
+    refused = run("shell", "memory", "--readonly", "-c", "CREATE TABLE t (a integer)")
     assert refused.returncode == 1
     assert "ERROR 25006" in refused.stderr
 
@@ -82,7 +87,7 @@ def node(tmp_path: Path) -> Iterator[tuple[subprocess.Popen[str], str]]:
     """A node that serves SQL and is in no cluster, and its address."""
     (tmp_path / "schema.sql").write_text("CREATE TABLE sites (id integer PRIMARY KEY, name text);")
     (tmp_path / "node.toml").write_text(
-        '[database]\nname = "alone"\nschema = "schema.sql"\n[sql]\nlisten = "127.0.0.1:0"\n'
+        '[database]\nis_disk = false\nname = "alone"\nschema = "schema.sql"\n[sql]\nlisten = "127.0.0.1:0"\n'
     )
     process = forked.Popen(
         [*EXDBSQL, "serve", "-c", str(tmp_path / "node.toml")],

@@ -30,7 +30,7 @@ ALTER TABLE t DISABLE TRIGGER second;
 
 
 def run(script):
-    return CliRunner().invoke(main, ["shell", "-At"], input=SCHEMA + script)
+    return CliRunner().invoke(main, ["shell", "memory", "-At"], input=SCHEMA + script)
 
 
 @pytest.mark.parametrize(

@@ -1,4 +1,4 @@
-"""Three durable nodes with the configuration of `exdbsql init --disk`, on `Machines`."""
+"""Three durable nodes with the configuration of `exdbsql init`, on `Machines`."""
 
 import http.client
 import sys

@@ -67,7 +67,9 @@ def test_passwords_and_the_verifiers_that_libpq_makes_of_them(serve, admin):
 def test_a_password_in_the_configuration(tmp_path, serve):
     (tmp_path / "password").write_text(f"{TWO_FORMS[0]}\n", encoding="utf-8")
     for sql in ({"admin_password": TWO_FORMS[0]}, {"admin_password_file": "password"}):
-        policy = auth_policy(check_config({"database": {"name": "d", "schema": "s"}, "sql": sql}, tmp_path / "n.toml"))
+        policy = auth_policy(
+            check_config({"database": {"name": "d", "schema": "s", "is_disk": False}, "sql": sql}, tmp_path / "n.toml")
+        )
         check_logins(serve(tls=False, initial_verifier=policy.initial_verifier), TWO_FORMS[0], "exdb")
 
 

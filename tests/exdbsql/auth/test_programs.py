@@ -19,7 +19,9 @@ from exdbsql.shell.editor.history import holds_secret
 
 
 def policy(folder, **sql):
-    return auth_policy(check_config({"database": {"name": "d", "schema": "s.sql"}, "sql": sql}, folder / "node.toml"))
+    return auth_policy(
+        check_config({"database": {"name": "d", "schema": "s.sql", "is_disk": False}, "sql": sql}, folder / "node.toml")
+    )
 
 
 @pytest.mark.parametrize(
@@ -102,7 +104,9 @@ for address in sys.argv[1:]:
 @pytest.mark.sampled
 def test_the_released_server(tmp_path):
     (tmp_path / "s.sql").write_text("CREATE TABLE t (id integer PRIMARY KEY)")
-    (tmp_path / "n.toml").write_text('[database]\nname = "d"\nschema = "s.sql"\n[sql]\nlisten = "127.0.0.1:0"\n')
+    (tmp_path / "n.toml").write_text(
+        '[database]\nis_disk = false\nname = "d"\nschema = "s.sql"\n[sql]\nlisten = "127.0.0.1:0"\n'
+    )
     command = [*released.python("from exdbsql.shell.cli import main; main()"), "serve", "-c", "n.toml"]
     with subprocess.Popen(command, cwd=tmp_path, stdout=subprocess.PIPE, text=True) as server:
         try:

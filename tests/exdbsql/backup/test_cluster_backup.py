@@ -251,6 +251,6 @@ def test_a_restore_warns_of_node_local_rows_only_if_a_table_can_have_them(tmp_pa
         old.connect(0).backup(backup := tmp_path / "backup", all_nodes=True)
     applies = kind != "REPLICATED"
     assert ("rows of node 1 were not restored" in output("restore", backup, tmp_path / "copy")) == applies
-    output("init", tmp_path / "new", "--nodes", 3)
+    output("init", tmp_path / "new", "--memory", "--nodes", 3)
     third = output("restore", backup, "-c", tmp_path / "new/node2.toml", "--token", "first")
     assert ("has no LOCAL or DISTRIBUTED rows of node 2" in third) == applies

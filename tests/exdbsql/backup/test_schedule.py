@@ -67,7 +67,7 @@ def test_a_failure_is_reported_and_retried(database, tmp_path, caplog):
 
 
 def configured(**keys):
-    values = {"database": {"name": "db", "schema": "s.sql"}, "backup": {"directory": "b", **keys}}
+    values = {"database": {"name": "db", "schema": "s.sql", "is_disk": False}, "backup": {"directory": "b", **keys}}
     return check_config(values, Path("node.toml")).backup
 
 

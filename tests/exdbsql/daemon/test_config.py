@@ -10,7 +10,7 @@ from exdbsql.daemon.initialize import InitPlan, write_cluster
 from exdbsql.schema.errors import InterfaceError
 
 GOOD: dict[str, Any] = {
-    "database": {"name": "shop", "schema": "schema.sql"},
+    "database": {"name": "shop", "schema": "schema.sql", "is_disk": False},
     "cluster": {"nodeId": 1, "nodes": [{"addr": "127.0.0.1:5600"}, {"addr": "127.0.0.1:5601", "qrank": 0}]},
 }
 
@@ -72,7 +72,7 @@ def test_a_wrong_type_is_named_with_what_was_there() -> None:
 
 
 def test_a_missing_key_and_several_mistakes_are_one_message() -> None:
-    message = wrong(database={"schema": "s.sql", "is_debug": 3})
+    message = wrong(database={"schema": "s.sql", "is_disk": True, "is_debug": 3})
     assert "database.name: missing" in message
     assert "DETAIL: database.is_debug" in message
 

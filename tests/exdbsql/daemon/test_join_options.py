@@ -117,7 +117,7 @@ def test_the_certificate_folder_protects_all_ports(tmp_path):
     listening = [section.listen for section in (config.sql, config.cluster, config.http)]
     assert listening == ["0.0.0.0:6500", "0.0.0.0:6600", "0.0.0.0:6700"]
     assert (config.sql.auth, config.sql.require_ssl, config.sql.activity_scope) == ("password", True, "cluster")
-    assert (params.founding, params.tcp.ssl_params.check_hostname, config.database.is_disk) == ("all", True, True)
+    assert params.founds_with_all and params.tcp.ssl_params.check_hostname and config.database.is_disk
     assert params.secret == (tmp_path / "cluster.secret").read_text().strip()
     assert config.http.allowed_hosts == ["db2"]
     wildcard = JoinOptions("a.example.net", "a.example.net", tmp_path)

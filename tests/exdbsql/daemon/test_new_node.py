@@ -77,7 +77,7 @@ def test_adding_a_host_can_be_repeated_after_a_failure(tmp_path, monkeypatch):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("options", [["--disk"], []], ids=["durable", "in memory"])
+@pytest.mark.parametrize("options", [[], ["--memory"]], ids=["durable", "in memory"])
 def test_the_node_joins_and_the_others_restart_without_edits(tmp_path, options):
     init(tmp_path, *options)
     cluster = LocalCluster(tmp_path, popen=Popen)

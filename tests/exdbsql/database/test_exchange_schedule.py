@@ -154,7 +154,10 @@ def test_an_eviction_can_name_its_own_node(tmp_path):
 
 def configured(**sections):
     cluster = {"nodeId": 0, "nodes": [{"addr": "127.0.0.1:1"}, {"addr": "127.0.0.1:2"}]}
-    return check_config({"database": {"name": "db", "schema": "s.sql"}, "cluster": cluster, **sections}, Path("n.toml"))
+    return check_config(
+        {"database": {"name": "db", "schema": "s.sql", "is_disk": False}, "cluster": cluster, **sections},
+        Path("n.toml"),
+    )
 
 
 def test_schedules_are_named_by_their_keys():

@@ -25,7 +25,7 @@ def test_calls_say_that_nobody_listens(tmp_path: Path, monkeypatch: pytest.Monke
     monkeypatch.setattr(api, "_runtime", api._runtime)
     exdb.init_runtime(cluster=True)
     params = exdb.ClusterParams(nodeId=0, nwtype="TCP", nodes=[exdb.ClusterNodeParams("127.0.0.1:1")])
-    database = exdb.open_database("unheard", exdb.load_dictionary(""), params, state_dir=tmp_path)
+    database = exdb.open_database("unheard", exdb.load_dictionary(""), params, is_disk=False, state_dir=tmp_path)
     with database.connect() as con:
         with pytest.raises(exdb.ClusterError, match=r"^stop\(\) .* listen\(\) was not called"):
             con.stop()

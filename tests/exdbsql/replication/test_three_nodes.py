@@ -49,7 +49,7 @@ class Cluster:
             notifyCallback=lambda code, node: notes.append((code, node.node_id)),
         )
         database = exdb.open_database(
-            f"node{node_id}", exdb.load_dictionary(SCHEMA), params, state_dir=self.folder / str(node_id)
+            f"node{node_id}", exdb.load_dictionary(SCHEMA), params, is_disk=False, state_dir=self.folder / str(node_id)
         )
         self.databases[node_id] = database
         listener = threading.Thread(target=self._listen, args=(database,), daemon=True)

@@ -55,7 +55,9 @@ def test_a_taken_id_is_refused_and_the_node_that_has_it_goes_on(tmp_path: Path) 
     with nodes(tmp_path) as made:
         stranger = Node(made.addresses[0].rpartition(":")[0] + ":" + str(int(made.addresses[0].rpartition(":")[2]) + 1))
         taken = made.params(1, nodes=[Node(made.addresses[0]), stranger])
-        database = exdb.open_database("other", exdb.load_dictionary(made.schema), taken, state_dir=tmp_path / "other")
+        database = exdb.open_database(
+            "other", exdb.load_dictionary(made.schema), taken, is_disk=False, state_dir=tmp_path / "other"
+        )
         with pytest.raises(exdb.DuplicateNodeIdError, match="node id 1 is taken"):
             database.connect().listen()
         database.close()

@@ -331,7 +331,7 @@ def test_a_failure_to_open_leaves_the_name_free(folder: Path) -> None:
     stranger = exdb.ClusterParams(0, "TCP", [exdb.ClusterNodeParams("127.0.0.1:1")])
     (folder / "file").write_text("")
     with pytest.raises(exdb.Error):
-        opened(clusterParams=stranger, state_dir=folder / "file" / "x", db_segment_size=-1)
+        opened(clusterParams=stranger, is_disk=False, state_dir=folder / "file" / "x", db_segment_size=-1)
     assert [path.name for path in folder.iterdir()] == ["file"]
 
 
@@ -434,7 +434,7 @@ def test_a_node_of_a_cluster(tmp_path: Path, other: OtherProcess) -> None:
     exdb.init_runtime(is_shm=True, cluster=True)
     members = [exdb.ClusterNodeParams(free_addresses(1)[0])]
     node = exdb.ClusterParams(0, "TCP", members)
-    with opened(clusterParams=node, state_dir=tmp_path) as db:
+    with opened(clusterParams=node, is_disk=False, state_dir=tmp_path) as db:
         listener = threading.Thread(target=db.connect().listen)
         listener.start()
         assert other.ask(OPEN.format("orders")) is False

@@ -27,7 +27,9 @@ MB = 2**20
 def write_config(folder, keys):
     (folder / "schema.sql").write_text("CREATE TABLE t (id integer PRIMARY KEY, s text)")
     path = folder / "node.toml"
-    path.write_text(f'[database]\nname = "exdb"\nschema = "schema.sql"\n{keys}\n[sql]\nlisten = "127.0.0.1:0"\n')
+    path.write_text(
+        f'[database]\nis_disk = false\nname = "exdb"\nschema = "schema.sql"\n{keys}\n[sql]\nlisten = "127.0.0.1:0"\n'
+    )
     return path
 
 

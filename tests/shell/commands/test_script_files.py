@@ -21,7 +21,9 @@ def in_a_folder(tmp_path, monkeypatch):
 def shell(script, *arguments, charset="utf-8"):
     """Runs the shell with `script` as both s.sql and standard input."""
     Path("s.sql").write_bytes(script)
-    return CliRunner(charset=charset).invoke(main, ["shell", *arguments], input=script, catch_exceptions=False)
+    return CliRunner(charset=charset).invoke(
+        main, ["shell", "memory", *arguments], input=script, catch_exceptions=False
+    )
 
 
 @pytest.mark.parametrize("source", [(), ("-f", "s.sql"), ("-f", "-"), ("-c", "\\i 's.sql'")])
@@ -78,7 +80,7 @@ def test_commands_of_psql_scripts():
 
 def test_the_c_locale_uses_utf8():
     done = subprocess.run(
-        [sys.executable, "-m", "exdbsql.shell.cli", "shell", "-c", "SELECT 'é' AS a", "-f", "-"],
+        [sys.executable, "-m", "exdbsql.shell.cli", "shell", "memory", "-c", "SELECT 'é' AS a", "-f", "-"],
         input="COPY (SELECT 'é', length('é')) TO STDOUT".encode(),
         env=os.environ | {"LC_ALL": "C", "PYTHONUTF8": "0", "PYTHONCOERCECLOCALE": "0"},
         capture_output=True,

@@ -54,7 +54,7 @@ def test_data_in_a_script(target: str, tmp_path: Path) -> None:
     done = run(target, "--format", "tsv", data=SCRIPT)
     assert (done.stdout, done.stderr, done.returncode) == (WRITTEN, "", 0)
     (tmp_path / "script.sql").write_text(TABLE + SCRIPT)
-    done = run("--format", "tsv", "-f", "script.sql", cwd=tmp_path)
+    done = run("memory", "--format", "tsv", "-f", "script.sql", cwd=tmp_path)
     assert (done.stdout, done.stderr, done.returncode) == (WRITTEN, "", 0)
 
 
@@ -122,7 +122,7 @@ def test_files_of_the_node(target: str, tmp_path: Path) -> None:
     done = run(target, "-c", f"COPY t TO '{tmp_path}/t'")
     assert "ERROR 42501" in done.stderr
     assert "\\copy" in done.stderr
-    assert run("-c", TABLE + f"COPY t TO '{tmp_path}/t'").returncode == 0
+    assert run("memory", "-c", TABLE + f"COPY t TO '{tmp_path}/t'").returncode == 0
     assert (tmp_path / "t").read_text() == ""
 
 
