@@ -278,7 +278,8 @@ def _plan(
     pinnable: set[int] | None = None,
 ) -> _Planned:
     text, given, layout, values = source
-    parsed = parse_statement(text, in_routine=isinstance(given, VariableUses))
+    is_stored = isinstance(given, VariableUses) and given.variables.is_stored_text
+    parsed = parse_statement(text, in_routine=isinstance(given, VariableUses), is_new=not is_stored)
     if isinstance(given, VariableUses):
         context = StatementContext.in_routine(parsed, visible, given)
         parsed = replace(parsed, placeholders=context.placeholders)

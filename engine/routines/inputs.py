@@ -120,6 +120,7 @@ class Parameters(Variables):
     """The `Variables` of EXECUTE, which are the values after USING."""
 
     on_conflict = "error"
+    is_stored_text = False
 
     def __init__(self, types: Sequence[SqlType]) -> None:
         self._types = types

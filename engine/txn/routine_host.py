@@ -124,12 +124,14 @@ class Variables(Protocol):
         row_limit: the number of rows after which a query stops, or None.
         reads_statement_start: whether the statement reads the tables as `txn.statement_start` has them.
         has_stored_names: whether the names of the body were resolved when the routine was created.
+        is_stored_text: whether the statement is a part of the body, and not computed by it.
     """
 
     on_conflict: str
     row_limit: int | None = None
     reads_statement_start: bool = False
     has_stored_names: bool = False
+    is_stored_text: bool = True
 
     def named(self, parts: Sequence[str]) -> tuple[Variable, int] | None:
         """The variable that a dotted name begins with, and the number of parts that name it."""

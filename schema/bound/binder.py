@@ -15,6 +15,7 @@ from exdbsql.schema.model.objects.table import Table, View
 from exdbsql.schema.model.text.references import replaced
 from exdbsql.schema.model.text.stored_calls import calls_in
 from exdbsql.schema.structures.copies import replace
+from exdbsql.schema.syntax.stored_forms import as_new
 
 
 def checked_definition(text: StoredText, dictionary: Dictionary) -> Definition:
@@ -34,9 +35,11 @@ def explicit_query(view: View | Table, dictionary: Dictionary) -> str:
 def shown_entry(part: str, value: Any, names: Names) -> Any:
     """An entry whose texts keep their meaning in DDL that `Names.shown_sql` prints."""
     if part == "statistics":
-        return value._replace(keys=tuple(with_built_in_calls(key, names) for key in value.keys))
+        return value._replace(keys=tuple(with_built_in_calls(as_new(key), names) for key in value.keys))
     value = with_texts(part, value, lambda text: names.dictionary.binder.shown(text, names, True))
-    return tuple(_with_shown_support(one, names) for one in value) if part == "routines" else value
+    if part != "routines":
+        return value
+    return tuple(_with_shown_support(replace(one, body=as_new(one.body)), names) for one in value)
 
 
 def with_built_in_calls(key: str, names: Names) -> str:

@@ -67,7 +67,22 @@ def _target_column(reader: Reader) -> nodes.TargetColumn:
 
 
 def _assignments(reader: Reader) -> list[nodes.Assignment]:
-    return reader.list_of(_assignment)
+    """Only parts of a column can be assigned more than once."""
+    assignments = reader.list_of(_assignment)
+    earlier: dict[str, list[tuple[int, nodes.TargetColumn]]] = {}
+    for at, assignment in enumerate(assignments):
+        for column in assignment.columns:
+            same = earlier.setdefault(column.name, [])
+            if same and not (column.path and same[0][1].path):
+                void = () if column.path else (i for i, _ in same if len(assignments[i].columns) == 1)
+                reader.refuse_if_new(
+                    column.start,
+                    f'multiple assignments to same column "{column.name}"',
+                    "combine them into one expression",
+                    *((assignments[i].start, assignments[i + 1].start, "") for i in void),
+                )
+            same.append((at, column))
+    return assignments
 
 
 def _assignment(reader: Reader) -> nodes.Assignment:

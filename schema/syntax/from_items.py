@@ -10,14 +10,15 @@ from exdbsql.schema.threads.recursion import recursive
 
 _OUTER: Final[dict[str, nodes.JoinKind]] = {"left": "left", "right": "right", "full": "full"}
 _JOIN_WORDS: Final = frozenset({"join", "inner", "cross", "natural", "outer", *_OUTER})
+_NEEDS_CONDITION: Final = "JOIN needs ON or USING; for all pairs use CROSS JOIN"
 
 
 @recursive
 def read_from_item(reader: Reader) -> FromItem:
     """Read the part of FROM between two commas.
 
-    In ``a JOIN b JOIN c ON x ON y``, a condition belongs to the nearest join that has none. A plain JOIN that gets no
-    condition is a cross join.
+    In ``a JOIN b JOIN c ON x ON y``, a condition belongs to the nearest join that has none. In stored text, a plain
+    JOIN that gets no condition is a cross join.
     """
     open_joins: list[tuple[nodes.Join, bool]] = []
     item = _primary(reader)
@@ -25,7 +26,7 @@ def read_from_item(reader: Reader) -> FromItem:
         if reader.key in _JOIN_WORDS:
             join, is_cross, is_plain = _join(reader, item)
             item = _primary(reader)
-            if join.is_natural or (is_cross and (open_joins or reader.key != "on")):
+            if join.is_natural or (is_cross and (open_joins or reader.key != "on" or _is_conflict_clause(reader))):
                 join.right, join.end, item = item, reader.end, join
             else:
                 open_joins.append((join, is_plain))
@@ -35,7 +36,8 @@ def read_from_item(reader: Reader) -> FromItem:
             break
     for join, is_plain in reversed(open_joins):
         if not is_plain:
-            raise reader.error("JOIN needs ON or USING; for all pairs use CROSS JOIN")
+            raise reader.error(_NEEDS_CONDITION)
+        reader.refuse_if_new(join.start, "JOIN has no condition", _NEEDS_CONDITION, (join.start, join.start, "CROSS "))
         item = _crossed(join, item)
     return item
 

@@ -1,8 +1,7 @@
 """Reads an expression by the precedence of its operators (PostgreSQL's manual, section 4.1.6).
 
-Two cases that PostgreSQL rejects have a meaning here. Comparisons can be chained, and ``<`` then binds before ``=``.
-The pattern operators bind after ``||``, so ``a ~ b || c`` matches against the concatenation.
-``<=>`` has two precedences; see `nodes.TwoGroupings`.
+Unlike in PostgreSQL, comparisons can be chained, and ``<`` then binds before ``=``. ``<=>`` has two precedences; see
+`nodes.TwoGroupings`. Only stored text has the precedence MATCH (:mod:`exdbsql.schema.syntax.stored_forms`).
 """
 
 from collections.abc import Iterator
@@ -12,7 +11,7 @@ from exdbsql.schema.lexer.stored_names import OVERLOAD_ID, bare_name
 from exdbsql.schema.lexer.tokens import OPERATOR_CHARACTERS, is_operator_symbol
 from exdbsql.schema.syntax import nodes, operands
 from exdbsql.schema.syntax.nodes import Expression
-from exdbsql.schema.syntax.reader import END, PARAMETER, STRING, Reader
+from exdbsql.schema.syntax.reader import END, PARAMETER, STRING, Departure, Reader
 from exdbsql.schema.syntax.tree import same
 from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.versioning.overrides import overridable
@@ -108,7 +107,8 @@ def next_precedence(reader: Reader) -> int:
             return OTHER if reader.tokens[reader.at].value == "?" else 0
         if key == "<=>" and reader.distances is None:
             return EQUALITY
-        return _SYMBOLS.get(key, OTHER) if OPERATOR_CHARACTERS.issuperset(key) else 0
+        level = _SYMBOLS.get(key, OTHER) if OPERATOR_CHARACTERS.issuperset(key) else 0
+        return OTHER if level == MATCH and reader.departures is None else level
     following = reader.peek()
     if key == "not":
         return level if following in (*_PREDICATES, "null", "~") else 0
@@ -184,11 +184,24 @@ def _binary(reader: Reader, left: Expression, level: int) -> Expression:
         node = _quantified(reader, start, op, left, in_catalog)
         node.name, node.overload = name, overload
         return node
-    right = read_expression(reader, level)
+    right = _pattern(reader, start) if level == MATCH else read_expression(reader, level)
     if op == "<=>":
         reader.distances = None if reader.distances is None else reader.distances + 1
         return nodes.IsDistinct(start, left, right, True, is_symbol=True)
     return nodes.Operator(start, op, left, right, in_catalog, name=name, overload=overload)
+
+
+def _pattern(reader: Reader, operator_start: int) -> Expression:
+    """Read the right operand of a pattern operator in stored text."""
+    start, end = reader.start, reader.end
+    pattern = first = read_expression(reader, OTHER)
+    while next_precedence(reader) == OTHER:
+        pattern = _binary(reader, pattern, OTHER)
+    if pattern is not first and reader.departures is not None:
+        as_new = (start, start, "("), (reader.end, reader.end, ")")
+        as_stored = operator_start, end, f"OPERATOR({reader.text[operator_start:end]})"
+        reader.departures.append(Departure(as_new, None, (as_stored,)))
+    return pattern
 
 
 def _quantified(reader: Reader, start: int, op: str, left: Expression, in_catalog: bool = False) -> nodes.Quantified:

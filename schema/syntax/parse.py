@@ -1,7 +1,7 @@
 """Parses a statement, a query or an expression. Each function consumes the whole text or raises an error.
 
 The errors are ProgrammingError (42601) with a position, NotSupportedError, and OperationalError (54001) for a text that
-is nested too deeply.
+is nested too deeply. Without `is_new`, a text is read as a stored one (:mod:`exdbsql.schema.syntax.stored_forms`).
 """
 
 from collections.abc import Callable
@@ -18,7 +18,7 @@ from exdbsql.schema.syntax.operators import read_expression
 from exdbsql.schema.syntax.queries import read_query, read_statement
 from exdbsql.schema.syntax.reader import END, Placeholders, Reader, syntax_error
 from exdbsql.schema.threads.recursion import MOST_NESTED, too_complex
-from exdbsql.schema.versioning.overrides import overridable
+from exdbsql.schema.versioning.overrides import has_current_rules, overridable
 
 __all__ = ["ParsedStatement", "Placeholders", "is_utility", "parse_expression", "parse_query", "parse_statement"]
 
@@ -45,9 +45,11 @@ class ParsedStatement:
     placeholders: Placeholders
 
 
-def parse_statement(text: str, *, in_routine: bool = False) -> ParsedStatement:
+def parse_statement(text: str, *, in_routine: bool = False, is_new: bool = False) -> ParsedStatement:
     """Parse a query, a data change or CALL. In a routine, ``?`` and ``:name`` are no placeholders."""
     reader = _reader(text)
+    if is_new and has_current_rules():
+        reader.departures = None
     reader.only_numbered = in_routine
     if reader.key == "call":
         return ParsedStatement(read_whole(reader, _read_procedure_call), text, reader.placeholders)

@@ -50,11 +50,15 @@ def _query_body(reader: Reader, first: Query | None) -> Query:
     clauses: list[Clause] = []
     operations: list[tuple[int, nodes.SetOperator, bool]] = []
     while True:
-        at = reader.at
+        at, done = reader.at, len(clauses)
         head = first or _head(reader)
         clauses.append(Clause("select", at, head))
         is_open = first is None and reader.keys[at] == "select"
         _clauses(reader, _SELECT_CLAUSES if is_open else _OPTION_CLAUSES, clauses)
+        if operations and reader.keys[at] == "with":
+            _needs_parentheses(reader, at, at)
+        elif reader.key in _SET_OPERATORS and any(one.word in _OPTIONS for one in clauses[done:]):
+            _needs_parentheses(reader, at if first is None else _opening(reader, at - 1), reader.at)
         if reader.key not in _SET_OPERATORS:
             break
         clauses.append(Clause("union", reader.at, None))
@@ -64,6 +68,22 @@ def _query_body(reader: Reader, first: Query | None) -> Query:
     if operations and "for" in parts[-1]:
         whole["for"] = parts[-1].pop("for")
     return _with_options(reader, _combined([_operand(reader, part) for part in parts], operations), whole)
+
+
+def _needs_parentheses(reader: Reader, first: int, wrong: int) -> None:
+    """Refuse the operand from the token `first` up to here, at the token `wrong`."""
+    start, token = reader.tokens[first].start, reader.tokens[wrong]
+    message = f'syntax error at or near "{reader.text[token.start : token.end]}"'
+    hint = "an operand of a set operation needs parentheses if it has WITH, ORDER BY, LIMIT, OFFSET or FOR"
+    reader.refuse_if_new(token.start, message, hint, (start, start, "("), (reader.end, reader.end, ")"))
+
+
+def _opening(reader: Reader, at: int) -> int:
+    """The index of the parenthesis that the token `at` closes."""
+    depth = 0
+    while depth := depth + (reader.keys[at] == ")") - (reader.keys[at] == "("):
+        at -= 1
+    return at
 
 
 def _clauses(reader: Reader, readers: dict[str, Callable[[Reader], Any]], clauses: list[Clause]) -> None:

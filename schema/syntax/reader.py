@@ -3,7 +3,7 @@
 import re
 from collections.abc import Callable
 from dataclasses import field
-from typing import Final, Literal, Self, TypeVar
+from typing import Final, Literal, NamedTuple, Self, TypeVar
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
@@ -50,6 +50,24 @@ class Placeholders:
     count: int = 0
 
 
+Edit = tuple[int, int, str]
+"""A span of a text, and its replacement."""
+
+
+class Departure(NamedTuple):
+    """A place where stored text is read otherwise than new text (:mod:`exdbsql.schema.syntax.stored_forms`).
+
+    Attributes:
+        as_new: the edits that keep the meaning of stored text.
+        refusal: the error in new text, if it is invalid there.
+        as_stored: otherwise the edits that keep the meaning of new text.
+    """
+
+    as_new: tuple[Edit, ...]
+    refusal: ProgrammingError | None = None
+    as_stored: tuple[Edit, ...] = ()
+
+
 def syntax_error(text: str, position: int, message: str, hint: str | None = None) -> ProgrammingError:
     """A syntax error at `position` of `text`."""
     return ProgrammingError(message, sqlstate=sqlstate.SYNTAX_ERROR, position=position, statement=text, hint=hint)
@@ -65,9 +83,21 @@ class Reader:
         start: its offset.
         only_numbered: whether ``?`` and ``:name`` are no placeholders.
         distances: how many ``<=>`` the open expressions have; None while their loose grouping is read.
+        departures: those of a stored text so far. None selects the grammar of new text.
     """
 
-    __slots__ = ("at", "distances", "key", "keys", "only_numbered", "placeholders", "start", "text", "tokens")
+    __slots__ = (
+        "at",
+        "departures",
+        "distances",
+        "key",
+        "keys",
+        "only_numbered",
+        "placeholders",
+        "start",
+        "text",
+        "tokens",
+    )
 
     def __init__(self, text: str, tokens: list[Token] | None = None, end: int | None = None) -> None:
         """`end` is the offset of `END`. By default, the statement ends before its trailing semicolons."""
@@ -83,6 +113,7 @@ class Reader:
         self.placeholders = Placeholders()
         self.only_numbered = False
         self.distances: int | None = 0
+        self.departures: list[Departure] | None = []
         self.at = 0
         self.key, self.start = self.keys[0], self.tokens[0].start
 
@@ -236,6 +267,13 @@ class Reader:
         token = self.tokens[self.at]
         near = "at end of input" if self.key == END else f'at or near "{self.text[token.start : token.end][:60]}"'
         return syntax_error(self.text, token.start, f"syntax error {near}", hint or self._hint(expected))
+
+    def refuse_if_new(self, position: int, message: str, hint: str, *as_new: Edit) -> None:
+        """Raise a syntax error in new text. In stored text, record the edits that would avoid it."""
+        error = syntax_error(self.text, position, message, hint)
+        if self.departures is None:
+            raise error
+        self.departures.append(Departure(as_new, error))
 
     def _hint(self, expected: str | None) -> str | None:
         previous = self.keys[self.at - 1]

@@ -51,6 +51,11 @@ def overridable(function: Callable[P, T]) -> Callable[P, T]:
     return call
 
 
+def has_current_rules() -> bool:
+    """Whether no overrides are active. Overrides, even empty ones, also accept all DDL that earlier versions did."""
+    return _active.get() is None
+
+
 def with_overrides(scope: dict[str, Any]) -> dict[str, Any]:
     """The globals of generated code, with the replacements that are active."""
     active = _active.get()

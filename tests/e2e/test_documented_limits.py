@@ -157,8 +157,6 @@ REFUSED = {
 
 TRUE = {
     "sql": [
-        "UPDATE t SET a = 'y', a = 'z' RETURNING a = 'z'",
-        "SELECT 'ab' ~ 'a' || 'b'",
         "CREATE TABLE u (b bpchar UNIQUE); INSERT INTO u VALUES ('a ') RETURNING octet_length(b) = 1",
         """SELECT upper('ä' COLLATE "C") = 'Ä'""",
     ],

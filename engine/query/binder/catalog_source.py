@@ -33,6 +33,7 @@ from exdbsql.schema.model.objects.row_types import system_columns
 from exdbsql.schema.model.objects.table import Column, Table, TableKind
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import Placeholders, parse_statement
+from exdbsql.schema.syntax.stored_forms import as_new
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.pseudo_types import is_pseudo
 from exdbsql.schema.types.sql_types import TEXT, SqlType
@@ -130,6 +131,7 @@ class BoundSource(CatalogSource):
         self, text: str, table: Table | None, pretty: bool, aliases: tuple[str, ...] = (), types: Sequence[SqlType] = ()
     ) -> str:
         """An expression with its implicit casts. These take part in the choice of its names, so it is bound again."""
+        text = as_new(text)
         binder, nodes = bind_stored(self._parsed, text, table, aliases, types)
         text = deparse(binder, nodes[0], text, self.names, pretty=pretty) if nodes else text
         if nodes and has_rivals(text, self.names):

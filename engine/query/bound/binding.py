@@ -33,6 +33,7 @@ from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.model.text.references import replaced
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import ParsedStatement, parse_statement
+from exdbsql.schema.syntax.stored_forms import as_new
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.pseudo_types import POLYMORPHIC
 from exdbsql.schema.types.sql_types import SqlType
@@ -129,6 +130,7 @@ def column_names(name: str, dictionary: Dictionary) -> list[str]:
 
 def shown_text(stored: StoredText, names: Names, is_ddl: bool) -> str:
     """A text with the names that its objects have for a session. With `is_ddl`, `Names.shown_sql` completes it."""
+    stored = stored._replace(text=as_new(stored.text))
     prefix, edits = prefix_of(stored), {}
     for sql, offset in split_statements(prefix + stored.text) if has_rivals(stored.text, names) else ():
         parsed = bind_stored(parse_statement, sql, in_routine=stored.place == "body")

@@ -17,6 +17,7 @@ from exdbsql.schema.model.entries.oids import built_in_type_oid
 from exdbsql.schema.model.names.routine_lookup import called_functions, support_calls
 from exdbsql.schema.model.objects.access import ObjectKey
 from exdbsql.schema.model.objects.routines import Argument, Routine, Volatility
+from exdbsql.schema.syntax.stored_forms import as_new
 
 _VOLATILITIES: Final[dict[str, Volatility]] = {"i": "immutable", "s": "stable", "v": "volatile"}
 _NAME_LISTS: Final = ("search_path", "temp_tablespaces")
@@ -45,7 +46,9 @@ class Procedure(NamedTuple):
     @property
     def source_text(self) -> str:
         """The value of ``prosrc``."""
-        return "aggregate_dummy" if self.kind == "a" else self.routine.body * (self.routine.body_form == "string")
+        if self.kind == "a":
+            return "aggregate_dummy"
+        return as_new(self.routine.body) if self.routine.body_form == "string" else ""
 
     @property
     def settings(self) -> list[tuple[str, str]]:
@@ -207,7 +210,7 @@ class Procedures:
         while tag in routine.body:
             tag += "x"
         head = f"CREATE OR REPLACE {routine.kind.upper()} {self._name(one, qualified=True)}({self.arguments_sql(one)})"
-        body = self.body_sql(one) or f"AS {tag}${routine.body}{tag}$"
+        body = self.body_sql(one) or f"AS {tag}${one.source_text}{tag}$"
         return "\n".join((head, *(f" {clause}" for clause in clauses if clause), body, ""))
 
 

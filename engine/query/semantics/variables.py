@@ -67,7 +67,7 @@ class VariableUses:
         """Before binding, all that the binder can learn without asking for a variable."""
         given = self.variables
         modes = given.on_conflict, given.row_limit, given.reads_statement_start, given.has_stored_names
-        return modes, tuple(self.tables.items()), tuple(self.uses), tuple(self.results)
+        return modes, given.is_stored_text, tuple(self.tables.items()), tuple(self.uses), tuple(self.results)
 
     def answers(self) -> Answers:
         """After binding, the answers that the plan depends on."""

@@ -35,6 +35,7 @@ from exdbsql.schema.model.printing.printer import storage_clause
 from exdbsql.schema.model.statements.ddl_statements import CreateView
 from exdbsql.schema.model.text.queries import read_relations
 from exdbsql.schema.notices import Notice
+from exdbsql.schema.syntax.stored_forms import as_stored
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values import date_style
 from exdbsql.schema.versioning.overrides import in_startup_schema
@@ -85,7 +86,7 @@ def _definition(session: CommandSession, statement: Materialize, query: str) -> 
         f"{quote_name(name)} {column_type_sql(session, column, kind)}"
         for name, kind, column in zip(names, types, columns, strict=True)
     )
-    view = f"CREATE VIEW {'.'.join(map(quote_name, statement.name))} AS {query}"
+    view = f"CREATE VIEW {'.'.join(map(quote_name, statement.name))} AS {as_stored(query)}"
     (made,) = parse_ddl(resolved_ddl(view, session.names)[0], session.dictionary.all_types)
     style = date_style.current.get()
     # REFRESH reads the constants in its own zone, so they need an offset even in UTC.

@@ -13,6 +13,7 @@ from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.tokens import TokenKind, tokenize
 from exdbsql.schema.syntax.reader import END
+from exdbsql.schema.syntax.stored_forms import as_stored_body
 from exdbsql.schema.types.utility_reader import UtilityReader
 
 
@@ -38,7 +39,9 @@ def plan_do(planner: Planner, sql: str) -> Bound:
     if language != "plpgsql":
         raise ProgrammingError(f'language "{language}" does not exist', sqlstate=states.UNDEFINED_OBJECT)
     bound = planner.prepare("SELECT NULL")
-    statement = _procedural(bound.statement, kind="do", columns=None, call=partial(_do, options["body"]))
+    statement = _procedural(
+        bound.statement, kind="do", columns=None, call=partial(_do, as_stored_body(options["body"], sql))
+    )
     return bound._replace(statement=statement, sql=sql)
 
 

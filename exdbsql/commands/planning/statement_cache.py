@@ -54,9 +54,11 @@ from exdbsql.schema.lexer.statements import first_keywords
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.names.search_path import DEFAULT_PATH, Names, SearchPath
 from exdbsql.schema.model.objects.table import TableKind
-from exdbsql.schema.model.statements.ddl_statements import DdlStatement, command_tag
+from exdbsql.schema.model.statements.ddl_statements import CreateRoutine, DdlStatement, command_tag
+from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax.parse import Placeholders
+from exdbsql.schema.syntax.stored_forms import as_stored, as_stored_body
 from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.values.adaptation import adapt
 from exdbsql.schema.values.date_style import DEFAULT, DateStyle
@@ -541,7 +543,7 @@ def read_refused(sql: str, error: ProgrammingError | NotSupportedError) -> Contr
 
 def _read_ddl(sql: str, dictionary: Dictionary, path: SearchPath) -> DdlText:
     names = Names(dictionary, path)
-    sql, statement = resolved_ddl(sql, names)
+    sql, statement = resolved_ddl(as_stored(sql), names)
     statements = parse_ddl(sql, dictionary.all_types) if statement is None else [statement]
     if len(statements) != 1:
         raise ProgrammingError(
@@ -550,4 +552,7 @@ def _read_ddl(sql: str, dictionary: Dictionary, path: SearchPath) -> DdlText:
             hint="execute each statement separately",
             statement=sql,
         )
-    return DdlText(sql, with_bound_definitions(statements[0], Author(names)))
+    (made,) = statements
+    if isinstance(made, CreateRoutine) and made.routine.body_form == "string":
+        made = replace(made, routine=replace(made.routine, body=as_stored_body(made.routine.body, sql)))
+    return DdlText(sql, with_bound_definitions(made, Author(names)))

@@ -129,6 +129,7 @@ def _refuse_where(reader: UtilityReader) -> None:
 
 def _tables(reader: UtilityReader) -> tuple[tuple[str, ...], Conditions]:
     expressions = Reader(reader.text)
+    expressions.departures = None
     tables: list[str] = []
     conditions: dict[str, Expression] = {}
     queries: list[str] = []

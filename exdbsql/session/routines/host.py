@@ -49,6 +49,7 @@ from exdbsql.schema.model.names.search_path import Names
 from exdbsql.schema.model.objects.access import language_key
 from exdbsql.schema.model.objects.routines import Routine
 from exdbsql.schema.notices import Notice
+from exdbsql.schema.syntax.stored_forms import as_new
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.session.commits import Committer
 from exdbsql.session.owner import SessionOwner
@@ -205,6 +206,8 @@ class SessionHost:
                     raise
         if isinstance(control, CreateTableAs) and first_keywords(control.query, 1) != ("EXECUTE",):
             query = NestedPlan(self.session, self.stack, control.query, variables, False)
+        elif variables.is_stored_text and (respelled := as_new(sql)) != sql:  # The session reads it as new text.
+            sql, control = respelled, parse_control(respelled)
         return NestedUtility(self, sql, control, query, read_only=read_only, is_dynamic=is_dynamic)
 
     def notice(self, notice: Notice) -> None:

@@ -20,10 +20,7 @@ def con():
 @pytest.mark.parametrize(
     ("query", "count"),
     [
-        ("SELECT count(*) FROM a JOIN b", 6),
         ("SELECT count(*) FROM a JOIN b CROSS JOIN c ON b.id = c.id", 3),
-        ("SELECT count(*) FROM a JOIN b JOIN c ON c.id = b.id", 3),
-        ("SELECT count(*) FROM a JOIN b JOIN c ON c.id = a.id", 2),
         ("SELECT count(*) FROM a GROUP BY 'all'", 3),
         ("SELECT count(e.e) FROM jsonb_array_elements('[1, 2]') e", 2),
         ("SELECT sum(e::int) FROM jsonb_array_elements_text('[1, 2]') WITH ORDINALITY e", 3),

@@ -128,10 +128,7 @@ class InsertedRows:
 
 
 def updated_row(binder: ExpressionBinder, assignments: Sequence[syntax.Assignment], target: Source) -> tuple[Expr, ...]:
-    """The column values after SET.
-
-    The last assignment to a column wins, as the SQL logic tests expect. PostgreSQL rejects repeated assignments.
-    """
+    """The column values after SET. Each assignment applies to the result of the earlier ones."""
     context, table = binder.context, target.table
     assert table is not None
     new: list[Expr] = [target.implicit_column(i) for i in range(len(table.columns))]
