@@ -52,6 +52,18 @@ def is_nondeterministic(rule: str | None) -> bool:
     return rule is not None and rule.endswith(_NONDETERMINISTIC)
 
 
+def extensions_of(rule: str | None) -> list[str]:
+    """The private-use subtags of a nondeterministic rule, which give it the behaviour of MySQL's collations.
+
+    With ``pad``, trailing spaces do not count. With ``like``, LIKE compares one character at a time.
+    """
+    if rule is None or not rule.endswith(_NONDETERMINISTIC):
+        return []
+    return [
+        tag for tag in rule.removesuffix(_NONDETERMINISTIC).partition("-x-")[2].split("-") if tag in ("like", "pad")
+    ]
+
+
 def missing_collation(name: str) -> Error:
     """The error for a name that no collation has."""
     if is_libc_locale(name):

@@ -1,16 +1,21 @@
 """Sort keys and case conversion for ICU collations. The system's ICU library is loaded on first use."""
 
 import ctypes
+import re
 import sys
+from collections.abc import Callable
 from ctypes import POINTER, c_char_p, c_int32, c_void_p
 from functools import cache, partial
 from typing import Any, Final
 
+from exdbsql.engine.query.library.similar_patterns import like_escape
+from exdbsql.engine.query.runtime.text import like_matcher
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.files.loads import cached_load, exposing_shortage
+from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.sqlstate import UNDEFINED_OBJECT
 from exdbsql.schema.threads.preemption import yielding
-from exdbsql.schema.types.collations import ICU_SUFFIX, is_nondeterministic
+from exdbsql.schema.types.collations import ICU_SUFFIX, extensions_of, is_nondeterministic
 from exdbsql.schema.versioning.outside_data import icu_libraries
 
 _UTF16: Final = "utf-16-le" if sys.byteorder == "little" else "utf-16-be"
@@ -56,6 +61,15 @@ def collation_key(value: Any, collation: str) -> Any:
     """
     if not isinstance(value, str):
         return None if value is None else value.map(partial(collation_key, collation=collation))
+    return _sort_key(value.rstrip(" ") if _pads(collation) else value, collation)
+
+
+@cache
+def _pads(collation: str) -> bool:
+    return "pad" in extensions_of(collation)
+
+
+def _sort_key(value: str, collation: str) -> str:
     write = _function("ucol_getSortKey", c_int32, c_void_p, c_char_p, c_int32, c_char_p, c_int32)
     units = value.encode(_UTF16, "surrogatepass")
     size = 2 * len(units) + 16
@@ -107,6 +121,37 @@ def collation_sorted(values: list[Any], collation: str, descending: bool) -> lis
         values = list(distinct.values())
     ordered = iter(sorted((item for item in yielding(values) if item is not None), key=key, reverse=descending))
     return [None if item is None else next(ordered) for item in yielding(values)]
+
+
+class _Representatives(dict[int, str]):
+    """A table for `str.translate`, which maps all characters that a collation finds equal to the same one."""
+
+    def __init__(self, collation: str) -> None:
+        self._collation = collation
+        self._by_key: dict[str, str] = {}
+
+    def __missing__(self, code: int) -> str:
+        return self.setdefault(code, self._by_key.setdefault(_sort_key(chr(code), self._collation), chr(code)))
+
+
+_representatives: Final = cache(_Representatives)
+
+
+@text_cache(512)
+def _like_matcher(pattern: str, escape: str, collation: str) -> Callable[[str], Any]:
+    table = _representatives(collation)
+
+    def literal(found: re.Match[str]) -> str:
+        character = found[0][-1].translate(table)
+        return "\\" * (character in "%_\\") + character
+
+    matches = like_matcher(re.sub(r"(?s)\\.|[^%_\\]", literal, like_escape(pattern, escape)), "\\", False)
+    return lambda text: matches(text.translate(table))
+
+
+def collation_like(collation: str, text: str, pattern: str, escape: str = "\\") -> bool:
+    """``text LIKE pattern``, where a character of the pattern matches each one that the collation finds equal."""
+    return bool(_like_matcher(pattern, escape, collation)(text))
 
 
 def collation_lower(text: str, collation: str) -> str:

@@ -11,11 +11,11 @@ from typing import Any, Final
 from exdbsql.engine.query.functions.conversions import without_padding
 from exdbsql.engine.query.ir import expressions as e
 from exdbsql.engine.query.ir import plan as p
-from exdbsql.engine.query.library.icu import collation_key, collation_value, reversible_key
+from exdbsql.engine.query.library.icu import collation_key, collation_like, collation_value, reversible_key
 from exdbsql.engine.query.semantics.collation_derivation import Collations, Derivation, is_collatable
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema.errors import NotSupportedError
-from exdbsql.schema.types.collations import is_nondeterministic
+from exdbsql.schema.types.collations import extensions_of, is_nondeterministic
 from exdbsql.schema.types.sql_types import TEXT
 
 KeyFunction = Callable[[Any, str], Any]
@@ -103,6 +103,9 @@ class EqualityKeys:
                 return replace(new, arg=args[0], plan=plan)
             case e.Call(routine=None) if old.name.partition(" ")[0] in _COMPARING:
                 return replace(new, args=self._keys(old.args, new.args))
+            case e.Call(routine=None, name="LIKE" | "ILIKE") if "like" in extensions_of(rule := self._rule(*old.args)):
+                name = e.Const(TEXT, False, rule)
+                return e.python_call(collation_like, old.type, old.nullable, "collation_like", name, *new.args)
             case e.Call(routine=None) if old.name.lower().startswith(_SEARCHING) and self._rule(*old.args):
                 raise _refused(old.name)
             case e.Column():

@@ -5,6 +5,7 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 
+from exdbsql.cluster.features import LEVEL_6_FORMS
 from exdbsql.commands.configuration.table_defaults import with_table_defaults
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.definitions.create_table_like import create_table_like
@@ -32,6 +33,7 @@ from exdbsql.schema.changes.ownership import authorize_ddl
 from exdbsql.schema.changes.skipped_clauses import without_skipped_clauses
 from exdbsql.schema.errors import ConflictError, Error, NotSupportedError, OperationalError
 from exdbsql.schema.lexer.stored_names import bare_name, is_temporary_name
+from exdbsql.schema.model.objects.schema_objects import Collation
 from exdbsql.schema.model.objects.table import REPLICATED
 from exdbsql.schema.model.published import published_as
 from exdbsql.schema.model.statements.ddl_statements import (
@@ -44,6 +46,7 @@ from exdbsql.schema.model.statements.ddl_statements import (
     CreateDatabase,
     CreateDomain,
     CreateIndex,
+    CreateObject,
     CreatePartition,
     CreatePolicy,
     CreateTable,
@@ -53,6 +56,7 @@ from exdbsql.schema.model.statements.ddl_statements import (
     NamespaceStatement,
     SetSchema,
 )
+from exdbsql.schema.types.collations import extensions_of
 from exdbsql.schema.versioning.overrides import in_startup_schema
 
 
@@ -120,6 +124,9 @@ def _execute(session: CommandSession, ddl: DdlText, trimming: list[AlterTable]) 
             for step in (statement, *trimming):
                 authorize_ddl(session.dictionary, step)  # before any row is read, locked or logged
     session.database.require_quorum()
+    if isinstance(statement, CreateObject) and isinstance(statement.definition, Collation):
+        for tag in extensions_of(statement.definition.rule):
+            session.database.require_level(LEVEL_6_FORMS, f"a collation with the subtag {tag}")
     is_alone = session.block.autocommitting
     if session.block.is_implicit and session.settings.get("read_consistency") == "local":
         triggers = session.engine.dictionary.event_triggers

@@ -56,3 +56,13 @@ def test_an_older_member_keeps_the_new_forms_out(tmp_path, announced):  # noqa: 
             with pytest.raises(exdb.NotSupportedError, match="Node 2 runs an older version"):
                 committed(con, statement)
             con.rollback()
+
+
+def test_the_subtags_of_a_collation_need_level_6(tmp_path, announced):  # noqa: F811 - the fixture
+    announced[2] = 5
+    with nodes(tmp_path, (3, 1, 1)) as cluster:
+        con = cluster.connect(0)
+        with pytest.raises(exdb.NotSupportedError, match="subtag pad"):
+            committed(con, COLLATION.replace("level2", "level2-x-pad"))
+        con.rollback()
+        committed(con, COLLATION)
