@@ -27,7 +27,9 @@ def refuse_duplicate_id(params: ClusterParams) -> None:
             continue
         asked.add(addr)
         try:
-            answer = ask_who_is_there(addr, TIMEOUT_MS, params.tcp.ssl_params, params.secret)
+            answer = ask_who_is_there(
+                addr, TIMEOUT_MS, params.tcp.ssl_params, params.secret, of_any_account=not params.secret_required
+            )
         except Error:
             continue
         if answer.node_id == params.nodeId:

@@ -13,10 +13,11 @@ from exdbsql.cluster.parameters import SslParameters, check_int, check_secret, c
 from exdbsql.cluster.transport.frames import DISCOVER, MEMBERS, REFUSED
 from exdbsql.cluster.transport.handshake import read_refusal
 from exdbsql.cluster.transport.secret import ANY_NODE, DiallerProof
-from exdbsql.cluster.transport.sockets import is_path, server_name
+from exdbsql.cluster.transport.sockets import OTHER_ACCOUNTS, is_identified_by_account, is_path, secret_at, server_name
 from exdbsql.cluster.transport.tls import context_of, refuse_chain
 from exdbsql.cluster.transport.wire import Frame, FrameReader, encode_frame
 from exdbsql.schema import sqlstate
+from exdbsql.schema.credentials.accounts import is_own, peer_account
 from exdbsql.schema.errors import ClusterError, ProtocolError
 
 
@@ -45,7 +46,7 @@ def discover(
         ClusterError: nobody answers there within `timeout_ms`.
         ProtocolError: somebody else answers there.
     """
-    return list(ask_who_is_there(addr, timeout_ms, ssl_params, secret).members)
+    return list(ask_who_is_there(addr, timeout_ms, ssl_params, secret, of_any_account=True).members)
 
 
 def ask_who_is_there(
@@ -56,15 +57,26 @@ def ask_who_is_there(
     *,
     with_definitions: bool = False,
     id_request: IdRequest | None = None,
+    of_any_account: bool = False,
 ) -> Discovery:
-    """Like :func:`discover`, with the id of the node that answered, and its cluster's."""
+    """Like :func:`discover`, with the id of the node that answered, and its cluster's.
+
+    A node acts on the answer. Without a secret, it therefore believes a local process only if that has its own account
+    or is root, unless `of_any_account` is set.
+    """
     check_int("timeout", timeout_ms, 1, 3_600_000)
     check_secret(secret)
+    secret = secret_at(addr, secret)
     deadline = time.monotonic() + timeout_ms / 1000
     try:
         with _connected(addr, timeout_ms / 1000, ssl_params) as sock:
             if secret is not None:
                 _prove(sock, secret, deadline, addr)
+            if is_identified_by_account(addr, secret, ssl_params) and not (
+                of_any_account or is_own(peer_account(sock))
+            ):
+                message = f"the process at {addr} runs under another account: {OTHER_ACCOUNTS}"
+                raise ClusterError(message, sqlstate=sqlstate.INVALID_AUTHORIZATION)
             question = list(id_request) if id_request else with_definitions
             sock.sendall(encode_frame([DISCOVER, question] if question else [DISCOVER]))
             return _read_members(_first_frame(sock, deadline, addr))

@@ -17,14 +17,20 @@ import ssl
 from collections.abc import Callable
 from typing import Any, Final, cast
 
-from exdbsql.cluster.parameters import TcpParameters, split_address
-from exdbsql.cluster.transport.tls import TlsContexts, refuse_chain
+from exdbsql.cluster.parameters import SslParameters, TcpParameters, split_address
+from exdbsql.cluster.transport.tls import TlsContexts, refuse_chain, verifies_peers
+from exdbsql.schema.credentials.accounts import account_password, can_name_accounts
 from exdbsql.schema.errors import InvalidParameterError
 
 log = logging.getLogger("exdbsql.cluster")
 
 MAX_HANDSHAKES: Final = 128
 """A further connection closes the oldest one, so idle connections cannot lock a peer out."""
+
+OTHER_ACCOUNTS: Final = (
+    "without a cluster secret, only the same account of the operating system and root are admitted. Set "
+    "secret_required = false to admit all accounts, or give all nodes a secret"
+)
 
 _MAX_REPORTED: Final = 1000
 
@@ -45,6 +51,16 @@ def is_loopback(host: str) -> bool:
 def is_local(addr: str) -> bool:
     """Whether only this machine can reach an address."""
     return is_path(addr) or is_loopback(addr.rpartition(":")[0].strip("[]"))
+
+
+def secret_at(addr: str, secret: str | None) -> str | None:
+    """The secret to use. Where the system cannot name a local peer's account, the account's password replaces none."""
+    return account_password() if secret is None and is_local(addr) and not can_name_accounts() else secret
+
+
+def is_identified_by_account(addr: str, secret: str | None, tls: SslParameters | None) -> bool:
+    """Whether only its account of the operating system tells who is at the other end of a connection to `addr`."""
+    return secret is None and is_local(addr) and not (tls is not None and verifies_peers(tls))
 
 
 def server_name(addr: str) -> str:

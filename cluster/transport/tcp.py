@@ -11,7 +11,7 @@ It runs in the listener's event loop and starts no threads. It guarantees:
    so its successor is admitted immediately.
 6. Data from an unknown client only closes that client's connection.
 7. If a secret is required, no hello is sent or read before the other side has proved it (secret.py).
-   A confined site proves its key by TLS instead.
+   A confined site proves its key by TLS instead. A local peer without either must have this node's account, or be root.
 8. Data that has crossed a broken bulk connection need not cross the next one again (resumption.py).
 
 Up to `pool` bulk connections are opened on demand, and frames are queued until then. A frame's `lane` selects its bulk
@@ -53,7 +53,14 @@ from exdbsql.cluster.transport.network import Acceptor, Network
 from exdbsql.cluster.transport.peer import Peer
 from exdbsql.cluster.transport.resumption import Resumption
 from exdbsql.cluster.transport.secret import ANY_NODE, UNAUTHENTICATED_LIMIT, AcceptorProof, DiallerProof, Proof
-from exdbsql.cluster.transport.sockets import Sockets, is_local, remove_socket
+from exdbsql.cluster.transport.sockets import (
+    OTHER_ACCOUNTS,
+    Sockets,
+    is_identified_by_account,
+    is_local,
+    remove_socket,
+    secret_at,
+)
 from exdbsql.cluster.transport.tls import site_of_peer
 from exdbsql.cluster.transport.wire import (
     FRAME_LIMIT,
@@ -65,6 +72,7 @@ from exdbsql.cluster.transport.wire import (
     encode_frame,
 )
 from exdbsql.schema import sqlstate
+from exdbsql.schema.credentials.accounts import is_own, peer_account
 from exdbsql.schema.errors import ClusterError, ProtocolError
 from exdbsql.schema.threads.workers import Workers
 
@@ -188,7 +196,13 @@ class TcpTransport:
         self.addr = addr
         self._listen = listen or addr
         self._configured = configured
+        if network is None and not confined:
+            secret = secret_at(self._listen, secret)
         self._secret = secret
+        tls = parameters.ssl_params
+        self._checks_accounts = (
+            network is None and secret_required and is_identified_by_account(self._listen, secret, tls)
+        )
         self._hub_only, self._confined = hub_only, confined
         self._detector = FailureDetector(parameters)
         self._history_thread = Workers(1, "interrupted transfers")
@@ -436,6 +450,11 @@ class TcpTransport:
             link = await self._dial(peer, addr)
             if link is None:
                 continue
+            if self._checks_accounts and not is_own(account := _account_of(link)):
+                link.abort()
+                if account is not None:
+                    self._tell_why(peer, f"the process at {addr} runs under account {account}: {OTHER_ACCOUNTS}")
+                continue
             link.node_id, link.channel, link.addr = peer.node_id, channel, addr
             if secret is not None:
                 proof = DiallerProof(secret, peer.node_id)
@@ -554,6 +573,11 @@ class TcpTransport:
             self._refuse(link, refusal, link.site[0])
         elif frame[0] == AUTH and link.site is None:
             self._verify_secret(link, frame)
+        elif self._checks_accounts and not is_own(account := _account_of(link)):
+            if account is None:  # The peer has already closed the connection.
+                link.abort()
+            else:
+                self._refuse_secret(link, f"refuses account {account}: {OTHER_ACCOUNTS}")
         elif not self._is_authorized(link, frame[0]):
             self._refuse_secret(link, "requires the cluster secret")
         elif frame[0] == DISCOVER:
@@ -632,7 +656,7 @@ class TcpTransport:
             return True
         if link.proof is not None and link.proof.is_complete:
             return kind == DISCOVER or link.proof.target == self.node_id
-        return kind == DISCOVER and is_local(self.addr) and is_local(self._listen)
+        return kind == DISCOVER and is_local(self.addr) and is_local(self._listen) and is_own(_account_of(link))
 
     def _refuse_secret(self, link: Link, why: str) -> None:
         self._refuse(link, Refusal("secret", f"node {self.node_id} {why}", refused_by=self.node_id))
@@ -842,6 +866,10 @@ class TcpTransport:
         self._resumption.review(now)
         self._watch_due = now + self._watch_interval
         self._loop.call_at(self._watch_due, self.turn.strand.run, self._watch)
+
+
+def _account_of(link: Link) -> int | None:
+    return peer_account(link.transport.get_extra_info("socket"))
 
 
 def _unusable_address(node_id: int, addr: str, error: OSError) -> ClusterError:

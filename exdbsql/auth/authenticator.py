@@ -22,8 +22,9 @@ from exdbsql.auth.peer import Peer
 from exdbsql.auth.scram import ClientExchange, ServerExchange, proofs_in
 from exdbsql.auth.tls import ServerCertificate
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.credentials.accounts import account_password, account_password_file, can_name_accounts
 from exdbsql.schema.credentials.keyring import Keyring
-from exdbsql.schema.credentials.passwords import ITERATIONS, SALT_BYTES, Verifier, parse_verifier
+from exdbsql.schema.credentials.passwords import ITERATIONS, SALT_BYTES, Verifier, make_verifier, parse_verifier
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.objects.access import INITIAL_ACCESS, SUPERUSER, Access
 from exdbsql.schema.threads.locks import new_lock
@@ -37,6 +38,10 @@ FAILURES_PER_SOURCE: Final = 100
 SOURCE_INTERVAL_S: Final = 0.5
 INITDB_ROLE: Final = "exdbsql_initdb"
 _SHOWN_NAME_LENGTH: Final = 128
+_LOCAL_HINT: Final = (
+    "A role that has a password must give it. A role without one admits only the server's own account and root; give "
+    'it one with ALTER ROLE ... PASSWORD. To replace a forgotten password, restart with auth = "trust" under [sql].'
+)
 
 
 def has_initdb_role(access: Access) -> bool:
@@ -54,7 +59,8 @@ class AuthPolicy:
     """The login rules of a node.
 
     Attributes:
-        method: who needs a password: all clients ("password"), those that are not local ("auto"), or none ("trust").
+        method: who needs a password: all clients ("password") or none ("trust"). With "auto", only the server's own
+            account and root need none, and only for a role that has none.
         initial_verifier: the superuser's verifier while the database stores none, and always on a confined site.
         certificate: enables TLS.
         require_ssl: whether clients that are not local must use TLS.
@@ -97,10 +103,17 @@ class Authenticator:
         self._user_failures = RateLimit(FAILURES_PER_USER, USER_INTERVAL_S, clock)
         self._source_failures = RateLimit(FAILURES_PER_SOURCE, SOURCE_INTERVAL_S, clock)
         self._logged_refusals = RateLimit(FAILURES_PER_USER, USER_INTERVAL_S, clock)
+        self._account_verifier: Verifier | None = None
+        if policy.method == "auto" and not can_name_accounts():
+            self._account_verifier = parse_verifier(make_verifier(account_password()))
+            log.warning(
+                "this system cannot name the account of a local client, so a role without a password needs the one in %s",
+                account_password_file(),
+            )
 
     def trusts(self, peer: Peer) -> bool:
-        """Whether a client may log in without a password."""
-        return self.policy.method == "trust" or (self.policy.method == "auto" and peer.is_local)
+        """Whether a client may log in without a password, at least as a role that has none."""
+        return self.policy.method == "trust" or (self.policy.method == "auto" and peer.is_own)
 
     def check_encryption(self, peer: Peer, user: str | None, *, is_encrypted: bool) -> None:
         """Raise OperationalError 28000 if the client must use TLS and does not."""
@@ -120,24 +133,33 @@ class Authenticator:
     def trusted_role(self, peer: Peer, user: str | None, *, has_password: bool = False) -> str | None:
         """The role of a client that needs no password, or None if it needs one.
 
-        If both the client and the role have a password, it is checked even for a trusted client. While the superuser is
-        the only role, every name means the superuser. The caller must therefore have checked that the roles are
-        current (:mod:`exdbsql.database.login_roles`).
+        The method "trust" checks a role's password only if the client has one. The caller must have checked that the
+        roles are current (:mod:`exdbsql.database.login_roles`), because of `_meant_role`.
 
         Raises:
             OperationalError: the client is trusted, but the role does not exist or may not log in (28000).
         """
         if not self.trusts(peer):
             return None
-        name, access = user or SUPERUSER, self._access()
-        role = access.roles.get(name)
+        name = self._meant_role(user)
+        role = self._access().roles.get(name)
         if role is None:
-            if not access.has_created_roles:
-                return SUPERUSER
             raise self.refusal(peer, name, f'role "{_shown(name)}" does not exist')
         if not role.login:
             raise self.refusal(peer, name, f'role "{_shown(name)}" is not permitted to log in')
-        return None if has_password and (role.verifier or self._verifier(name)) else name
+        is_checked = self.policy.method != "trust" or (has_password and user in (None, "", name))
+        return None if is_checked and self._has_password(name) else name
+
+    def _meant_role(self, user: str | None) -> str:
+        """While the superuser is the only role, every name that a trusted client gives means the superuser."""
+        access = self._access()
+        return user if user and (user in access.roles or access.has_created_roles) else SUPERUSER
+
+    def _has_password(self, name: str) -> bool:
+        """A password also counts if it has expired, or if this node cannot check it."""
+        if name == SUPERUSER and (self._keyring.site is not None or self.policy.initial_verifier is not None):
+            return self.policy.initial_verifier is not None
+        return self._access().roles[name].verifier is not None
 
     def refusal(self, peer: Peer, user: str | None, message: str, hint: str | None = None) -> OperationalError:
         """Log a login that fails without a password check, and return its error."""
@@ -149,12 +171,13 @@ class Authenticator:
 
     def begin(self, peer: Peer, user: str | None) -> "PasswordAttempt":
         """Begin a SCRAM exchange. Raises OperationalError 28000 after too many failures."""
-        name = user or SUPERUSER
+        may_be_trusted = self.trusts(peer) or (peer.is_local and self._account_verifier is not None)
+        name = self._meant_role(user) if may_be_trusted else user or SUPERUSER
         with self._lock:
             self._check_rate(peer, name)
         salt = hmac.digest(self.policy.mock_key, b"mock salt " + name.encode(errors="surrogatepass"), "sha256")
         mock = Verifier(salt[:SALT_BYTES], ITERATIONS, ((secrets.token_bytes(32), secrets.token_bytes(32)),))
-        verifier = self._verifier(name) or mock
+        verifier = self._verifier(peer, name) or mock
         return PasswordAttempt(name, ServerExchange(verifier), partial(self._finish, peer, name, verifier))
 
     def check_password(self, peer: Peer, user: str | None, password: str) -> str:
@@ -167,8 +190,10 @@ class Authenticator:
         attempt.verify(client.prove(attempt.challenge(client.first())))
         return attempt.role
 
-    def _verifier(self, name: str) -> Verifier | None:
+    def _verifier(self, peer: Peer, name: str) -> Verifier | None:
         access, site = self._access(), self._keyring.site
+        if peer.is_local and name in access.roles and access.roles[name].login and not self._has_password(name):
+            return self._account_verifier
         if name == SUPERUSER and (site is not None or access.roles[name].verifier is None):
             text = self.policy.initial_verifier
         else:
@@ -188,7 +213,7 @@ class Authenticator:
 
     def _finish(self, peer: Peer, name: str, verifier: Verifier, is_valid: bool, guesses: int) -> None:
         """Check the rate and the verifier again: other attempts or ALTER ROLE may have run during the exchange."""
-        current = self._verifier(name)
+        current = self._verifier(peer, name)
         with self._lock:
             self._check_rate(peer, name)
             if is_valid and current == verifier:
@@ -200,7 +225,9 @@ class Authenticator:
         cause = "the password is wrong" if current else self._why_no_verifier(name)
         _log_failure(peer, name, f"{cause}; attempts are refused for {math.ceil(wait_s)} s" if wait_s else cause)
         raise OperationalError(
-            f'password authentication failed for user "{_shown(name)}"', sqlstate=states.INVALID_PASSWORD
+            f'password authentication failed for user "{_shown(name)}"',
+            sqlstate=states.INVALID_PASSWORD,
+            hint=_LOCAL_HINT if peer.is_local and self.policy.method == "auto" else None,
         )
 
     def _why_no_verifier(self, name: str) -> str:

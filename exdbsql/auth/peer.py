@@ -1,8 +1,10 @@
 """The network origin of a client."""
 
 import ipaddress
-from dataclasses import dataclass
-from typing import Self
+from dataclasses import dataclass, replace
+from typing import Any, Self
+
+from exdbsql.schema.credentials.accounts import is_own, peer_account
 
 
 @dataclass(frozen=True, slots=True)
@@ -11,13 +13,15 @@ class Peer:
 
     Attributes:
         host: its address, for the log.
-        source: what limits are counted by: the IPv4 address, or the /64 network of an IPv6 address.
+        source: what limits are counted by: the IPv4 address, the /64 network of an IPv6 address, or a local account.
         is_local: whether it uses loopback or a Unix socket.
+        is_own: whether it is known to be local, and to run under the server's account or as root.
     """
 
     host: str
     source: str
     is_local: bool
+    is_own: bool = False
 
     @classmethod
     def of(cls, peername: object) -> Self:
@@ -31,3 +35,10 @@ class Peer:
             address = address.ipv4_mapped or address
         source = address if address.version == 4 else ipaddress.IPv6Network((int(address), 64), strict=False)
         return cls(str(address), str(source), address.is_loopback)
+
+    @classmethod
+    def at(cls, transport: Any) -> Self:
+        """The peer of a connection, with its account. `transport` has asyncio's ``get_extra_info``."""
+        peer = cls.of(transport.get_extra_info("peername"))
+        account = peer_account(transport.get_extra_info("socket")) if peer.is_local else None
+        return peer if account is None else replace(peer, source=f"account {account}", is_own=is_own(account))

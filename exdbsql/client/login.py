@@ -19,6 +19,7 @@ from exdbsql.common.address import LIBPQ_SCHEMES, Address, SharedName, Target
 from exdbsql.protocol import login_messages, messages
 from exdbsql.protocol.wire_socket import WireSocket
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.credentials.accounts import account_password, account_password_file
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.versioning.version import PACKAGE_VERSION
 
@@ -69,16 +70,15 @@ def log_in(wire: WireSocket, address: Address | SharedName, target: Target, opti
             password = password or os.environ.get("PGPASSWORD")
         if not password and isinstance(address, Address):
             password = stored_password(options.passfile, address, target.database, target.user)
-        if not password:
+        if password:
+            reply = _prove(wire, password)
+        elif (reply := _prove_account(wire, address)) == login_messages.AUTHENTICATE:
             raise PasswordRequiredError(
                 f"the node at {address} requires a password",
                 sqlstate=states.INVALID_PASSWORD,
-                hint=f"Connect to exdb://user:password@{address}/, set {PASSWORD_VARIABLE}, or use ~/.pgpass.",
+                hint=f"Connect to exdb://user:password@{address}/, set {PASSWORD_VARIABLE}, or use ~/.pgpass. "
+                "By default, a role without a password admits only the server's own account and root.",
             )
-        scram = ClientExchange(password)
-        challenge = login_messages.check_sasl(_ask(wire, login_messages.sasl(scram.first())))
-        scram.verify(login_messages.check_sasl(_ask(wire, login_messages.sasl(scram.prove(challenge)))))
-        reply = wire.take()
     welcome = messages.check_welcome(reply)
     if options.settings and not welcome.get("takes_settings"):
         raise OperationalError(
@@ -87,6 +87,24 @@ def log_in(wire: WireSocket, address: Address | SharedName, target: Target, opti
             hint="Upgrade the node, or use SET. PGAPPNAME and PGOPTIONS also set these options.",
         )
     return welcome
+
+
+def _prove(wire: WireSocket, password: str) -> list[Any]:
+    scram = ClientExchange(password)
+    challenge = login_messages.check_sasl(_ask(wire, login_messages.sasl(scram.first())))
+    scram.verify(login_messages.check_sasl(_ask(wire, login_messages.sasl(scram.prove(challenge)))))
+    return wire.take()
+
+
+def _prove_account(wire: WireSocket, address: Address | SharedName) -> list[Any]:
+    """Try the password that a local server has generated for this account. The result is AUTHENTICATE if that fails."""
+    if isinstance(address, Address) and address.is_loopback and os.path.exists(account_password_file()):
+        try:
+            return _prove(wire, account_password())
+        except OperationalError as error:
+            if error.sqlstate != states.INVALID_PASSWORD:
+                raise
+    return login_messages.AUTHENTICATE
 
 
 def _ask(wire: WireSocket, message: list[Any]) -> list[Any]:

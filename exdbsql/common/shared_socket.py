@@ -12,13 +12,13 @@ import os
 import re
 import socket
 import stat
-import struct
 from pathlib import Path
 from typing import Final
 
 from exdbsql.common.address import SharedName
 from exdbsql.common.platforms import require_unix
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.credentials.accounts import is_own, peer_account
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.files.local_paths import local_path
 
@@ -29,7 +29,6 @@ OPEN_AGAIN: Final = "open it with open_database(dbname=..., is_shm=True); in-mem
 
 _SHOWN: Final = 20
 """Letters of a name that its files show, for people: the rest is a digest, since the path of a socket has about a hundred bytes."""
-_PEER: Final = struct.Struct("3i")  # struct ucred: process, user, group
 
 
 def shared_file(name: SharedName, kind: str) -> Path:
@@ -127,7 +126,5 @@ def nobody_has(name: SharedName) -> OperationalError:
 
 def is_strangers(connected: socket.socket) -> bool:
     """Whether the process at the other end of a Unix socket is neither this user's nor root's. Systems that do not tell leave it to the folder."""
-    if not hasattr(socket, "SO_PEERCRED") or connected.family != socket.AF_UNIX:
-        return False
-    _, user, _ = _PEER.unpack(connected.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _PEER.size))
-    return user not in (0, os.geteuid())
+    account = peer_account(connected) if connected.family == socket.AF_UNIX else None
+    return account is not None and not is_own(account)

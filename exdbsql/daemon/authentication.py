@@ -26,8 +26,9 @@ def auth_policy(config: NodeConfig) -> AuthPolicy:
     certificate = None
     if sql.ssl_cert_file and sql.ssl_key_file:
         certificate = ServerCertificate(config.resolve(sql.ssl_cert_file), config.resolve(sql.ssl_key_file))
+    is_exposed = not parse_address(sql.listen, lowest_port=0).is_loopback
     policy = AuthPolicy(
-        method=sql.auth or ("trust" if sql.allow_remote and verifier is None else "auto"),
+        method=sql.auth or ("trust" if is_exposed and sql.allow_remote and verifier is None else "auto"),
         initial_verifier=verifier,
         certificate=certificate,
         require_ssl=sql.require_ssl,
@@ -36,7 +37,7 @@ def auth_policy(config: NodeConfig) -> AuthPolicy:
         mock_key=_mock_key(config),
         use_stored_roles=sql.use_stored_roles,
     )
-    if not parse_address(sql.listen, lowest_port=0).is_loopback:
+    if is_exposed:
         if policy.method == "trust":
             log.warning(
                 "every host that can reach %s has full access without a password: "
@@ -54,8 +55,8 @@ def _initial_verifier(config: NodeConfig) -> str | None:
     sql = config.sql
     if sql.admin_password is not None:
         key, path, password = "admin_password", config.path, sql.admin_password.get_secret_value()
-    elif sql.admin_password_file is not None:
-        key, path = "admin_password_file", config.resolve(sql.admin_password_file)
+    elif (file := sql.admin_password_file or _deployed_password_file(config)) is not None:
+        key, path = "admin_password_file", config.resolve(file)
         try:
             password = decode_file(path.read_bytes()).rstrip("\r\n")
             if os.name == "posix" and path.stat().st_mode & stat.S_IROTH:
@@ -68,6 +69,12 @@ def _initial_verifier(config: NodeConfig) -> str | None:
     if not password:
         raise file_error(path, f"sql.{key} is empty")
     return password if parse_verifier(password) else make_verifier(password)
+
+
+def _deployed_password_file(config: NodeConfig) -> str | None:
+    """A deployment on one machine uses its generated password only if the node demands passwords."""
+    is_used = config.sql.auth == "password" and config.path.is_file() and config.resolve("admin.password").exists()
+    return "admin.password" if is_used else None
 
 
 def _mock_key(config: NodeConfig) -> bytes:

@@ -50,8 +50,7 @@ memory = "{memory}%"  # this node's share of the machine's or container's memory
 
 [sql]
 listen = "{sql_listen}"
-auth = "{auth}"
-admin_password_file = "admin.password"  # the initial password of the superuser exdb
+{auth}
 ssl_cert_file = "node.crt"
 ssl_key_file = "node.key"
 require_ssl = true
@@ -70,6 +69,11 @@ pkey_file_pem = "node.key"
 ca_file = "ca.crt"
 check_hostname = true
 """
+
+_AUTH: Final = """\
+auth = "password"
+admin_password_file = "admin.password"  # the initial password of the superuser exdb"""
+_LOCAL_AUTH: Final = 'auth = "auto"  # with "password", the superuser exdb needs the one in admin.password'
 
 SECRET_LINE: Final = 'secret_file = "cluster.secret"'
 CONFINED_LINE: Final = "confined = true  # this site has no cluster secret; the hub knows its key"
@@ -345,7 +349,7 @@ def _config_text(manifest: Manifest, host: str) -> str:
         host=host,
         name=json.dumps(manifest.name, ensure_ascii=False),
         memory=100 // manifest.nodes_per_machine,
-        auth="auto" if manifest.is_local else "password",
+        auth=_LOCAL_AUTH if manifest.is_local else _AUTH,
         sql_listen=manifest.listen(host, manifest.sql_port),
         cluster_listen=manifest.listen(host, manifest.cluster_port),
         secret=CONFINED_LINE if manifest.confines(host) else SECRET_LINE,

@@ -82,7 +82,12 @@ def ask_for_identity(own: Address, founders: Sequence[Address], credentials: Clu
     def ask(founder: Address) -> None:
         try:
             answers[founder] = ask_who_is_there(
-                str(founder), _ANSWER_MS, credentials.tcp.ssl_params, credentials.secret, id_request=request
+                str(founder),
+                _ANSWER_MS,
+                credentials.tcp.ssl_params,
+                credentials.secret,
+                id_request=request,
+                of_any_account=not credentials.secret_required,
             )
         except Error as error:
             answers[founder] = error.message

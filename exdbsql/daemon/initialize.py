@@ -55,7 +55,7 @@ state_dir = "state{node_id}"      # folder for the membership file and the store
 memory = "{memory}%"               # this node's share of the machine's or container's memory, or a size such as "2GB"
 
 [sql]
-# Loopback clients need no password. For a cluster on several machines, use exdbsql init --hosts.
+# Your own account and root need no password. For a cluster on several machines, use exdbsql init --hosts.
 listen = "{host}:{sql_port}"
 workers = 32                 # statements that run at the same time
 max_connections = 2000

@@ -95,7 +95,7 @@ class Routes:
             raise web.HTTPNotFound(
                 text="not found: the paths are /, /status.json, /statements.json, /metrics, /health and /ready\n"
             )
-        peer, is_encrypted = Peer.of(request.get_extra_info("peername")), isinstance(request.transport, TlsTransport)
+        peer, is_encrypted = Peer.at(request), isinstance(request.transport, TlsTransport)
         role = await _run_in(self._workers, partial(self._log_in, request, peer, is_encrypted))
         workers = self._gatherers if path == "/statements.json" else self._workers
         return await _run_in(workers, partial(self._content, path, role))

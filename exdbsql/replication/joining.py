@@ -82,7 +82,14 @@ def _fetch_definitions(params: ClusterParams, cluster_id: int) -> Dictionary:
         if node_id == params.nodeId or not peer.addr or (params.hub_only and not peer.qrank):
             continue
         try:
-            found = ask_who_is_there(peer.addr, _ANSWER_MS, params.tcp.ssl_params, params.secret, with_definitions=True)
+            found = ask_who_is_there(
+                peer.addr,
+                _ANSWER_MS,
+                params.tcp.ssl_params,
+                params.secret,
+                with_definitions=True,
+                of_any_account=not params.secret_required,
+            )
         except Error as error:
             answers.append(error.message)
             continue

@@ -66,7 +66,7 @@ class Login(asyncio.Protocol):
         """Apply the limits on connections, and start the timer."""
         assert isinstance(transport, asyncio.Transport)
         self.transport = transport
-        self.peer = Peer.of(transport.get_extra_info("peername"))
+        self.peer = Peer.at(transport)
         connected, loop = transport.get_extra_info("socket"), asyncio.get_running_loop()
         notice_vanished(connected)
         self._refusal = self.service.refusal(connected, may_use_reserve=True)
@@ -150,7 +150,7 @@ class Login(asyncio.Protocol):
             database.is_joining
             and database.engine.keyring.site is None
             and database.engine.dictionary.access.roles[SUPERUSER].verifier is None
-            and not self._authenticator.trusts(self.peer)
+            and self._authenticator.policy.method != "trust"
         )
         return self._authenticator.trusted_role(self.peer, user, has_password=has_password)
 

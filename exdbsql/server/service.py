@@ -61,7 +61,7 @@ class SqlService(BaseService):
         max_connections: clients at the same time. Superusers have `RESERVED_CONNECTIONS` more.
         frame_limit: bytes that one message may have.
         server_files: whether clients may COPY from and to files of this machine.
-        auth: the login rules. By default, only clients that are not local need a password.
+        auth: the login rules. By default, they trust only this account and root, for roles without a password.
         settings: the defaults of session settings, where they differ from the built-in ones.
         config_file: the path that the setting of this name shows.
     """

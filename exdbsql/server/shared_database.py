@@ -22,6 +22,7 @@ from dataclasses import dataclass
 from typing import Any, Final, Self, cast
 from weakref import WeakSet
 
+from exdbsql.auth.authenticator import AuthPolicy
 from exdbsql.client.hosts import Hosts
 from exdbsql.client.options import ClientOptions
 from exdbsql.client.remote_session import RemoteSession
@@ -72,7 +73,8 @@ class SharedService(SqlService):
     """
 
     def __init__(self, name: SharedName, lock: NameLock, database: Database, wanted: Wanted) -> None:
-        super().__init__(database, name, server_files=True)
+        # Attached processes are embedded connections, and only this account can reach the socket.
+        super().__init__(database, name, server_files=True, auth=AuthPolicy("trust"))
         self._name = name
         self._lock = lock
         self._file = shared_file(name, "sock")

@@ -53,10 +53,10 @@ class Authorization:
         return next((role.name for role in roles if role.id == self._login.id), "")
 
     def check_initial_password(self) -> None:
-        """Raise 28000 if a stored password has replaced the superuser's initial one."""
+        """Raise 28000 if the superuser has a stored password, which a provisional login has not given."""
         if self._engine.dictionary.access.roles[SUPERUSER].verifier is not None:
             raise OperationalError(
-                f'the session logged in with the initial password of "{SUPERUSER}", which the cluster has replaced',
+                f'the session logged in with the initial password of "{SUPERUSER}" or none, but the cluster has another',
                 sqlstate=states.INVALID_AUTHORIZATION,
                 hint="Connect again with the current password.",
             )

@@ -94,7 +94,7 @@ class SessionPlans:
         return known
 
     def mark_provisional(self) -> None:
-        """Note that the login used the initial password before the node had the cluster's roles."""
+        """Note that the login used the initial password, or none, before the node had the cluster's roles."""
         self._is_provisional = True
         self.choose_catalog()
 

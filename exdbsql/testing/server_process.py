@@ -20,6 +20,7 @@ from exdbsql.common.machine_memory import budget_bytes
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.query.dictionary import Dictionary
+from exdbsql.schema.credentials.accounts import account_password, can_name_accounts
 from exdbsql.schema.memory.allocator import release_free_memory
 from exdbsql.schema.model.objects.access import SUPERUSER
 from exdbsql.schema.threads.supervisor import PROCESS
@@ -42,7 +43,8 @@ class TemporaryDatabase:
             database.watch.budget = MemoryBudget(database.engine, memory_bytes)
         self._service = SqlService(database, Address("127.0.0.1", 0))
         self._service.start()
-        self.url = f"postgresql://{SUPERUSER}@{self._service.address}/{quote(name, safe='')}"
+        login = SUPERUSER if can_name_accounts() else f"{SUPERUSER}:{quote(account_password(), safe='')}"
+        self.url = f"postgresql://{login}@{self._service.address}/{quote(name, safe='')}"
 
     def drop(self) -> None:
         """End all sessions. Free a large database at once, because it would count against the next test's memory."""

@@ -1,1 +1,1 @@
-"""Passwords and their verifiers."""
+"""Passwords, their verifiers, and the accounts of local peers."""

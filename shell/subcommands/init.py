@@ -159,7 +159,9 @@ def _init_deployment(
         click.echo(f"Add a site:    exdbsql init {shlex.quote(str(folder))} --add-site NAME")
         click.echo(_CONFINED if is_confined else _TRUSTED)
     if is_confined and is_local:
-        click.echo('On one machine, however, no node asks for a password until you set auth = "password" in node.toml.')
+        click.echo(
+            'On one machine, however, your own account needs no password until you set auth = "password" in node.toml.'
+        )
     click.echo(f"The password is in {folder / 'admin.password'}. Keep {folder} private: exdbsql certs needs it.")
 
 

@@ -20,7 +20,8 @@ from exdbsql.auth.scram import ClientExchange
 from exdbsql.schema.credentials.passwords import make_verifier
 from exdbsql.schema.errors import OperationalError
 
-LOCAL, REMOTE, OTHER = (Peer.of((host, 1)) for host in ("127.0.0.1", "192.0.2.1", "192.0.2.2"))
+LOCAL = Peer("127.0.0.1", "account 0", is_local=True, is_own=True)
+REMOTE, OTHER = (Peer.of((host, 1)) for host in ("192.0.2.1", "192.0.2.2"))
 
 
 def authenticator(database, clock=lambda: 0.0, **policy):
@@ -62,7 +63,8 @@ def test_who_needs_a_password(database, method, roles, user):
 
 def test_trusted_clients_in_a_database_with_roles(database, admin):
     admin.execute("CREATE ROLE staff")
-    auth = authenticator(database)
+    assert authenticator(database).trusted_role(LOCAL, "ann") is None
+    auth = authenticator(database, method="trust")
     assert auth.trusted_role(LOCAL, "ann") == "ann"
     assert auth.trusted_role(LOCAL, "ann", has_password=True) is None
     assert failure(auth.trusted_role, LOCAL, "anne").message == 'role "anne" does not exist'

@@ -99,7 +99,7 @@ def test_the_driver_tries_the_next_host(restarted):
     with (
         serving(restarted.databases[1], timeout_s=1) as behind,
         serving(restarted.databases[0]) as current,
-        closing(exdbsql.connect(f"exdb://ann@{behind.address},{current.address}")) as con,
+        closing(exdbsql.connect(f"exdb://ann:sesame@{behind.address},{current.address}")) as con,
     ):
         assert con.execute("SELECT current_user").fetchall() == [("ann",)]
 
@@ -124,7 +124,7 @@ def test_the_http_port(restarted):
         assert [get(url, login).status for login in ("ann:", "exdb:", None)] == [503, 200, 200]
         restarted.listen(1)
         restarted.ready(1)
-        assert [get(url, login).status for login in ("ann:", "bob:")] == [200, 401]
+        assert [get(url, login).status for login in ("ann:sesame", "bob:")] == [200, 401]
 
 
 def test_a_role_on_disk_that_the_cluster_has_dropped(tmp_path):

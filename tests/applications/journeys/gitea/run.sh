@@ -8,10 +8,11 @@ install() {
 SITE=http://127.0.0.1:3300
 chown -R nobody .
 
-# Gitea does not run as root.
+# Gitea does not run as root, so it needs a role with a password.
+psql --quiet --command "CREATE USER gitea SUPERUSER PASSWORD 'test-Only-2'"
 gitea_on() {
     use_node "$1"
-    sed "s/^HOST = .*/HOST = $PGHOST:$PGPORT\nNAME = $PGDATABASE\nUSER = $PGUSER/" app.ini >"node$1.ini"
+    sed "s/^HOST = .*/HOST = $PGHOST:$PGPORT\nNAME = $PGDATABASE\nUSER = gitea\nPASSWD = test-Only-2/" app.ini >"node$1.ini"
     chown nobody "node$1.ini"
     setpriv --reuid=nobody --regid=nogroup --clear-groups env USER=nobody GITEA_WORK_DIR="$PWD" \
         gitea --config "$PWD/node$1.ini" "${@:2}"
