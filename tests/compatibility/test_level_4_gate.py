@@ -66,7 +66,7 @@ def test_beside_the_release(tmp_path):
                 with pytest.raises(exdbsql.NotSupportedError, match="requires feature level 5"):
                     con.execute(text)
             with pytest.raises(exdbsql.NotSupportedError, match="requires feature level 5"):
-                con.execute("ALTER FUNCTION quiet SET log_statement = 'all'")
+                con.execute("ALTER FUNCTION quiet SET tcp_keepalives_count = 7")
         with cluster.connect_consistent(1) as con:
             assert con.execute("SELECT * FROM ruled, untyped").fetchall() == [(True, True, True)]
             assert con.execute("TABLE typed_array").fetchall() == []

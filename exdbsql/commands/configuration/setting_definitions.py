@@ -1,7 +1,7 @@
 """The settings of a session: names, defaults and allowed values.
 
 Names are PostgreSQL's where it has one (https://www.postgresql.org/docs/current/runtime-config-client.html). A value is
-accepted if it is honoured or cannot change a result. Any other value is refused.
+accepted if it is honoured or only tunes PostgreSQL. Any other value is refused.
 """
 
 import difflib
@@ -118,6 +118,7 @@ _HONOURED: Final = {
     "activity_scope": enum("node", "cluster", "node"),
     "application_name": text(""),
     "bytea_output": enum("hex", "escape", "hex"),
+    "check_function_bodies": boolean("on"),
     "client_encoding": text("UTF8", _encoding),
     "client_min_messages": enum("notice", *MESSAGE_LEVELS, synonyms={"fatal": "error", "panic": "error"}),
     "datestyle": text("ISO, MDY"),  # checked by Settings.set, because a new value builds on the old one
@@ -133,8 +134,12 @@ _HONOURED: Final = {
     "idle_in_transaction_session_timeout": _DURATION,
     "lock_timeout": _DURATION,
     LOG_DURATION: privileged(integer("-1", -1, unit="ms")),
+    "plpgsql.check_asserts": boolean("on"),
+    "plpgsql.print_strict_params": boolean("off"),
+    "plpgsql.variable_conflict": privileged(enum("error", "error", "use_variable", "use_column")),
     "read_consistency": enum("local", "local", "current", "linearizable"),
     "row_locks": enum("optimistic", "optimistic", "wait"),
+    "row_security": boolean("on"),
     "search_path": text('"$user", public', _search_path),
     "replication_slot_scope": enum("cluster", "cluster", "node"),
     "sequence_allocation": enum("blocks", "blocks", "ordered"),
@@ -192,6 +197,13 @@ _RESTRICTED: Final = {
     ),
     "plpgsql.extra_errors": only(text("none"), "", reason="PL/pgSQL has no additional checks."),
     "transform_null_equals": only(boolean("off"), reason="Write IS NULL."),
+    "xmlbinary": only(enum("base64", "base64", "hex"), reason="Use encode(value, 'hex')."),
+    "pg_stat_statements.track": privileged(
+        only(enum("top", "none", "top", "all"), reason="The statements of clients are always recorded.")
+    ),
+    "pg_stat_statements.track_utility": privileged(
+        only(boolean("on"), reason="Utility statements are always recorded.")
+    ),
     **dict.fromkeys(
         ("idle_session_timeout", "transaction_timeout"),
         only(_DURATION, reason="Only 0 (no limit) is supported. statement_timeout limits single statements."),
@@ -202,16 +214,10 @@ _RESTRICTED: Final = {
     ),
 }
 _WITHOUT_EFFECT: Final = {
-    "check_function_bodies": boolean("on"),
-    "plpgsql.check_asserts": boolean("on"),
-    "plpgsql.print_strict_params": boolean("off"),
-    "plpgsql.variable_conflict": privileged(enum("error", "error", "use_variable", "use_column")),
     "default_transaction_deferrable": boolean("off"),
     "escape_string_warning": boolean("on"),
     "lc_messages": text("C"),
-    "row_security": boolean("on"),
     "synchronize_seqscans": boolean("on"),
-    "xmlbinary": enum("base64", "base64", "hex"),
 }
 _PRESETS: Final = {name: read_only(setting) for name, setting in _READ_ONLY.items()}
 SETTINGS: Final = dict(sorted((_HONOURED | _PRESETS | _RESTRICTED | _WITHOUT_EFFECT | TUNING | DECLARED).items()))

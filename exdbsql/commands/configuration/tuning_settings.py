@@ -1,6 +1,7 @@
 """PostgreSQL's settings for its planner, memory and maintenance. They are checked and shown, and have no effect.
 
-They cannot change a result, and applications and migration scripts set them freely.
+They cannot change a result, and applications and migration scripts set them freely. Those that promise a limit or a
+measurement accept only the value that describes exdbsql.
 """
 
 from dataclasses import replace
@@ -65,7 +66,9 @@ _BY_CATEGORY: Final = {
         "maintenance_work_mem": integer("64MB", 1024, unit="kB"),
         "temp_buffers": integer("8MB", 100, 2**30 - 1, "8kB"),
     },
-    "Resource Usage / Disk": {"temp_file_limit": privileged(integer("-1", -1, unit="kB"))},
+    "Resource Usage / Disk": {
+        "temp_file_limit": privileged(only(integer("-1", -1, unit="kB"), reason="Temporary files have no limit."))
+    },
     "Resource Usage / Asynchronous Behavior": {
         "backend_flush_after": integer("0", 0, 256, "8kB"),
         "effective_io_concurrency": integer("1", 0, 1000),
@@ -97,9 +100,9 @@ _BY_CATEGORY: Final = {
     "Lock Management": {"deadlock_timeout": integer("1s", 1, unit="ms")},
     "Statistics / Cumulative Query and Index Statistics": {
         "stats_fetch_consistency": enum("none", "none", "cache", "snapshot"),
-        "track_counts": privileged(boolean("on")),
-        "track_functions": privileged(enum("none", "none", "pl", "all")),
-        "track_io_timing": privileged(boolean("off")),
+        "track_counts": privileged(only(boolean("on"), reason="Statistics are always collected.")),
+        "track_functions": privileged(only(enum("none", "none", "pl", "all"), reason="Calls are not counted.")),
+        "track_io_timing": privileged(only(boolean("off"), reason="Reads and writes are not timed.")),
     },
     "Write-Ahead Log / Settings": {
         "commit_delay": privileged(integer("0", 0, 100_000)),

@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from exdbsql.commands.configuration.settings import Values
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.errors import ConflictError, IntegrityError
+from exdbsql.schema.errors import ConflictError, IntegrityError, NotSupportedError
 from exdbsql.schema.model.objects.routines import Routine
 from exdbsql.session.routines.call_stack import NO_TABLES, STATEMENT_FRAMES, Activation, CallStack, Tables
 from exdbsql.session.routines.context import RoutineSession
@@ -89,7 +89,10 @@ class SessionFunction:
         copied = {name: copy.get(name) for name in names} if copy else {}
         try:
             for name, value in self.routine.settings:
-                settings.set(name, value, local=True, in_transaction=True)
+                try:
+                    settings.set(name, value, local=True, in_transaction=True)
+                except NotSupportedError:  # An earlier release has stored a value that it ignored.
+                    continue
                 if copy:
                     copy.set(name, value, True)
             return work()

@@ -141,15 +141,20 @@ def test_stored_values_do_not_depend_on_bytea_output(conninfo):
         assert outcome(connection, "INSERT INTO b VALUES ('A')") == "23505"
 
 
-CHANGING_RESULTS = """
+MISLEADING = """
     array_nulls backslash_quote extra_float_digits idle_session_timeout ignore_checksum_failure intervalstyle
     lo_compat_privileges password_encryption quote_all_identifiers standard_conforming_strings track_activities
-    transform_null_equals zero_damaged_pages"""
+    transform_null_equals zero_damaged_pages xmlbinary temp_file_limit compute_query_id jit_dump_bitcode
+    allow_in_place_tablespaces allow_system_table_mods debug_print_parse debug_print_plan debug_print_rewritten
+    trace_notify trace_sort track_counts track_functions track_io_timing track_wal_io_timing log_duration
+    log_error_verbosity log_executor_stats log_lock_waits log_min_duration_sample log_min_error_statement
+    log_min_messages log_parameter_max_length log_parameter_max_length_on_error log_parser_stats log_planner_stats
+    log_replication_commands log_statement log_statement_stats log_temp_files"""
 
 
 @pytest.mark.sampled
 @pytest.mark.skipif("EXDBSQL_POSTGRESQL" not in os.environ, reason="EXDBSQL_POSTGRESQL is not set")
-def test_only_settings_that_change_results_refuse_a_value_of_postgresql(conninfo):
+def test_only_settings_that_would_mislead_refuse_a_value_of_postgresql(conninfo):
     query = """
         SELECT lower(name), unnest(coalesce(enumvals, ARRAY[coalesce(min_val, 'on'), coalesce(max_val, 'off')]))
         FROM pg_settings WHERE context IN ('user', 'superuser') AND vartype IN ('bool', 'enum', 'integer')
@@ -158,12 +163,12 @@ def test_only_settings_that_change_results_refuse_a_value_of_postgresql(conninfo
         values = theirs.execute(query).fetchall()
     with psycopg.connect(conninfo, autocommit=True) as ours:
         found = {(name, outcome(ours, f"SELECT set_config('{name}', '{value}', true) <> ''")) for name, value in values}
-    assert {one for one in found if one[1] is not True} == {(name, "0A000") for name in CHANGING_RESULTS.split()}
+    assert {one for one in found if one[1] is not True} == {(name, "0A000") for name in MISLEADING.split()}
 
 
 def test_settings_without_effect_are_checked_and_shown(pg):
     assert outcome(pg, "SET tcp_keepalives_idle = '90s'", "SHOW wal_segment_size") == "16MB"
-    assert outcome(pg, "SET log_temp_files = '2048kB'", "SHOW log_temp_files") == "2MB"
+    assert outcome(pg, "SET max_stack_depth = '4096kB'", "SHOW max_stack_depth") == "4MB"
     assert outcome(pg, "SET tcp_keepalives_count = -1") == outcome(pg, "SET log_statement = most") == "22023"
 
 
