@@ -18,6 +18,7 @@ from exdbsql.engine.ddl.remote_ddl import follow_remote_ddl, must_follow
 from exdbsql.engine.ddl.transactional import drop_temporary, execute_in_transaction
 from exdbsql.engine.distributed.exchange import Exchange
 from exdbsql.engine.mvcc.dots.origins import origin_of
+from exdbsql.engine.mvcc.tables.catalog import Definitions
 from exdbsql.engine.mvcc.tables.overlay import Overlay
 from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.placement.settings import StorageSettings
@@ -48,6 +49,7 @@ from exdbsql.schema.memory.gc_untracking import BULK
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.objects.table import REPLICATED, TableKind
 from exdbsql.schema.model.statements.ddl_statements import DdlStatement
+from exdbsql.schema.model.system_databases import with_alias
 
 
 class _AlteredTableError(Exception):
@@ -71,6 +73,11 @@ class Database(EngineState):
         self.expects_staged: Callable[[], bool] = bool
         """Whether the log has parts of a staged commit (R17), which may precede a commit that is prepared now."""
         adopt(self, dictionary)
+
+    def add_alias(self, name: str) -> None:
+        """Let a reserved name stand for the default database. The caller holds the commit lock."""
+        if (made := with_alias(self.dictionary, name)) is not self.dictionary:
+            self.dictionary, self.in_force = made, Definitions(made, self.tables)
 
     # Cluster membership
 

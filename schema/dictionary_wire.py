@@ -1,14 +1,15 @@
 """A whole dictionary as data for the codec, in snapshots, backups and answers to clients."""
 
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, Final
 
 from exdbsql.schema.errors import ProgrammingError, ProtocolError
 from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA
-from exdbsql.schema.model.dictionary import CODE_PARTS, Dictionary
+from exdbsql.schema.model.dictionary import CODE_PARTS, RESERVED_SCHEMAS, Dictionary
 from exdbsql.schema.model.entries.entry_wire import part_from_wire, part_to_wire, value_from_wire, value_to_wire
 from exdbsql.schema.model.entries.layouts import NO_LAYOUTS, layouts_from_wire, layouts_to_wire
 from exdbsql.schema.model.entries.lookups import Term
+from exdbsql.schema.model.entries.oids import RESERVED_DATABASES
 from exdbsql.schema.model.entries.optional_parts import OPTIONAL_PARTS
 from exdbsql.schema.model.entries.parts import Entry
 from exdbsql.schema.model.objects.access import INITIAL_ACCESS, access_from_wire, access_to_wire
@@ -20,16 +21,21 @@ from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.structures.persistent_map import EMPTY_MAP, PersistentMap
 from exdbsql.schema.types.sql_types import SqlType
 
+_FORMER_ALIASES: Final = frozenset({"postgres"})
+"""The aliases of data that lists none."""
+
 
 def dictionary_to_wire(dictionary: Dictionary) -> dict[str, Any]:
     """The dictionary, ids and version included, as lists and dicts that the codec packs."""
     references = [[*entry, list(map(list, named))] for entry, named in sorted(dictionary.references.terms.items())]
-    databases = {name: dict(values) for name, values in sorted(dictionary.databases.items())}
+    listed = sorted(dictionary.databases.items())
+    databases = {name: dict(values) for name, values in listed if values or name not in RESERVED_DATABASES}
     column_ids = [[one, dict(ids)] for one, ids in sorted(dictionary.shared_column_ids.items())]
     packed = {
         **visible_parts_to_wire(dictionary),
         **({"references": references} if references else {}),
         **({"databases": databases} if databases != {"": {}} else {}),
+        **({"aliases": sorted(dictionary.aliases)} if dictionary.aliases != _FORMER_ALIASES else {}),
         **({"access": access_to_wire(dictionary.access)} if dictionary.access != INITIAL_ACCESS else {}),
         **({} if dictionary.layouts.since is None else {"layouts": layouts_to_wire(dictionary.layouts)}),
         **({"column_ids": column_ids} if column_ids else {}),
@@ -52,13 +58,16 @@ def visible_parts_to_wire(dictionary: Dictionary) -> dict[str, Any]:
     # Released clients cannot read the policy "newest_column".
     merging = {name: replace(t, on_conflict=NEWEST_WINS) for name, t in tables.items() if t.merges_columns}
     named["tables"] = tables.updated(merging)
+    schemas = dictionary.schemas - RESERVED_SCHEMAS
+    dropped = sorted((RESERVED_SCHEMAS - dictionary.schemas) | (RESERVED_DATABASES.keys() - set(dictionary.databases)))
     return {
         **({"unenforced": sorted(unenforced)} if unenforced else {}),
         **({"merging_columns": sorted(merging)} if merging else {}),
         **{part: [value_to_wire(part, group) for _, group in groups] for part, groups in code.items() if groups},
         **({"extensions": extensions} if extensions else {}),
         **{part: part_to_wire(part, entries) for part in OPTIONAL_PARTS if (entries := getattr(dictionary, part))},
-        **({"schemas": sorted(dictionary.schemas)} if dictionary.schemas != {PUBLIC_SCHEMA} else {}),
+        **({"schemas": sorted(schemas)} if schemas != {PUBLIC_SCHEMA} else {}),
+        **({"dropped": dropped} if dropped else {}),
         "version": dictionary.version,
         "next_table_id": dictionary.next_table_id,
         **{part: [value_to_wire(part, one) for _, one in sorted(entries.items())] for part, entries in named.items()},
@@ -80,6 +89,8 @@ def dictionary_from_wire(new: type[Dictionary], packed: Any) -> Dictionary:
             [value_from_wire(part, one, types) for one in packed.get(part, ())] for part in CODE_PARTS
         )
         optional: dict[str, Any] = {part: part_from_wire(part, packed.get(part, ())) for part in OPTIONAL_PARTS}
+        dropped = set(packed.get("dropped", ()))
+        databases: dict[str, Any] = {name: {} for name in ("", *RESERVED_DATABASES) if name not in dropped}
         made = new(
             **optional,
             extensions=_by_name("extensions", packed.get("extensions", ())),
@@ -96,8 +107,9 @@ def dictionary_from_wire(new: type[Dictionary], packed: Any) -> Dictionary:
             views=_by_name("views", packed["views"]),
             comments=PersistentMap({CommentKey(*map(str, key)): str(text) for *key, text in packed["comments"]}),
             access=access_from_wire(packed["access"]) if "access" in packed else INITIAL_ACCESS,
-            schemas=frozenset(map(str, packed.get("schemas", (PUBLIC_SCHEMA,)))),
-            databases=PersistentMap((name, dict(of)) for name, of in dict(packed.get("databases", {"": {}})).items()),
+            schemas=frozenset(map(str, packed.get("schemas", (PUBLIC_SCHEMA,)))) | (RESERVED_SCHEMAS - dropped),
+            databases=PersistentMap(databases | {n: dict(of) for n, of in dict(packed.get("databases", ())).items()}),
+            aliases=frozenset(map(str, packed.get("aliases", _FORMER_ALIASES))),
         )
         return _with_references(made, packed["references"]) if "references" in packed else made
     except (AttributeError, LookupError, TypeError, ValueError, ProgrammingError) as problem:

@@ -8,6 +8,7 @@ from exdbsql.engine.compat.inventories.inventory import OF_LEVEL_2, OF_LEVEL_4
 from exdbsql.schema.dictionary_wire import visible_parts_to_wire
 from exdbsql.schema.extensions.manifests import listing
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.entries.oids import RESERVED_DATABASES
 from exdbsql.schema.model.entries.wire import index_to_wire, table_to_wire, type_to_wire
 from exdbsql.schema.model.objects.conflict_policy import NO_POLICY
 from exdbsql.schema.model.objects.table import IndexDef, Table
@@ -65,8 +66,8 @@ def _for_level_1(dictionary: Dictionary) -> dict[str, Any]:
     indexes = {name: one.with_padding(is_ignored=False) for name, one in sorted(dictionary.indexes.items())}
     hidden: dict[str, Any] = dict.fromkeys(("common_settings", "database_flags"), persistent({}))
     packed = visible_parts_to_wire(replace(dictionary, indexes=persistent(indexes), **hidden))
-    if set(dictionary.databases) != {""}:
-        packed["databases"] = {name: {} for name in sorted(dictionary.databases)}
+    if (databases := sorted(set(dictionary.databases).difference(RESERVED_DATABASES))) != [""]:
+        packed["databases"] = {name: {} for name in databases}
     types = [one for _, one in sorted(dictionary.types.items())]
     tables = [replace(one, enforces_references=True) for _, one in sorted(dictionary.tables.items())]
     forms: list[tuple[str, Callable[[Any], Any], list[Any], list[Any]]] = [

@@ -35,6 +35,7 @@ from exdbsql.schema.credentials.passwords import make_verifier
 from exdbsql.schema.errors import Error, InterfaceError, OperationalError
 from exdbsql.schema.lexer.identifiers import quote_name, quote_text
 from exdbsql.schema.model.objects.access import SUPERUSER
+from exdbsql.schema.model.system_databases import is_initial
 from exdbsql.session.session import Session
 
 _LOCK: Final = int.from_bytes(b"initdb.d")
@@ -145,6 +146,11 @@ def _empty(session: Session) -> None:
         session.execute(f"ALTER DATABASE {name} IS_TEMPLATE false")
     for name in _names(session, "SELECT datname FROM pg_database WHERE oid >= 16384 AND datname <> current_database()"):
         session.execute(f"DROP DATABASE {name} WITH (FORCE)")
+    for name in (name for name in ("template1", "postgres") if not is_initial(session.dictionary, name)):
+        if session.dictionary.has_database(name):
+            session.execute(f"ALTER DATABASE {name} IS_TEMPLATE false")
+            session.execute(f"DROP DATABASE {name} WITH (FORCE)")
+        session.execute(f"CREATE DATABASE {name} TEMPLATE template0 IS_TEMPLATE {name == 'template1'}")
     for name in _names(session, "SELECT nspname FROM pg_namespace WHERE nspname !~ '^(pg_|information_schema$)'"):
         session.execute(f"DROP SCHEMA {name} CASCADE")
     session.execute("CREATE SCHEMA public AUTHORIZATION pg_database_owner")

@@ -92,6 +92,8 @@ class Database:
         self.name = name
         self.engine = engine
         engine.name = name
+        with engine.commit_lock:
+            engine.add_alias(name)
         self.statements = StatementCache(
             engine, CacheBudget(engine.memory.limit), path=SearchPath(default_database=name)
         )

@@ -15,6 +15,7 @@ from exdbsql.database.database import Database
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, InterfaceError
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.entries.oids import RESERVED_DATABASES
 from exdbsql.schema.model.objects.access import SUPERUSER, ObjectKey
 
 _CHALLENGE: Final = {"WWW-Authenticate": 'Basic realm="exdbsql", charset="UTF-8"'}
@@ -101,7 +102,8 @@ class AccessRules:
 
 def check_connect(dictionary: Dictionary, role: str) -> None:
     """Refuse a role that could open no SQL session."""
-    databases = [ObjectKey("database", name) for name in ("", *dictionary.databases)]
+    # The system databases are open to all roles, and would make the test pointless.
+    databases = [ObjectKey("database", name) for name in dictionary.databases if name not in RESERVED_DATABASES]
     if not any(dictionary.access.allows(role, database, "CONNECT") for database in databases):
         raise web.HTTPForbidden(text="the role does not have the CONNECT privilege on any database\n")
 

@@ -94,7 +94,9 @@ from exdbsql.schema.errors import (
     Error,
     NoQuorumError,
 )
+from exdbsql.schema.model.entries.oids import RESERVED_DATABASES
 from exdbsql.schema.model.objects.table import REPLICATED
+from exdbsql.schema.model.system_databases import is_initial
 from exdbsql.schema.types import codec
 
 _UNTESTED_BYTES: Final = 16 << 10
@@ -687,7 +689,11 @@ class Replication:
         """Activate the feature levels that a commit needs."""
         if any(store.functional_indexes and store.kind is REPLICATED for store in transaction.by_table):
             self.prefer_level(ENTRY_INDEX_KEYS)
-        if (catalog := transaction.catalog) is not None and self.node.feature_level < LEVEL_5_FORMS:
+        if (catalog := transaction.catalog) is not None and self.node.feature_level < LEVEL_6_FORMS:
+            for name in RESERVED_DATABASES:
+                if not is_initial(catalog.dictionary, name):
+                    self.node.require_level(LEVEL_6_FORMS, f'a change to database "{name}"')
+        if catalog is not None and self.node.feature_level < LEVEL_5_FORMS:
             for form in level_5_forms(catalog):
                 self.node.require_level(LEVEL_5_FORMS, form)
         if catalog is not None and self.node.feature_level < LEVEL_4_DDL:

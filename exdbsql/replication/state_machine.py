@@ -32,7 +32,7 @@ from weakref import WeakKeyDictionary, WeakValueDictionary
 import msgpack
 
 from exdbsql.cluster.core.repair import DamagedStateError
-from exdbsql.cluster.features import COLUMN_BATCHES, ENTRY_INDEX_KEYS, LEVEL_3_DDL, LEVEL_5_FORMS
+from exdbsql.cluster.features import COLUMN_BATCHES, ENTRY_INDEX_KEYS, LEVEL_3_DDL, LEVEL_5_FORMS, LEVEL_6_FORMS
 from exdbsql.cluster.state_machine import Origin, Part
 from exdbsql.common.notifications import NOTIFICATIONS, NotificationBroker, Sent
 from exdbsql.engine.builds.builder import Builds, OnlineBuilder
@@ -158,6 +158,9 @@ class ReplicatedStateMachine:
         """Set the active feature level, which selects the rules for index expressions in certification."""
         with self._engine.commit_lock:
             index_rules.use_level(self._engine, level)
+            if 0 < level < LEVEL_6_FORMS:  # A new cluster goes from level 0 to its first one.
+                self._engine.add_alias("postgres")
+            self._engine.add_alias(self._engine.name)  # A snapshot may have replaced the dictionary.
             self._engine.features.records_layouts = level >= LEVEL_3_DDL
             self._engine.features.marks_redefinitions = level >= LEVEL_5_FORMS
             self._engine.sequences.has_versions = level >= logged_sequences.VERSIONS_LEVEL

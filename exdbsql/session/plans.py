@@ -11,8 +11,8 @@ from typing import Any, Final
 from exdbsql.commands.configuration.settings import Settings
 from exdbsql.commands.definitions.roles import hide_passwords
 from exdbsql.commands.planning.statement_cache import DdlText, PlannedStatement, StatementCache
-from exdbsql.commands.statement import Control
-from exdbsql.commands.syntax.control import AccessText, Show, Truncate
+from exdbsql.commands.statement import Control, Independent
+from exdbsql.commands.syntax.control import AccessText, SetVariable, Show, Truncate
 from exdbsql.commands.syntax.copy_syntax import Copy
 from exdbsql.commands.syntax.resolution import WITH_NAMES, resolved_statement
 from exdbsql.engine.ddl.rebase import follow
@@ -76,6 +76,8 @@ class SessionPlans:
         self.planned = database.statements.planned
         self.path = SearchPath(default_database=database.name)
         self._is_provisional = False
+        self.log_in_again: Callable[[], None] | None = None
+        """Chooses the session's database once the node has joined. Statements that depend on it wait until then."""
         self._old: SnapshotCatalog | None = None
         self._private: dict[tuple[SearchPath, int, int], tuple[Catalog, StatementCache]] = {}
         block.definitions_changed = self.choose_catalog
@@ -189,7 +191,7 @@ class SessionPlans:
             self.catalog, self.statements = self._private[key]
         # A private catalog does not follow a concurrent REVOKE, so each of its statements is authorized anew.
         identity = self.authorization.identity
-        if self._is_provisional or (identity is not None and private is not None):
+        if self._is_provisional or self.log_in_again or (identity is not None and private is not None):
             self.planned = {}
         else:
             self.planned = self.statements.planned if identity is None else self.statements.authorized(identity)
@@ -228,7 +230,7 @@ class SessionPlans:
 
     def of_known_shape(self, sql: str) -> PlannedStatement | None:
         """The authorized plan of a short text that differs from a planned one only in its literals, or None."""
-        if self._is_provisional or self.catalog is not self._engine:
+        if self._is_provisional or self.log_in_again or self.catalog is not self._engine:
             return None  # see `choose_catalog`
         try:
             if len(sql) > SHORT_TEXT or self._database.is_joining:
@@ -300,6 +302,10 @@ class SessionPlans:
         table or column: the others may have it. Until then statements are not kept, so that later ones pass without a question.
         """
         keep = has_waited or not self._database.is_joining
+        if keep and self.log_in_again is not None:
+            self.log_in_again()
+            self.log_in_again = None
+            self.choose_catalog()
         self.follow_ddl()
         running, dictionary = self._guard.running, self.catalog.dictionary
         running.allow()
@@ -326,7 +332,8 @@ class SessionPlans:
         if missing:
             self._wait_for_definitions(missing)
             return self._look_up(sql, parameters, has_waited=True)
-        if not keep and self._would_show_empty_catalog(found):
+        awaits_database = self.log_in_again is not None and not isinstance(found, Independent | SetVariable | Show)
+        if awaits_database or (not keep and self._would_show_empty_catalog(found)):
             self._database.wait_ready()
             return self._look_up(sql, parameters, has_waited=True)
         if isinstance(found, PlannedStatement) and found.uses_replicated or self._may_read_diverged_rows(found):

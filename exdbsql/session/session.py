@@ -6,6 +6,7 @@ raise 25P02 until ROLLBACK or ROLLBACK TO SAVEPOINT.
 
 from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime
+from functools import partial
 from math import inf
 from time import monotonic, perf_counter, sleep
 from typing import Any, NamedTuple, Protocol, TypeVar
@@ -38,7 +39,14 @@ from exdbsql.schema.values.date_style import current as current_date_style
 from exdbsql.schema.values.object_names import Resolver
 from exdbsql.schema.versioning.overrides import in_startup_schema
 from exdbsql.session.commits import Committer
-from exdbsql.session.databases import CLOSE_WAIT_S, check_database_statement, chosen_database, require_unused
+from exdbsql.session.databases import (
+    CLOSE_WAIT_S,
+    VoterSessions,
+    check_database_statement,
+    chosen_database,
+    may_become_alias,
+    require_unused,
+)
 from exdbsql.session.forecast import Forecast
 from exdbsql.session.limits.memory_budget import HISTORY_BYTES
 from exdbsql.session.limits.watchdog import Limits
@@ -184,6 +192,11 @@ class Session:
             OperationalError: the role cannot log in (28000) or lacks the CONNECT privilege (42501), or the database
                 does not exist (3D000) or accepts no connections (55000).
         """
+        if may_become_alias(self._database, database):
+            self.plans.log_in_again = partial(self._enter, name, database)
+        self._enter(name, database)
+
+    def _enter(self, name: str, database: str | None) -> None:
         chosen = chosen_database(self._database, database)
         self.plans.authorization.log_in(name, chosen)
         self.coordination.use_database(chosen)
@@ -401,13 +414,18 @@ class Session:
         """Raise an error if this session cannot run the statement now. FORCE ends the sessions in the database."""
         if not check_database_statement(self, statement):
             return
+        local = partial(self._database.sessions_in, statement.name)
+        remote = VoterSessions(self._database, statement.name, self.cancellation.check)
         if isinstance(statement, DropDatabase) and statement.force:
-            others = self._database.sessions_in(statement.name)
+            others = local()
             for other in others:
                 self.require_signal(other.login_name, "end a session")
+            remote.terminate(self.settings.current_user, self.require_signal)
             for other in others:
                 other.end(CLOSE_WAIT_S)
-        require_unused(statement.name, self._database.sessions_in)
+        require_unused(
+            statement.name, lambda: [f"Session {one.pid} uses the database." for one in local()] + remote.described()
+        )
         for slot in all_slots(self.engine):
             if slot.database == statement.name:
                 if not isinstance(statement, DropDatabase):

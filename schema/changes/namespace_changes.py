@@ -25,8 +25,7 @@ from exdbsql.schema.lexer.stored_names import (
     stored_schema,
 )
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.entries.oids import RESERVED_DATABASES
-from exdbsql.schema.model.entries.optional_parts import DatabaseFlags
+from exdbsql.schema.model.entries.optional_parts import DatabaseFlags, initial_flags
 from exdbsql.schema.model.entries.parts import changed_entries, parts_of, with_entries
 from exdbsql.schema.model.entries.refs import Changes, Ref, routine_ref
 from exdbsql.schema.model.objects.access import (
@@ -42,6 +41,7 @@ from exdbsql.schema.model.objects.access import (
 from exdbsql.schema.model.objects.object_errors import undefined_relation, undefined_type, wrong_kind
 from exdbsql.schema.model.objects.table import CommentKey
 from exdbsql.schema.model.statements import ddl_statements as ddl
+from exdbsql.schema.model.system_databases import is_initial
 from exdbsql.schema.model.table_rules import TakenNames, require_new_relation
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.sql_types import SqlType
@@ -205,7 +205,7 @@ def _moved_object(dictionary: Dictionary, statement: ddl.SetSchema) -> ObjectKey
 
 
 def _require_database(dictionary: Dictionary, name: str) -> ObjectKey:
-    if name not in dictionary.databases:
+    if not dictionary.has_database(name):
         raise ProgrammingError(f'database "{name}" does not exist', sqlstate=sqlstate.INVALID_CATALOG_NAME)
     return ObjectKey("database", name)
 
@@ -215,7 +215,7 @@ def _require_new_database(dictionary: Dictionary, name: str, user: str) -> None:
         raise denied("permission denied to create database")
     if SEPARATOR in name:
         raise ProgrammingError(f'unacceptable database name "{name}"', sqlstate=sqlstate.INVALID_NAME)
-    if name in dictionary.databases or name in RESERVED_DATABASES:
+    if name in dictionary.databases:
         raise ProgrammingError(f'database "{name}" already exists', sqlstate=sqlstate.DUPLICATE_DATABASE)
 
 
@@ -224,11 +224,16 @@ def create_database(dictionary: Dictionary, statement: ddl.CreateDatabase) -> Di
     name, public = statement.name, stored_schema(statement.name, PUBLIC_SCHEMA)
     _require_new_database(dictionary, name, statement.role)
     keys = [ObjectKey("database", name)]
-    if statement.template is None:
+    if (template := statement.template) is not None:
+        source = _require_database(dictionary, template)
+        if not (dictionary.access.owns(statement.role, source) or dictionary.flags_of(template).is_template):
+            raise denied("permission denied to copy the template database")
+    if template is None or is_initial(dictionary, template):
         dictionary = replace(dictionary, schemas=dictionary.schemas | {public})
-        keys.append(ObjectKey("schema", public))
     else:
-        dictionary = _with_copy(dictionary, statement, statement.template)
+        dictionary = _with_copy(dictionary, statement, template)
+    if public in dictionary.schemas and ObjectKey("schema", public) not in dictionary.access.objects:
+        keys.append(ObjectKey("schema", public))
     access = _with_owner(dictionary.access, statement.role, statement.owner, *keys)
     dictionary = _with_flags(dictionary, name, DatabaseFlags(**dict(statement.flags)))
     return dictionary.changed(databases=dictionary.databases.set(name, {}), access=access)
@@ -237,15 +242,13 @@ def create_database(dictionary: Dictionary, statement: ddl.CreateDatabase) -> Di
 def _with_flags(dictionary: Dictionary, name: str, flags: DatabaseFlags) -> Dictionary:
     if not (name or flags.allow_connections):
         raise NotSupportedError("ALLOW_CONNECTIONS false for the default database is not supported")
-    entry = None if flags == DatabaseFlags() else flags
+    entry = None if flags == initial_flags(name) else flags
     return replace(dictionary, **with_entries(dictionary, {("database_flags", name): entry}))
 
 
 def _with_copy(dictionary: Dictionary, statement: ddl.CreateDatabase, template: str) -> Dictionary:
     """Add the entries that a rename of the template would make. The database's own settings and rights are not copied."""
-    name, access, source = statement.name, dictionary.access, _require_database(dictionary, template)
-    if not (access.owns(statement.role, source) or dictionary.flags_of(template).is_template):
-        raise denied("permission denied to copy the template database")
+    name, access, source = statement.name, dictionary.access, ObjectKey("database", template)
     moved, numbers = _renamed_database(dictionary, template, name), count(dictionary.next_table_id)
     own = ("objects", ObjectKey("database", name)), ("comments", CommentKey("DATABASE", name))
     entries = {
@@ -284,7 +287,7 @@ def alter_database(dictionary: Dictionary, statement: ddl.AlterDatabase) -> Dict
         _require_new_database(dictionary, new_name, statement.role)
         if not name:
             raise NotSupportedError("cannot rename the default database")
-        return _renamed_database(dictionary, name, new_name)
+        return _with_flags(_renamed_database(dictionary, name, new_name), new_name, dictionary.flags_of(name))
     if statement.flags is not None:
         return _with_flags(dictionary, name, dictionary.flags_of(name)._replace(**dict(statement.flags))).changed()
     values = changed_settings(dictionary.databases[name], statement)
@@ -293,7 +296,7 @@ def alter_database(dictionary: Dictionary, statement: ddl.AlterDatabase) -> Dict
 
 def drop_database(dictionary: Dictionary, statement: ddl.DropDatabase) -> Dictionary:
     """The dictionary after DROP DATABASE."""
-    if statement.if_exists and statement.name not in dictionary.databases:
+    if statement.if_exists and not dictionary.has_database(statement.name):
         return dictionary
     gone = _require_database(dictionary, statement.name)
     dictionary.access.require_owner(statement.role, gone)
@@ -302,7 +305,7 @@ def drop_database(dictionary: Dictionary, statement: ddl.DropDatabase) -> Dictio
     if dictionary.flags_of(gone.name).is_template:
         raise ProgrammingError("cannot drop a template database", sqlstate=sqlstate.WRONG_OBJECT_TYPE)
     schemas = [ObjectKey("schema", name) for name in _schemas_of(dictionary, gone.name)]
-    made = without_owned(_with_flags(dictionary, gone.name, DatabaseFlags()), schemas, cascade=True)
+    made = without_owned(_with_flags(dictionary, gone.name, initial_flags(gone.name)), schemas, cascade=True)
     access, term = made.access, ("database", gone.name)
     roles = {name: access.roles[name].with_settings({}, gone.name) for name in made.structure.keys(term, "roles")}
     objects = access.objects.without(made.structure.keys(term, "objects"))

@@ -149,7 +149,7 @@ class PrivilegeChanges(RoleChanges):
         if kind == "schema":
             return require_schema(self.dictionary, name)
         if kind in ("type", "database"):
-            return ObjectKey(kind, name) if kind == "type" or name in self.dictionary.databases else DATABASE
+            return ObjectKey(kind, name) if kind == "type" or self.dictionary.has_database(name) else DATABASE
         key = relation_key(self.dictionary, name)
         if key is None:
             refuse_system_relation(name, "changing the privileges of")

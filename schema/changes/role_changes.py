@@ -150,7 +150,7 @@ class RoleChanges:
         if role and role.name != self.user:
             self._require_manager("alter role", superuser=role.superuser)
         known, database = self.dictionary, action.database
-        if database is not None and database not in known.databases:
+        if database is not None and not known.has_database(database):
             raise ProgrammingError(f'database "{database}" does not exist', sqlstate=sqlstate.INVALID_CATALOG_NAME)
         if role:
             former = role.settings if database is None else role.database_settings.get(database, {})

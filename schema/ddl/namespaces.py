@@ -11,9 +11,15 @@ from exdbsql.schema.model.statements import ddl_statements as ddl
 from exdbsql.schema.syntax.reader import END
 from exdbsql.schema.types.utility_reader import UtilityReader
 
-_TEXT_OPTIONS: Final = ("encoding", "locale", "lc_collate", "lc_ctype", "icu_locale", "builtin_locale")
-_OWN_TEXT_RULES: Final = ("default", "utf8", "unicode", "6", "c", "posix", "c.utf8")
-_IGNORED_OPTIONS: Final = (*_TEXT_OPTIONS, "locale_provider", "strategy", "collation_version", "tablespace")
+_TEXT_OPTIONS: Final = {
+    "encoding": ("utf8", "unicode", "6"),
+    "locale_provider": ("libc", "builtin"),
+    **dict.fromkeys(("locale", "lc_collate", "lc_ctype", "builtin_locale"), ("c", "posix", "c.utf8")),
+    "icu_locale": (),
+    "icu_rules": (),
+}
+"""The values that stand for UTF8 and the order of code points, in lower case and without hyphens."""
+_IGNORED_OPTIONS: Final = ("strategy", "collation_version", "tablespace")
 _MOVABLE: Final = ("table", "view", "sequence", "type", "domain")
 
 
@@ -75,13 +81,15 @@ def _read_options(reader: UtilityReader, *others: str) -> tuple[tuple[tuple[str,
 def _read_create_database(reader: UtilityReader) -> ddl.CreateDatabase:
     name, owner, template = reader.database_name(new=True), None, None
     ignored: list[str] = []
-    flags, values = _read_options(reader, "owner", "template", *_IGNORED_OPTIONS)
+    flags, values = _read_options(reader, "owner", "template", *_TEXT_OPTIONS, *_IGNORED_OPTIONS)
     for option, value in values.items():
-        if option == "owner" and not value.is_word("default"):
+        if value.is_word("default"):
+            continue
+        if option == "owner":
             owner = value.value
-        elif option == "template" and value.value not in ("template0", "template1", "default"):
+        elif option == "template":
             template = value.value
-        elif option in _TEXT_OPTIONS and value.value.lower().replace("-", "") not in _OWN_TEXT_RULES:
+        elif option in _TEXT_OPTIONS and value.value.lower().replace("-", "") not in _TEXT_OPTIONS[option]:
             ignored.append(f'{option.upper()} "{value.value}"')
     return ddl.CreateDatabase(name, owner, tuple(ignored), template, flags)
 

@@ -19,13 +19,13 @@ from collections.abc import Set as AbstractSet
 from dataclasses import dataclass, field
 from typing import Any, Final, Self
 
-from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, without_prefixes
+from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, stored_schema, without_prefixes
 from exdbsql.schema.model.binder import Binder
 from exdbsql.schema.model.entries.dependencies import structural_terms, textual_terms
 from exdbsql.schema.model.entries.layouts import NO_LAYOUTS, Layouts
 from exdbsql.schema.model.entries.lookups import Lookup, Term
-from exdbsql.schema.model.entries.oids import Oids, SeedKey
-from exdbsql.schema.model.entries.optional_parts import OPTIONAL_PARTS, DatabaseFlags, described_entry
+from exdbsql.schema.model.entries.oids import RESERVED_DATABASES, Oids, SeedKey
+from exdbsql.schema.model.entries.optional_parts import OPTIONAL_PARTS, DatabaseFlags, described_entry, initial_flags
 from exdbsql.schema.model.entries.parts import Entry, changed_entries, changed_optional_entries, parts_of
 from exdbsql.schema.model.objects.access import INITIAL_ACCESS, Access
 from exdbsql.schema.model.objects.event_triggers import EventTrigger
@@ -56,6 +56,8 @@ from exdbsql.schema.versioning.overrides import active_overrides
 
 _MAPS: Final = ("tables", "indexes", "types", "sequences", "views", "comments", "databases")
 CODE_PARTS: Final = ("routines", "triggers")
+RESERVED_SCHEMAS: Final = frozenset(stored_schema(name, PUBLIC_SCHEMA) for name in RESERVED_DATABASES)
+_INITIAL_DATABASES: Final = PersistentMap[str, Mapping[str, str]]({name: {} for name in ("", *RESERVED_DATABASES)})
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,7 +89,8 @@ class Dictionary(ABC):
             `difference` only beside a publication.
         event_triggers, search_configurations, search_dictionaries: by name.
         common_settings: the values of ALTER ROLE ALL SET.
-        database_flags: by database, except the defaults.
+        database_flags: by database, except the initial ones.
+        aliases: the reserved names that stand for the default database (:mod:`exdbsql.schema.model.system_databases`).
         layouts: the permanent IDs of columns and labels. Only a commit updates them; `with_ddl` does not.
         column_ids: see `column_ids_of`. Only a commit updates them. They are neither stored nor sent.
         shared_column_ids: like `column_ids`, but equal on all nodes. They cover the same DDL as `layouts`.
@@ -105,8 +108,8 @@ class Dictionary(ABC):
     comments: PersistentMap[CommentKey, str] = field(default_factory=PersistentMap)
     hidden: frozenset[str] = frozenset()
     access: Access = INITIAL_ACCESS
-    schemas: frozenset[str] = frozenset({PUBLIC_SCHEMA})
-    databases: PersistentMap[str, Mapping[str, str]] = field(default_factory=lambda: PersistentMap({"": {}}))
+    schemas: frozenset[str] = RESERVED_SCHEMAS | {PUBLIC_SCHEMA}
+    databases: PersistentMap[str, Mapping[str, str]] = field(default_factory=lambda: _INITIAL_DATABASES)
     routines: PersistentMap[str, tuple[Routine, ...]] = field(default_factory=PersistentMap)
     triggers: PersistentMap[str, tuple[Trigger, ...]] = field(default_factory=PersistentMap)
     extensions: PersistentMap[str, Extension] = field(default_factory=PersistentMap)
@@ -123,6 +126,7 @@ class Dictionary(ABC):
     search_dictionaries: PersistentMap[str, SearchDictionary] = field(default_factory=PersistentMap, kw_only=True)
     common_settings: PersistentMap[str, str] = field(default_factory=PersistentMap, kw_only=True)
     database_flags: PersistentMap[str, DatabaseFlags] = field(default_factory=PersistentMap, kw_only=True)
+    aliases: frozenset[str] = field(default=frozenset(), compare=False, kw_only=True)
     layouts: Layouts = field(default=NO_LAYOUTS, compare=False, repr=False)
     column_ids: PersistentMap[int, Mapping[str, object]] = field(
         default_factory=PersistentMap, compare=False, repr=False, kw_only=True
@@ -336,7 +340,7 @@ class Dictionary(ABC):
     def has_object(self, key: CommentKey) -> bool:
         """Whether the object of a comment exists."""
         if key.kind in ("SCHEMA", "DATABASE"):
-            return key.name in (self.schemas if key.kind == "SCHEMA" else self.databases)
+            return key.name in self.schemas if key.kind == "SCHEMA" else self.has_database(key.name)
         table = self.tables.get(key.name)
         if key.kind == "COLUMN" and key.name in self.views:
             return True  # The query layer checks the column when it binds the view.
@@ -357,9 +361,17 @@ class Dictionary(ABC):
         }
         return key.name in holders[key.kind]
 
+    def has_database(self, name: str) -> bool:
+        """Whether a database exists, and no alias hides it."""
+        return name in self.databases and name not in self.aliases
+
+    def database_names(self) -> list[str]:
+        """The sorted names for which `has_database` is true."""
+        return sorted(filter(self.has_database, self.databases))
+
     def flags_of(self, database: str) -> DatabaseFlags:
         """IS_TEMPLATE and ALLOW_CONNECTIONS of a database."""
-        return self.database_flags.get(database, DatabaseFlags())
+        return self.database_flags.get(database) or initial_flags(database)
 
     def changed(self, **parts: Any) -> Self:
         """A copy with `parts` replaced and the next version. Comments on dropped objects are removed."""

@@ -18,6 +18,7 @@ from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, bare_name, sibling_
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entries.dependencies import routine_constant_term, structural_terms, textual_terms
 from exdbsql.schema.model.entries.lookups import Term
+from exdbsql.schema.model.entries.oids import RESERVED_DATABASES
 from exdbsql.schema.model.objects.event_triggers import event_trigger_sql
 from exdbsql.schema.model.objects.extensions import create_extension_sql
 from exdbsql.schema.model.objects.publications import IDENTITY_KINDS
@@ -211,7 +212,8 @@ def _has_types(table: Table, waiting: Mapping[str, Table]) -> bool:
 
 def _namespaces_sql(dictionary: Dictionary) -> list[str]:
     implied = {stored_schema(name, PUBLIC_SCHEMA) for name in dictionary.databases}
-    script = [f"CREATE DATABASE {quote_name(name)};" for name in sorted(dictionary.databases) if name]
+    created = sorted(set(dictionary.databases).difference(RESERVED_DATABASES))
+    script = [f"CREATE DATABASE {quote_name(name)};" for name in created if name]
     script += [f"DROP SCHEMA {quote_name(name)};" for name in sorted(implied - dictionary.schemas)]
     script += [f"CREATE SCHEMA {quote_name(name)};" for name in sorted(dictionary.schemas - implied)]
     return script + [sql for _, one in sorted(dictionary.extensions.items()) for sql in create_extension_sql(one)]

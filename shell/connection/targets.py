@@ -147,11 +147,12 @@ def connect_to(place: str, database: str | None) -> exdbsql.Connection:
     if database is None:
         return exdbsql.connect(place)
     from exdbsql.database.folders import checked_folder  # These load the engine, which a remote shell does not need.
-    from exdbsql.session.databases import require_default_database
+    from exdbsql.session.databases import unknown_database
 
     folder = checked_folder(place)
-    if all(path.name == "lost+found" for path in folder.glob("*")):  # Connecting would create the files.
-        require_default_database(folder.name, database)
+    is_new = all(path.name == "lost+found" for path in folder.glob("*"))
+    if is_new and database not in (folder.name, "postgres", "template1"):  # Connecting would create the files.
+        raise unknown_database(folder.name, database)
     with closing(exdbsql.connect(place)) as first:
         return _sibling(first.session, database)
 

@@ -20,6 +20,7 @@ from exdbsql.schema.bound.dump_script import DumpScript, large_object_script
 from exdbsql.schema.lexer.identifiers import quote_names
 from exdbsql.schema.model.objects.system_tables import LARGE_OBJECT_PAGES, LARGE_OBJECTS
 from exdbsql.schema.model.objects.table import Table, TableKind
+from exdbsql.schema.model.system_databases import is_initial
 from exdbsql.schema.types.codec import pack, unpack_tuples
 
 COPY_BYTES: Final = 4 << 20
@@ -34,7 +35,7 @@ def write_dump(connection: Connection, write: Callable[[bytes], object], progres
         info = connection.backup(path, progress=lambda done, total: progress(done, total and 2 * total))
         with open_backup(path, lambda done, total: progress(info.rows + done, 2 * info.rows)) as backup:
             dictionary = backup.manifest.dictionary
-            database = name if name in dictionary.databases else ""
+            database = name if dictionary.has_database(name) else ""
             script = DumpScript(dictionary, database)
             _write_statements(write, script.before_rows())
             waiting = _WaitingRows(FileSpool(Path(folder)))
@@ -44,7 +45,8 @@ def write_dump(connection: Connection, write: Callable[[bytes], object], progres
             oid = dictionary.oid_of.database_key(database)
             _write_statements(write, large_object_script(dictionary.access, oid, metadata, pages))
             _write_statements(write, script.after_rows(dict(backup.manifest.sequences)))
-    others = [other or info.database for other in sorted(dictionary.databases) if other != database]
+    used = (one for one in sorted(dictionary.databases) if not is_initial(dictionary, one))
+    others = [other or info.database for other in used if other != database]
     warnings = [f"other databases are not included: {', '.join(others)}"] if others else []
     if info.cluster_id and any(table.kind is not TableKind.REPLICATED for table in script.tables):
         warnings.append(f"LOCAL and DISTRIBUTED tables have only the rows of node {info.node_id}")

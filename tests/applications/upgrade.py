@@ -35,7 +35,8 @@ def released_nodes(folder, source=None):
 
 def dump(url):
     """The script of all roles, definitions and rows. Rows are sorted, and what a new node has is not created."""
-    text = subprocess.check_output(["pg_dumpall", "--dbname", url], text=True)
+    empty = [f"--exclude-database={name}" for name in ("postgres", "template1")]  # The release lists neither.
+    text = subprocess.check_output(["pg_dumpall", "--dbname", url, *empty], text=True)
     text = re.sub(r"(?m)^(\\(un)?restrict .*|-- Dumped .*|CREATE (ROLE|DATABASE) exdb\b.*)\n", "", text)
     rows = re.compile(r"(?s)(?<= FROM stdin;)(.*?)(\n\\\.\n)")
     return rows.sub(lambda found: "\n".join(sorted(found[1].split("\n"))) + found[2], text)

@@ -14,6 +14,7 @@ from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.ddl.resolution import resolved_ddl
 from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.lexer.stored_names import stored_name
+from exdbsql.schema.model.dictionary import RESERVED_SCHEMAS
 from exdbsql.schema.model.names.search_path import Names
 from exdbsql.schema.types import codec
 from exdbsql.session import databases
@@ -42,7 +43,7 @@ def db():
 
 
 def test_databases_are_separate(db):
-    main, shop = db.connect("postgres"), db.connect("shop")
+    main, shop = db.connect(), db.connect("shop")
     assert run(main, f"{OBJECTS}; UPDATE t SET id = 7") == []
     for _ in range(3):
         assert (run(main, "SELECT id FROM t"), run(shop, "SELECT id FROM t")) == ([(7,)], [(1,)])
@@ -64,7 +65,7 @@ def test_pg_database_lists_each_taken_name_once(default):
             assert run(con, f"CREATE DATABASE {name}") == "42P04"
             listed = f"""SELECT datallowconn, datistemplate, pg_database_size(oid), pg_database_size(datname)
             FROM pg_database WHERE datname = '{name}'"""
-            assert run(con, listed) == [(name == default, name.startswith("template"), 0, 0)]
+            assert run(con, listed) == [(name != "template0", name.startswith("template"), 0, 0)]
 
 
 def test_an_embedded_connection_has_the_settings_of_its_database_and_role(tmp_path):
@@ -136,7 +137,7 @@ def test_stored_forms(db):
 
 
 def test_a_start_up_schema_with_schemas():
-    assert exdbsql.load_dictionary(OBJECTS + ";").schemas == {"public", "s"}
+    assert exdbsql.load_dictionary(OBJECTS + ";").schemas - RESERVED_SCHEMAS == {"public", "s"}
 
 
 def test_the_shell_changes_the_database_of_a_folder(tmp_path):
@@ -162,3 +163,77 @@ def test_a_computed_sequence_name_stays_in_its_database(db):
     assert run(db.connect(), "CREATE SEQUENCE t_id_seq START 100") == []
     script = "CREATE TABLE n (a int DEFAULT nextval('t_id' || '_seq')); INSERT INTO n DEFAULT VALUES RETURNING a"
     assert run(db.connect("shop"), script) == [(2,)]
+
+
+TABLES = "SELECT string_agg(tablename, ' ' ORDER BY tablename) FROM pg_tables WHERE schemaname = 'public'"
+
+
+@pytest.mark.parametrize("name", ["postgres", "template1"])
+def test_a_system_database_has_its_own_tables(db, name):
+    con = db.connect(name)
+    assert run(con, "CREATE TABLE own (a int); SELECT current_database()") == [(name,)]
+    assert run(con, TABLES) == [("own",)]
+    assert run(con, "DROP SCHEMA public CASCADE") == []
+    assert run(db.connect(), TABLES) == [("only_main",)]
+
+
+def test_template0_accepts_no_connections(db):
+    with pytest.raises(exdbsql.OperationalError, match='"template0" is not currently accepting connections'):
+        db.connect("template0")
+    assert run(db.connect(), "DROP DATABASE template0") == run(db.connect(), "DROP DATABASE template1") == "42809"
+
+
+def test_a_new_database_is_a_copy_of_template1(db):
+    assert run(db.connect("template1"), "CREATE TABLE kept AS SELECT 7; SELECT lo_create(9) > 0") == [(True,)]
+    assert run(db.connect(), "CREATE DATABASE a OWNER ann; CREATE DATABASE b TEMPLATE template0") == []
+    assert run(db.connect("a"), "SELECT *, (SELECT count(*) FROM pg_largeobject_metadata) FROM kept") == [(7, 1)]
+    assert run(db.connect("a"), "SET ROLE ann; DROP SCHEMA public CASCADE") == []
+    assert run(db.connect("b"), TABLES) == [(None,)]
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        "DROP DATABASE postgres",
+        "DROP DATABASE postgres; CREATE DATABASE postgres",
+        "ALTER DATABASE postgres RENAME TO former; CREATE DATABASE postgres",
+        "ALTER DATABASE postgres SET work_mem = '9MB'; COMMENT ON DATABASE postgres IS 'x'",
+        "ALTER DATABASE template1 RENAME TO former; CREATE DATABASE template1 TEMPLATE template0",
+        "ALTER DATABASE template1 IS_TEMPLATE false; DROP DATABASE template1",
+    ],
+)
+def test_a_changed_system_database_is_stored(db, change):
+    assert run(db.connect(), change) == []
+    assert run(db.connect(), "SELECT count(*) = count(DISTINCT oid) FROM pg_database") == [(True,)]
+    known = db.dictionary
+    stored = dictionary_from_wire(Dictionary, codec.unpack(codec.pack(dictionary_to_wire(known))))
+    assert (stored, stored.aliases) == (known, set())
+    assert Dictionary().with_all(parse_ddl(known.to_sql())).to_sql() == known.to_sql()
+
+
+@pytest.mark.parametrize("name", ["postgres", "template1"])
+def test_the_default_database_may_have_a_reserved_name(name):
+    with Database(name, Engine(Dictionary())) as db:
+        assert run(db.connect(), "CREATE TABLE t (a int); CREATE USER ann; CREATE DATABASE other") == []
+        assert (run(db.connect(name), TABLES), run(db.connect("other"), TABLES)) == ([("t",)], [(None,)])
+        assert run(db.connect(), f"GRANT CREATE ON DATABASE {name} TO ann; SET ROLE ann; CREATE SCHEMA s") == []
+
+
+@pytest.mark.parametrize(
+    ("options", "is_honoured"),
+    [
+        ("ENCODING 'UTF-8' LOCALE 'C' LOCALE_PROVIDER libc", True),
+        ("LC_COLLATE = 'POSIX' LC_CTYPE = 'C.UTF-8' ENCODING DEFAULT", True),
+        ("LOCALE_PROVIDER builtin BUILTIN_LOCALE 'C.UTF-8'", True),
+        ("LOCALE 'en_US.UTF-8'", False),
+        ("LC_COLLATE 'de_DE'", False),
+        ("LC_CTYPE 'tr_TR.UTF-8'", False),
+        ("LOCALE_PROVIDER icu LOCALE 'C'", False),
+        ("ICU_LOCALE 'sv'", False),
+        ("ENCODING 'LATIN1'", False),
+        ("ENCODING 'SQL_ASCII'", False),
+    ],
+)
+def test_a_locale_is_honoured_or_refused(db, options, is_honoured):
+    assert run(db.connect(), f"CREATE DATABASE d TEMPLATE template0 {options}") == ([] if is_honoured else "0A000")
+    assert db.dictionary.has_database("d") == is_honoured

@@ -197,6 +197,7 @@ def test_counters_after_a_reset(con):
     con.execute("UPDATE t SET id = 2")
     con.execute("TABLE t")
     query = "SELECT xact_commit, tup_inserted, tup_updated, tup_deleted FROM pg_stat_database"
+    query += " WHERE datname = current_database()"
     assert con.execute(query).fetchall() == [(1, 1, 0, 1)]
 
 

@@ -131,6 +131,10 @@ class ModelNode:
         log.nodes.append(self)
         replication.log.use_level(self.feature_level)
 
+    def members(self):
+        """The model has no connections between nodes."""
+        return []
+
     @property
     def place(self) -> tuple[int, int]:
         return 7, len(self.log.entries)

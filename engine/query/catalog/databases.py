@@ -8,13 +8,13 @@ from exdbsql.schema.model.objects.access import ObjectKey
 
 
 def pg_database(source: CatalogSource) -> Rows:
-    """The databases, and the reserved names: programs look for a name here before they create it.
+    """The databases, and the aliases of the default one: programs look for a name here before they create it.
 
-    A reserved name has no data of its own. Its `datallowconn` is false, so that tools visit each database once.
+    An alias has no data of its own. Its `datallowconn` is false, so that tools visit each database once.
     """
     common = row(encoding=6, datlocprovider="c", datconnlimit=-1, datcollate="C", datctype="C")
     common |= row(dattablespace=oids.TABLESPACE, datfrozenxid=frozen_id, datminmxid=1)
-    for name in sorted({"", *source.dictionary.databases}):
+    for name in source.dictionary.database_names():
         key, flags = ObjectKey("database", name), source.dictionary.flags_of(name)
         yield common | row(
             oid=source.oid_of.database(name),
@@ -24,6 +24,6 @@ def pg_database(source: CatalogSource) -> Rows:
             datallowconn=flags.allow_connections,
             datacl=roles.acl_items(source.access, key),
         )
-    for name, oid in RESERVED_DATABASES.items():
+    for name in sorted(source.dictionary.aliases):
         if name != source.database_name(""):
-            yield common | row(oid=oid, datname=name, datdba=oids.OWNER, datistemplate=name != "postgres")
+            yield common | row(oid=RESERVED_DATABASES[name], datname=name, datdba=oids.OWNER)

@@ -307,14 +307,14 @@ class Lookups(PartitionLookups, ObjectFunctions):
     def pg_database_size(self, transaction: Any, database: int | str) -> int:
         """The sum of `pg_total_relation_size` over a database."""
         known = self._source.dictionary
-        for name in {"", *known.databases}:
+        for name in known.database_names():
             if database in (
                 self._source.oid_of.database(name),
                 name or self.names.path.default_database or transaction.database_name,
             ):
                 tables = [table for table in known.tables if split_name(table)[0] == name]
                 return sum(size(transaction, t) or 0 for t in tables for size in (sizes.table_bytes, sizes.index_bytes))
-        if database in RESERVED_DATABASES or database in RESERVED_DATABASES.values():
+        if any(database in (name, RESERVED_DATABASES[name]) for name in known.aliases):
             return 0
         raise ProgrammingError(f'database "{database}" does not exist', sqlstate="3D000")
 

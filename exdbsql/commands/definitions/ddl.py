@@ -100,13 +100,22 @@ def _execute_any(session: CommandSession, ddl: DdlText) -> None:
         statement = replace(statement, session_user=session.settings.session_user)
     elif isinstance(statement, AlterDatabase):
         statement = with_checked_setting(session, statement)
-    elif isinstance(statement, CreateDatabase) and statement.template == session.names.path.default_database:
-        statement = replace(statement, template="")
+    elif isinstance(statement, CreateDatabase):
+        statement = replace(statement, template=_template_of(session, statement))
     session.check_roles()
     trimming = trimming_steps(session.dictionary, statement)
     _execute(session, replace(ddl, statement=statement), trimming)
     for name in dict.fromkeys(bare_name(step.name) for step in trimming):
         session.notice(f'the affected bpchar columns of table "{name}" no longer keep trailing spaces')
+
+
+def _template_of(session: CommandSession, statement: CreateDatabase) -> str | None:
+    """The stored name of the database to copy. Below feature level 6, the system templates are empty."""
+    if statement.template == session.names.path.default_database:
+        return ""
+    name = statement.template or "template1"
+    is_empty = name in session.dictionary.aliases or not session.engine.features.has_level_6()
+    return None if is_empty and name in ("template0", "template1") else name
 
 
 def _execute(session: CommandSession, ddl: DdlText, trimming: list[AlterTable]) -> None:

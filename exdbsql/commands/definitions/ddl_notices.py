@@ -80,11 +80,8 @@ def ddl_notices(statement: ddl.DdlStatement, before: Dictionary, after: Dictiona
             yield from _absent("type", names, before.types)
         case ddl.DropSchema(names=names, if_exists=True):
             yield from _absent("schema", names, before.schemas)
-        case ddl.CreateDatabase(ignored=options):
-            detail = "Every database uses UTF8 and sorts text by code point."
-            yield from (Notice(f"WARNING: {option} has no effect", detail=detail) for option in options)
         case ddl.DropDatabase(name=name, if_exists=True):
-            yield from _absent("database", [name], before.databases)
+            yield from _absent("database", [name], before.database_names())
 
 
 def _existing_relation(name: str, before: Dictionary) -> Iterator[Notice]:

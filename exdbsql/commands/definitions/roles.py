@@ -88,7 +88,7 @@ def has_effect(session: CommandSession, change: AccessChange) -> bool:
     action = change.action
     if isinstance(action, (GrantPrivileges, SetOwner)):
         for name in (action.name,) if isinstance(action, SetOwner) else action.names or ():
-            is_known = name in session.dictionary.databases or session.database.name in (name, STARTUP_DATABASE)
+            is_known = session.dictionary.has_database(name) or session.database.name in (name, STARTUP_DATABASE)
             if action.kind == "database" and not is_known:
                 if in_startup_schema():
                     return False

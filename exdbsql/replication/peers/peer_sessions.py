@@ -97,6 +97,11 @@ class PeerSessions:
         """The IDs of the voters, without this node."""
         return [one.node_id for one in self._node().members() if one.qrank and not one.is_self]
 
+    def answering_voters(self) -> list[int]:
+        """Those of `other_voters` that are connected and not silent."""
+        active = {one.node_id for one in self._node().members() if one.state == "active" and not one.silent_s}
+        return [one for one in self.other_voters() if one in active]
+
     def ask(
         self, node_ids: Iterable[int], name: str, arguments: tuple[object, ...], check: Callable[[], None]
     ) -> dict[int, Any]:

@@ -118,7 +118,7 @@ class StatisticsViews:
 
     def databases(self) -> Rows:
         """``pg_stat_database``."""
-        for name in sorted({"", *self._database.engine.dictionary.databases}):
+        for name in self._database.engine.dictionary.database_names():
             counters = self._statistics.since_reset(name)
             rows = self._database.engine.row_counts.total(name, self._stores_in(name))
             yield {

@@ -31,7 +31,7 @@ DEFAULT_DATABASE: Final = FIRST_USER_OID
 """Tools such as pgAdmin hide a database with a lower OID."""
 _DEFAULT_DATABASE_KEY: Final = 5
 RESERVED_DATABASES: Final = {"template1": 1, "template0": 4, "postgres": 6}
-"""The names that exist on every PostgreSQL server. CREATE DATABASE refuses them."""
+"""The OIDs of the databases that every PostgreSQL server has (:mod:`exdbsql.schema.model.system_databases`)."""
 LABEL_RENAMES: Final = "label renames"
 """The kind of the entry that lists the new and the old label of each RENAME VALUE of a type, the latest first."""
 TO_PRIMARY_KEY: Final = "\0primary"
@@ -127,7 +127,9 @@ class Oids:
 
     def database(self, name: str) -> int:
         """The OID of a database. The default database has the empty name."""
-        return self.named("database", name) if name else DEFAULT_DATABASE
+        if not name:
+            return DEFAULT_DATABASE
+        return RESERVED_DATABASES.get(self.seed("database", "", name)) or self.named("database", name)
 
     def database_key(self, name: str) -> int:
         """The number under which the large objects of a database are stored."""

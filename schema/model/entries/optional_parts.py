@@ -61,6 +61,11 @@ class DatabaseFlags(NamedTuple):
     allow_connections: bool = True
 
 
+def initial_flags(database: str) -> DatabaseFlags:
+    """The options of a database that has no entry."""
+    return DatabaseFlags(database in ("template0", "template1"), database != "template0")
+
+
 def _member_guards(kind: str, name: str) -> Iterable[ObjectKey]:
     return schema_key(name), ObjectKey(kind, name)
 

@@ -418,7 +418,7 @@ class SetSchema(DdlStatement):
 
 @lazy_dataclass(frozen=True)
 class CreateDatabase(DdlStatement):
-    """``CREATE DATABASE``. `ignored` are the options that would change results in PostgreSQL."""
+    """``CREATE DATABASE``. `ignored` are the options for text that cannot be honoured. A session refuses them."""
 
     name: str
     owner: str | None = None

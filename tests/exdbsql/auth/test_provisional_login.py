@@ -19,7 +19,7 @@ def early(database, serve, monkeypatch):
     """A connection to a node that has yet to join."""
     monkeypatch.setattr(type(database), "is_joining", True)
     port = serve(tls=False, initial_verifier=make_verifier("first")).address.port
-    target = f"host=127.0.0.1 port={port} user=exdb password=first dbname=postgres"
+    target = f"host=127.0.0.1 port={port} user=exdb password=first dbname={database.name}"
     with closing(psycopg.connect(target, autocommit=True)) as connection:
         assert connection.execute("SELECT 1").fetchall() == [(1,)]
         yield connection

@@ -65,7 +65,7 @@ def test_log_segments_are_listed(tmp_path):
 
 def test_temporary_files_are_listed_and_counted(ours):
     listed = "SELECT count(*), coalesce(sum(size), 0) FROM pg_ls_tmpdir()"
-    counted = "SELECT temp_files, temp_bytes FROM pg_stat_database"
+    counted = "SELECT temp_files, temp_bytes FROM pg_stat_database WHERE datname = current_database()"
     ours.execute("SET work_mem = '1MB'; BEGIN")
     ours.execute("DECLARE c SCROLL CURSOR FOR SELECT repeat(n::text, 50) FROM generate_series(1, 20000) n")
     ours.execute("MOVE ALL c")

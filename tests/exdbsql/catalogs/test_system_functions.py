@@ -120,7 +120,9 @@ def test_addresses_are_those_of_the_connection(ours, service):
 @pytest.mark.parametrize("n", [2, 50])
 def test_row_counters(ours, n):
     of_table = "SELECT n_tup_ins, n_tup_upd, n_tup_del FROM pg_stat_user_tables WHERE relname = 'counted'"
-    of_database = "SELECT tup_inserted, tup_updated, tup_deleted FROM pg_stat_database"
+    of_database = (
+        "SELECT tup_inserted, tup_updated, tup_deleted FROM pg_stat_database WHERE datname = current_database()"
+    )
     ours.execute("CREATE TABLE counted (k int PRIMARY KEY, v int)")
     ours.execute(f"INSERT INTO counted SELECT generate_series(1, {3 * n})")
     ours.execute(f"UPDATE counted SET v = 1 WHERE k > {n}; DELETE FROM counted WHERE k <= {n}")

@@ -110,7 +110,7 @@ def test_a_discarded_change_is_logged_and_undone_on_its_sender(chain):
     run(hub, "CREATE USER ann PASSWORD 'sesame'")
     with (
         serving(made.databases[0]) as service,
-        psycopg.connect(f"postgresql://ann:sesame@{service.address}/postgres") as con,
+        psycopg.connect(f"postgresql://ann:sesame@{service.address}/{service.database.name}") as con,
     ):
         assert held(con) == []
         with pytest.raises(psycopg.errors.InsufficientPrivilege):

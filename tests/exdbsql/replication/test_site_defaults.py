@@ -38,7 +38,7 @@ def service(cluster):
 
 
 def connect(service, **more):
-    return psycopg.connect(f"postgresql://ann:sesame@{service.address}/postgres", **more)
+    return psycopg.connect(f"postgresql://ann:sesame@{service.address}/{service.database.name}", **more)
 
 
 def shown(service, **more):

@@ -38,7 +38,8 @@ def made(tmp_path_factory):
         yield made
 
 
-def connect(made, mode=None, user="exdb", database="postgres", autocommit=True):
+def connect(made, mode=None, user="exdb", database=None, autocommit=True):
+    database = database or made.service.database.name
     options = f"-c read_consistency={mode}" if mode else ""
     return psycopg.connect(
         f"postgresql://{user}@{made.service.address}/{database}", options=options, autocommit=autocommit

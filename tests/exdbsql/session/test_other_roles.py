@@ -261,7 +261,6 @@ def test_what_has_no_effect_gives_a_warning(admin):
     for sql in (
         "REVOKE EXECUTE ON FUNCTION pg_sleep FROM PUBLIC",
         "ALTER DEFAULT PRIVILEGES GRANT USAGE ON TYPES TO PUBLIC",
-        "CREATE DATABASE german ENCODING 'UTF-8' LOCALE 'de_DE'",
     ):
         assert [notice.partition(":")[0] for notice in admin.execute(sql).notices] == ["WARNING"], sql
 

@@ -109,7 +109,7 @@ class PrivilegeInquiry:
 
     def _object(self, target: str | int) -> ObjectKey | None:
         if self._kind == "database":
-            known = self._dictionary.databases
+            known = self._dictionary.database_names()
             return ObjectKey(
                 "database", next((one for one in known if target in (one, self._dictionary.oid_of.database(one))), "")
             )
