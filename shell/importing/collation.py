@@ -7,8 +7,9 @@ from itertools import dropwhile
 from typing import Final
 
 from exdbsql.schema.lexer.tokens import Token, TokenKind, scan
+from exdbsql.shell.importing.losses import Finding
 from exdbsql.shell.importing.objects import created_object, read_name
-from exdbsql.shell.importing.steps import Definition, Name, Options, Plan, Step
+from exdbsql.shell.importing.steps import Definition, Name, Omission, Options, Plan, Step
 from exdbsql.shell.importing.translation.names import quote
 
 _CODE_POINTS: Final = re.compile(r"(?:C|POSIX)(?:\..*)?")
@@ -18,7 +19,8 @@ _TEXT_TYPE: Final = re.compile(
 )
 _COSTS: Final = (
     "Sorting is slower, and each node needs libicu. Indexes serve equality, but not ranges or ORDER BY. "
-    "Checks and indexes cannot compare such text with < or >. Equality stays case-sensitive."
+    "Checks and indexes cannot compare such text with < or >. Equality stays case-sensitive. "
+    "--collation C keeps code point order."
 )
 _OTHER_TEXT: Final = (
     "Text that does not come from a text column sorts by code point, unless the query adds COLLATE. Examples are "
@@ -27,22 +29,27 @@ _OTHER_TEXT: Final = (
 
 
 def collated(plan: Plan, options: Options) -> Plan:
-    """Applies --collation. With "source", an unknown locale gets the order that most languages share."""
+    """Applies --collation. With "source", an unknown locale gets the order that most languages share.
+
+    "source" is the default for a script that names its locale.
+    """
+    if options.collation is None and plan.script and plan.locale and not options.append:
+        options = options if is_code_point_order(plan.locale) else replace(options, collation="source")
     follows_source = options.collation in (None, "source")
     locale = plan.locale if follows_source else str(options.collation).removesuffix("-x-icu")
-    if options.append or _CODE_POINTS.fullmatch(locale):
+    if options.append or is_code_point_order(locale):
         remarks = ['Text sorts by code point, so "Zebra" precedes "apple".'] * bool(options.collation)
-        return replace(plan, remarks=remarks)
+        return replace(plan, remarks=[*plan.remarks, *remarks])
     if follows_source:
         locale = found[0] if (found := _LOCALE.match(locale.replace("_", "-"))) else "und"
-    collation = f"{locale.partition('.')[0].replace('_', '-')}-x-icu"
+    collation = f"{icu_locale(locale)}-x-icu"
     steps, tables = plan.steps(), [replace(table, create="") for table in plan.tables]
     creates = steps[: len(plan.before) + sum(bool(table.create) for table in plan.tables)]
     keys = set(_range_keys(plan.script))
     kept = keys.union(plan.binary if follows_source else ())
     before, script = ([_collated(step, collation, kept) for step in part] for part in (creates, plan.script))
     if (before, script) == (creates, list(plan.script)):
-        return replace(plan, remarks=[_OTHER_TEXT]) if options.collation else plan
+        return replace(plan, remarks=[*plan.remarks, _OTHER_TEXT]) if options.collation else plan
     if options.collation is None:
         source = (
             f"The source has the locale {plan.locale}."
@@ -50,14 +57,26 @@ def collated(plan: Plan, options: Options) -> Plan:
             else "The source may sort by language."
         )
         remark = f'Text sorts by code point, so "Zebra" precedes "apple". {source} See --collation.'
-        return replace(plan, remarks=[remark])
-    remarks = [f"Text columns have the collation {quote(collation)}. {_COSTS}", _OTHER_TEXT]
+        return replace(plan, remarks=[*plan.remarks, remark])
+    remarks = [*plan.remarks, f"Text columns have the collation {quote(collation)}. {_COSTS}", _OTHER_TEXT]
     if follows_source and not plan.locale:
         remarks.append("The source names no locale. --collation also takes one, such as sv-SE.")
-    if keys:
-        remarks.append("The keys of range partitions keep code point order.")
+    for step in plan.script if keys else ():
+        if isinstance(step, Definition) and _collated(step, collation, ()) != _collated(step, collation, keys):
+            reason = "the key of its range partitions keeps code point order"
+            plan.omissions.append(Omission(step.subject, reason, Finding.LOST_COLLATION))
     definitions = [step for step in before if isinstance(step, Definition)]
     return replace(plan, before=definitions, tables=tables, script=script, collation=collation, remarks=remarks)
+
+
+def is_code_point_order(locale: str) -> bool:
+    """Whether the locale is C or POSIX."""
+    return _CODE_POINTS.fullmatch(locale) is not None
+
+
+def icu_locale(locale: str) -> str:
+    """Returns a locale such as de_DE.UTF-8 or de-DE-x-icu as de-DE."""
+    return locale.removesuffix("-x-icu").partition(".")[0].replace("_", "-")
 
 
 def _collated(step: Step, collation: str, kept: Collection[tuple[Name, str]]) -> Step:
@@ -73,9 +92,8 @@ def _collated(step: Step, collation: str, kept: Collection[tuple[Name, str]]) ->
             sql = f"{sql[:end]} COLLATE {quote(collation)}{sql[end:]}"
     if sql == step.sql:
         return step
-    return replace(
-        step, sql=sql, required=False, fallback=replace(step, subject=f"{step.subject} without the collation")
-    )
+    fallback = replace(step, subject=f"{step.subject} without the collation")
+    return replace(step, sql=sql, required=False, fallback=fallback, loss=Finding.LOST_COLLATION)
 
 
 def _columns(step: Definition) -> Iterator[tuple[Name, str, Sequence[Token]]]:

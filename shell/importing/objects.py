@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 from exdbsql.schema.lexer.identifiers import split_identifiers
 from exdbsql.schema.lexer.statements import first_keywords
 from exdbsql.schema.lexer.tokens import Token, TokenKind, scan
+from exdbsql.shell.importing.losses import Verdict, of_statement
 from exdbsql.shell.importing.steps import Definition, Name
 from exdbsql.shell.importing.translation.names import qualified
 
@@ -38,6 +39,8 @@ def created_object(definition: Definition) -> SchemaObject | None:
         return None
     at = 1 + len(list(takewhile(lambda token: token.is_word(*_MODIFIERS), tokens[1:])))
     if at + 1 >= len(tokens) or not tokens[at].is_word(*RELATIONS, *TYPES, *_ROUTINES, "collation"):
+        return None
+    if tokens[at].is_word("collation") and tokens[at + 1].is_word("if"):  # Tables of other imports can share it.
         return None
     kind = "materialized view" if tokens[at - 1].is_word("materialized") else tokens[at].value
     name, rest = read_name(tokens[at + 1 :], definition.schema)
@@ -97,6 +100,11 @@ def tokens_with_body(sql: str) -> list[Token]:
 def words_of(tokens: Iterable[Token]) -> str:
     """Returns a statement in lower case, with an underscore for each constant and quoted name."""
     return " ".join(token.value if token.kind in (TokenKind.WORD, TokenKind.SYMBOL) else "_" for token in tokens)
+
+
+def verdict_on(sql: str) -> Verdict:
+    """Returns what is lost if a statement does not run."""
+    return of_statement(words_of(scan(sql)))
 
 
 def read_name(tokens: Sequence[Token], schema: str | None) -> tuple[Name, Sequence[Token]]:

@@ -7,6 +7,8 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Literal, NamedTuple
 
+from exdbsql.shell.importing.losses import Loss, Verdict
+
 
 @dataclass(frozen=True, slots=True)
 class Options:
@@ -50,6 +52,7 @@ class Definition:
     schema: str | None = None  # of unqualified names, if the source has changed the search path
     is_confined: bool = False  # `Ownership` keeps it away from what the script has not created.
     changes_rows: bool = False  # It can change rows, so it does not run for existing tables.
+    loss: Loss | None = None  # if the target refuses it; by default, its SQL decides
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,6 +61,7 @@ class Omission:
 
     subject: str
     reason: str
+    loss: Verdict  # a `Finding`
 
 
 class Chunk(NamedTuple):

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from exdbsql.shell.importing.losses import Loss
 from exdbsql.shell.render.escaping import visible
 from exdbsql.shell.subcommands.backup import locate
 from exdbsql.shell.subcommands.exits import or_exit
@@ -18,7 +19,8 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from exdbsql.shell.importing.loading.loader import IfExists, Report
-    from exdbsql.shell.importing.steps import Omission, Options
+    from exdbsql.shell.importing.steps import Options
+    from exdbsql.shell.importing.tolerance import Tolerance
 
 
 def _parse_types(_context: click.Context, _option: click.Parameter, values: tuple[str, ...]) -> dict[str, str]:
@@ -26,6 +28,14 @@ def _parse_types(_context: click.Context, _option: click.Parameter, values: tupl
     if not all(types) or not all(types.values()):
         raise click.BadParameter("the form is COLUMN=TYPE or TABLE.COLUMN=TYPE")
     return types
+
+
+def _parse_losses(_context: click.Context, _option: click.Parameter, values: tuple[str, ...]) -> set[Loss]:
+    kinds = {loss.word: {loss} for loss in Loss} | {"all": set(Loss)}
+    words = [word.strip() for value in values for word in value.split(",")]
+    if not kinds.keys() >= set(words):
+        raise click.BadParameter(f"the kinds are {', '.join(kinds)}")
+    return {loss for word in words for loss in kinds[word]}
 
 
 def _parse_delimiter(_context: click.Context, _option: click.Parameter, value: str | None) -> str | None:
@@ -53,7 +63,14 @@ def _parse_encoding(_context: click.Context, _option: click.Parameter, value: st
 @click.option("--replace", is_flag=True, help="Replace existing tables, or with --data-only their rows.")
 @click.option("--data-only", is_flag=True, help="Load into existing, empty tables.")
 @click.option("--append", is_flag=True, help="Add the rows to existing tables.")
-@click.option("--strict", is_flag=True, help="Import nothing if there is any omission or note.")
+@click.option(
+    "--accept",
+    multiple=True,
+    metavar="KIND[,...]",
+    callback=_parse_losses,
+    help=f"Commit despite these kinds of loss: {', '.join(loss.word for loss in Loss)}, or all.",
+)
+@click.option("--strict", is_flag=True, help="Import nothing even if there is only a harmless note.")
 @click.option("--follow", is_flag=True, help="Copy a PostgreSQL URL, and then keep applying its changes. Resumes.")
 @click.option("--cut-over", is_flag=True, help="Finish what --follow began, once the source's writers have stopped.")
 @click.option("--abandon", is_flag=True, help="Give up what --follow began, and remove its slot from the source.")
@@ -73,9 +90,9 @@ def _parse_encoding(_context: click.Context, _option: click.Parameter, value: st
 )
 @click.option(
     "--collation",
-    metavar="source|LOCALE",
-    help="Sort text as the source does, or by a locale such as de-DE. This is slower, and indexes then do not serve "
-    "ranges or ORDER BY on text.  [default: by code point]",
+    metavar="source|C|LOCALE",
+    help="Sort text as the source does, by code point, or by a locale such as de-DE. A locale is slower, and indexes "
+    "then do not serve ranges or ORDER BY on text.  [default: source, if it names its collation]",
 )
 @click.option("--table", metavar="NAME", help="The table for a data file.  [default: the file's name]")
 @click.option("--encoding", metavar="NAME", callback=_parse_encoding, help="The encoding of the text.")
@@ -96,6 +113,7 @@ def import_(
     replace: bool,
     data_only: bool,
     append: bool,
+    accept: set[Loss],
     strict: bool,
     follow: bool,
     cut_over: bool,
@@ -107,10 +125,15 @@ def import_(
     SOURCE is a SQLite file, a dump of SQLite, MySQL or PostgreSQL, a postgresql:// URL, a CSV, JSON, Parquet or Excel
     file, a folder of such data files, or - for standard input. TARGET is a folder, host:port or a URL.
 
+    If the import would lose, change or guess something, it commits nothing, and lists what --accept must allow.
+
     Exit codes: 0 imported, 1 failed, 2 wrong usage or no connection to TARGET, 130 interrupted.
     """
     from exdbsql.shell.importing.steps import Options
+    from exdbsql.shell.importing.tolerance import Tolerance
 
+    if accept and strict:
+        raise click.UsageError("--accept and --strict cannot be combined")
     if replace and append:
         raise click.UsageError("--replace and --append cannot be combined")
     if dry_run and (data_only or append):
@@ -126,17 +149,18 @@ def import_(
     if not source or not (target or dry_run or abandon):
         raise click.UsageError("give a SOURCE, and a TARGET such as ./data or --dry-run")
     options = Options(append=data_only or append, **reading)
+    tolerance = Tolerance(accept, strict)
     if_exists: IfExists = "replace" if replace else "append" if append else "refuse"
     handler = signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that temporary files are removed
     try:
         if step:
             where = or_exit(lambda: _place(target), code=2) if target else None
-            or_exit(lambda: _move(step, source, where, options, strict=strict))
+            or_exit(lambda: _move(step, source, where, options, tolerance))
         elif target and not dry_run:
             place = or_exit(lambda: _place(target), code=2)
-            or_exit(lambda: _import(source, options, place, if_exists, only_data=data_only or append, strict=strict))
+            or_exit(lambda: _import(source, options, place, if_exists, tolerance))
         else:
-            or_exit(lambda: _print_ddl(source, options, strict=strict))
+            or_exit(lambda: _print_ddl(source, options, tolerance))
     except KeyboardInterrupt as interrupt:
         click.echo(f"exdbsql: interrupted; {str(interrupt) or 'nothing was imported'}", err=True)
         sys.exit(130)
@@ -155,9 +179,7 @@ def _place(target: str) -> str:
     return os.path.abspath(os.path.expanduser(target))
 
 
-def _import(
-    source: str, options: "Options", place: str, if_exists: "IfExists", *, only_data: bool, strict: bool
-) -> None:
+def _import(source: str, options: "Options", place: str, if_exists: "IfExists", tolerance: "Tolerance") -> None:
     import exdbsql
     from exdbsql.shell.importing.loading.loader import load
     from exdbsql.shell.importing.sources import open_plan
@@ -165,9 +187,7 @@ def _import(
     outcome = ""
     try:
         with open_plan(source, options) as plan, closing(or_exit(lambda: exdbsql.connect(place), code=2)) as connection:
-            report = load(connection, plan, if_exists=if_exists, only_data=only_data)
-            if strict:
-                _refuse_omissions(report.omissions)
+            report = load(connection, plan, tolerance, if_exists=if_exists, only_data=options.append)
             outcome = "the commit had begun, so the target has either all of the import or none of it"
             connection.session.execute("COMMIT")
             outcome = "the import is complete"
@@ -186,23 +206,21 @@ def _check_move(step: str, source: str, options: dict[str, Any]) -> None:
             )
 
 
-def _move(step: str, url: str, place: str | None, options: "Options", *, strict: bool) -> None:
+def _move(step: str, url: str, place: str | None, options: "Options", tolerance: "Tolerance") -> None:
     from exdbsql.shell.importing.following import cut_over, first_copy, follower, move
+    from exdbsql.shell.importing.tolerance import listed
 
     def say(line: str) -> None:
         click.echo(visible(line))
-
-    def check(report: "Report") -> None:
-        _refuse_omissions(report.omissions if strict else [])
 
     try:
         if step == "--abandon" or place is None:
             move.abandon(url, place, say)
         elif step == "--cut-over":
-            for line in _omission_lines(cut_over.cut_over(url, place, say)):
+            for line in listed(cut_over.cut_over(url, place, tolerance, say)):
                 click.echo(line)
         else:
-            if copied := first_copy.copy(url, place, options, check, say):
+            if copied := first_copy.copy(url, place, options, tolerance, say):
                 _print_report(*copied)
             follower.follow(url, place, say)
     except KeyboardInterrupt:
@@ -211,27 +229,22 @@ def _move(step: str, url: str, place: str | None, options: "Options", *, strict:
         ) from None
 
 
-def _print_ddl(source: str, options: "Options", *, strict: bool) -> None:
+def _print_ddl(source: str, options: "Options", tolerance: "Tolerance") -> None:
     from exdbsql.shell.importing.loading.loader import definitions
     from exdbsql.shell.importing.sources import open_plan
+    from exdbsql.shell.importing.tolerance import listed
 
     with open_plan(source, options) as plan:
         for definition in definitions(plan):
             click.echo(f"{definition.sql};", color=True)  # otherwise click removes escape sequences from literals
-        for line in [*map(visible, plan.remarks), *_omission_lines(plan.omissions)]:
+        for line in [*map(visible, plan.remarks), *listed(plan.omissions)]:
             click.echo(f"-- {line}")
-        if strict:
-            _refuse_omissions(plan.omissions)
-
-
-def _refuse_omissions(omissions: "Sequence[Omission]") -> None:
-    from exdbsql.schema.errors import NotSupportedError
-
-    if omissions:
-        raise NotSupportedError("\n".join(["nothing was imported, because of --strict", *_omission_lines(omissions)]))
+        if tolerance.is_strict:
+            tolerance.check(plan.omissions)
 
 
 def _print_report(report: "Report", remarks: "Sequence[str]") -> None:
+    from exdbsql.shell.importing.tolerance import listed
     from exdbsql.shell.importing.translation.names import qualified
 
     total, tables = sum(report.rows.values()), len(report.rows)
@@ -239,12 +252,5 @@ def _print_report(report: "Report", remarks: "Sequence[str]") -> None:
         click.echo(f"{count:>{len(f'{total:,}')},}  {visible(qualified(name))}")
     amount = f"{total:,} row{'s' * (total != 1)} into {tables} table{'s' * (tables != 1)}"
     click.echo(f"Imported {amount}." + " The row counts match the source." * report.is_compared)
-    for line in [*map(visible, remarks), *_omission_lines(report.omissions)]:
+    for line in [*map(visible, remarks), *listed(report.omissions)]:
         click.echo(line)
-
-
-def _omission_lines(omissions: "Sequence[Omission]") -> list[str]:
-    """Line breaks are escaped, so that a name cannot end a SQL comment."""
-
-    lines = [visible(f"  {item.subject}: {item.reason}") for item in omissions]
-    return ["Omissions and notes:", *lines] if lines else []

@@ -29,7 +29,7 @@ def load(url, table, *options):
     arguments = [sys.executable, "-m", "exdbsql", "import", "-", url, "--table", table, *options]
     done = forked.run(arguments, input="id,note\n2,a\n3,b\n")
     assert done.returncode == 0, done.stderr
-    assert "Omissions" not in done.stdout
+    assert "notes:" not in done.stdout
 
 
 @pytest.mark.parametrize("kind", ["replicated", "distributed"])

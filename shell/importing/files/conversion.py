@@ -17,6 +17,7 @@ from exdbsql.shell.importing.copy_text import NULL
 from exdbsql.shell.importing.files import spellings
 from exdbsql.shell.importing.files.inference import Example, Profile
 from exdbsql.shell.importing.files.text_file import bad_file
+from exdbsql.shell.importing.losses import Finding
 from exdbsql.shell.importing.steps import Omission, Options
 
 Convert = Callable[[list[str]], list[str]]
@@ -87,19 +88,23 @@ class Columns:
             if sql_type == "text" and (odd := profile.odd_value()) and odd[0] not in never:
                 wanted, (row, text) = odd
                 reason = f'the column is text, not {wanted}, because of "{unescaped(text)}"; see --null and --type'
-                yield Omission(self.place(at, row), reason)
+                yield Omission(self.place(at, row), reason, Finding.WIDER_TYPE)
             elif sql_type == "text" and self._is_new and "numeric" not in never and (item := self._possible_list(at)):
                 reason = f'the column is text, because "{item.text}" can be a list or a number; see --decimal'
-                yield Omission(self.place(at, item.row), reason)
+                yield Omission(self.place(at, item.row), reason, Finding.WIDER_TYPE)
             elif (
                 self._is_new
                 and sql_type == profile.sql_type == "boolean"
                 and (word := profile.first_misfit(spellings.BOOLEAN))
                 and not word.text.isupper()  # Spreadsheets write their booleans in capitals.
             ):
-                yield Omission(self.place(at, word.row), f'"{word.text}" is read as a boolean; see --type')
+                yield Omission(
+                    self.place(at, word.row),
+                    f'"{word.text}" is read as a boolean; see --type',
+                    Finding.GUESSED_SPELLING,
+                )
             elif profile.first and family in self._chosen and (guess := self._guess(at, family)):
-                yield Omission(self.place(at, profile.first.row), guess)
+                yield Omission(self.place(at, profile.first.row), guess, Finding.GUESSED_SPELLING)
 
     def _possible_list(self, at: int) -> Example | None:
         """The first value with a separator, if the column would be whole numbers that can also be lists or codes."""

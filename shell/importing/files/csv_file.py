@@ -11,8 +11,9 @@ from exdbsql.shell.importing.files.csv_records import Block, RecordReader
 from exdbsql.shell.importing.files.fields import join_columns, join_records, split_records
 from exdbsql.shell.importing.files.inference import Profile
 from exdbsql.shell.importing.files.spellings import SPELLINGS
-from exdbsql.shell.importing.files.table_bounds import SAMPLE_ROWS, find_footer
+from exdbsql.shell.importing.files.table_bounds import SAMPLE_ROWS, Note, find_footer
 from exdbsql.shell.importing.files.text_file import TextFile, bad_file
+from exdbsql.shell.importing.losses import Finding
 from exdbsql.shell.importing.steps import Chunk, Omission, Options
 
 
@@ -27,10 +28,11 @@ class CsvFile:
         self._width = len(layout.names)
         self._named_width = max((at for at, name in enumerate(layout.names, 1) if name), default=self._width)
         self.row_count = self._rows_read = 0
-        self._footer: list[str] = []
-        self._irregular: Counter[str] = Counter()  # the number of lines for each note
+        self._footer: list[Note] = []
+        self._irregular: Counter[Note] = Counter()  # the number of lines for each note
         profiles = self._examine()
-        self._notes = [*layout.notes, *(f"{note} ({count})" for note, count in self._irregular.items()), *self._footer]
+        irregular = [(f"{text} ({count})", verdict) for (text, verdict), count in self._irregular.items()]
+        self._notes = [*layout.notes, *irregular, *self._footer]
         while len(profiles) > 1 and not (profiles[-1].first or layout.names[len(profiles) - 1]):
             profiles.pop()
         self.names = layout.names[: len(profiles)]
@@ -39,9 +41,9 @@ class CsvFile:
 
     def notes(self, types: Sequence[str]) -> Iterator[Omission]:
         for note in self._notes:
-            yield Omission(str(self._file.path), note)
+            yield Omission(str(self._file.path), *note)
         if blank := self._rows_read - self.row_count:
-            yield Omission(str(self._file.path), f"skipped the blank rows at the end ({blank})")
+            yield Omission(str(self._file.path), f"skipped the blank rows at the end ({blank})", Finding.NO_DATA)
         yield from self._columns.notes(types)
 
     def read(self, types: Sequence[str]) -> Iterator[Chunk]:
@@ -111,7 +113,8 @@ class CsvFile:
     def _is_row(self, record: str) -> bool:
         """In a file with one column, a blank line is a row. A line with all fields is never a comment."""
         if record.startswith(self._layout.comment) and not self._named_width <= record.count("\t") + 1 <= self._width:
-            self._irregular["skipped the lines that start with # among the rows"] += 1
+            verdict = Finding.POSSIBLE_ROWS if "\t" in record or record[1:2].strip() else Finding.NO_DATA
+            self._irregular["skipped the lines that start with # among the rows", verdict] += 1
             return False
         return self._width == 1 or record.strip(" ") not in ("", self._blank)
 
@@ -121,7 +124,7 @@ class CsvFile:
         surplus = {self._blank} if self._width > 1 else set()  # with one column, the sign can be part of the value
         if len(fields) >= self._layout.min_width and set(fields[self._width :]) <= surplus:
             if len(fields) < self._named_width and not self._options.pad_rows:
-                self._irregular["filled the short rows with NULL, as --pad-rows does"] += 1
+                self._irregular["filled the short rows with NULL, as --pad-rows does", Finding.GUESSED_LAYOUT] += 1
             return "\t".join(fields[: self._width] + [NULL] * (self._width - len(fields)))
         at = min(len(fields), self._width)
         name = self._layout.names[at] if at < self._width else ""

@@ -11,8 +11,9 @@ from typing import Final
 from exdbsql.schema.errors import DataError
 from exdbsql.shell.importing.files.csv_records import QUOTED, RecordReader
 from exdbsql.shell.importing.files.reader import EmptyFile
-from exdbsql.shell.importing.files.table_bounds import SAMPLE_ROWS, Row, filled_rows, find_header, skipped_note
+from exdbsql.shell.importing.files.table_bounds import SAMPLE_ROWS, Note, Row, filled_rows, find_header, skipped_note
 from exdbsql.shell.importing.files.text_file import TextFile, bad_file, count_lines, with_line_feeds
+from exdbsql.shell.importing.losses import Finding
 from exdbsql.shell.importing.steps import Options
 
 # The first wins a tie, because commas are the most common within values.
@@ -36,12 +37,12 @@ class Layout:
     min_width: int  # a row with fewer fields is an error
     names: list[str]  # empty strings if there is no header
     skipped: int  # records before the data
-    notes: list[str]
+    notes: list[Note]
 
 
 def find_layout(file: TextFile, options: Options) -> Layout:
     """Raises EmptyFile if the file is blank. Makes `file` skip the comments at its start."""
-    notes: list[str] = []
+    notes: list[Note] = []
     start = _sample(file)
     declared = _DECLARATION.match(start)
     delimiter = options.delimiter or (declared[1] if declared else _find_delimiter(file, start, notes))
@@ -51,7 +52,8 @@ def find_layout(file: TextFile, options: Options) -> Layout:
     if declared:
         file.skipped_lines += 1
     elif options.skip_lines is None and (count := _count_comments(file, start, delimiter)):
-        notes.append(skipped_note("comment line", count, next(_lines(file))) + "; see --skip-lines")
+        verdict = Finding.NO_DATA if delimiter in start.partition("\n")[0] else Finding.POSSIBLE_ROWS
+        notes.append((skipped_note("comment line", count, next(_lines(file))) + "; see --skip-lines", verdict))
         file.skipped_lines, comment = count, "#"
     quotes = options.quotes or _find_quotes(file, delimiter, notes)
     records = (record for block in RecordReader(file, delimiter, quotes).blocks() for record in block.records)
@@ -95,7 +97,7 @@ def _ragged_width(rows: Sequence[Row], width: int) -> int | None:
     return max(2, min(short)) if long > 2 and 2 * long > len(short) and len(rows) - len(short) > 1 else None
 
 
-def _find_quotes(file: TextFile, delimiter: str, notes: list[str]) -> str:
+def _find_quotes(file: TextFile, delimiter: str, notes: list[Note]) -> str:
     """The first quoting that fits the whole file. Files with tabs or bars often have none."""
     may_lack_quotes = delimiter[0] not in ",;"
     has_quotes, line = False, None
@@ -112,7 +114,7 @@ def _find_quotes(file: TextFile, delimiter: str, notes: list[str]) -> str:
         for quotes in ["backslash"] * has_escapes + ["none" if may_lack_quotes else "stray"]:
             with suppress(DataError):
                 deque(RecordReader(file, delimiter, quotes).split_blocks(), 0)
-                notes.append(f"{_QUOTE_NOTES[quotes]}; see --quotes")
+                notes.append((f"{_QUOTE_NOTES[quotes]}; see --quotes", Finding.ONLY_QUOTING))
                 return quotes
         raise
     if line and may_lack_quotes:
@@ -121,9 +123,11 @@ def _find_quotes(file: TextFile, delimiter: str, notes: list[str]) -> str:
             f"{file.path}, line {line}", "the lines between two quotes can be one field or several rows", hint
         )
     if line:
-        notes.append(f"the quoted field in line {line} has lines that resemble rows; see --quotes")
+        notes.append(
+            (f"the quoted field in line {line} has lines that resemble rows; see --quotes", Finding.GUESSED_LAYOUT)
+        )
     elif has_quotes and not is_proven:
-        notes.append("the quotes around fields are removed; see --quotes")
+        notes.append(("the quotes around fields are removed; see --quotes", Finding.GUESSED_LAYOUT))
     return "double"
 
 
@@ -139,7 +143,7 @@ def _text_before_joined_rows(parts: list[str], delimiter: str) -> str | None:
     return None
 
 
-def _find_delimiter(file: TextFile, start: str, notes: list[str]) -> str:
+def _find_delimiter(file: TextFile, start: str, notes: list[Note]) -> str:
     """The separator that gives the most lines the same number of fields."""
     scores = {sign: max(_score(file, start, sign, quotes) for quotes in ("stray", "backslash")) for sign in _DELIMITERS}
     if not any(scores.values()):  # a quote that is not closed hides the separators
@@ -150,7 +154,12 @@ def _find_delimiter(file: TextFile, start: str, notes: list[str]) -> str:
     if not scores[best]:
         return ","
     if best != "\t" and list(scores.values()).count(1) > 1:
-        notes.append(f"{best!r} is read as the separator, although another sign fits too; see --delimiter")
+        notes.append(
+            (
+                f"{best!r} is read as the separator, although another sign fits too; see --delimiter",
+                Finding.GUESSED_LAYOUT,
+            )
+        )
     is_padded = best != "\t" and best not in RecordReader(file, f"{best} ").outline(start).replace(f"{best} ", "")
     return f"{best} " if is_padded else best
 

@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from exdbsql.shell.importing.files.text_file import bad_file, open_bytes
+from exdbsql.shell.importing.losses import Finding
 from exdbsql.shell.importing.steps import Omission
 
 _FORMATS: Final = {
@@ -51,12 +52,16 @@ def _folder_entry(path: Path, chosen_format: str | None) -> Input | Omission:
     suffix = _plain_name(path).suffix.lower()
     if path.is_dir():
         parts = _parts(path)
-        return Input(path, "parquet", parts) if parts else Omission(str(path), "skipped, because it is a folder")
+        return (
+            Input(path, "parquet", parts)
+            if parts
+            else Omission(str(path), "skipped, because it is a folder", Finding.SKIPPED_PART)
+        )
     found = _FORMATS.get(suffix, chosen_format if suffix in (".txt", ".dat", "") else None)
     if found is None or chosen_format not in (None, found) or not path.is_file():
-        return Omission(
-            str(path), f"skipped, because it is not a {chosen_format or 'CSV, JSON, Parquet or Excel'} file"
-        )
+        reason = f"skipped, because it is not a {chosen_format or 'CSV, JSON, Parquet or Excel'} file"
+        is_excluded = path.is_file() and (found or _COMPANION.fullmatch(path.name))  # by --format, or by its name
+        return Omission(str(path), reason, Finding.NO_DATA if is_excluded else Finding.SKIPPED_PART)
     return Input(path, format_of(path, chosen_format), [path])
 
 

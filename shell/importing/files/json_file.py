@@ -23,6 +23,7 @@ from exdbsql.shell.importing.files.json_records import (
 from exdbsql.shell.importing.files.reader import EmptyFile, chosen_parts
 from exdbsql.shell.importing.files.spellings import INTEGER, SPELLINGS
 from exdbsql.shell.importing.files.text_file import TextFile, bad_file
+from exdbsql.shell.importing.losses import Finding
 from exdbsql.shell.importing.steps import Chunk, Omission, Options
 
 _MAX_COLUMNS: Final = 1600
@@ -50,7 +51,7 @@ def read_arrays(file: TextFile, options: Options, notes: list[Omission]) -> dict
     if others and options.sheet is None:
         listed = ", ".join(f'"{name}"' for name in list(others)[:10]) + " and more" * (len(others) > 10)
         reason = f"skipped {listed} beside the rows; see --sheet, or set --format jsonl to read the object as one row"
-        notes.append(Omission(str(file.path), reason))
+        notes.append(Omission(str(file.path), reason, Finding.SKIPPED_PART))
     return {name: JsonFile(file, options, path) for name, path in tables.items()}
 
 
@@ -137,14 +138,22 @@ class JsonFile:
         for (name, key), sql_type in zip(self._keys.items(), types, strict=True):
             place = f'{self._file.path}, column "{name}"'
             if key.changes_constants(sql_type):
-                yield Omission(place, "NaN is read as NULL; within JSON values, NaN and Infinity become strings")
+                yield Omission(
+                    place,
+                    "NaN is read as NULL; within JSON values, NaN and Infinity become strings",
+                    Finding.CONVERTED_VALUES,
+                )
             if key.repeats_keys and sql_type == "jsonb":
                 yield Omission(
-                    place, f"an object repeats a key, and keeps its last value; --type {name}=json keeps all"
+                    place,
+                    f"an object repeats a key, and keeps its last value; --type {name}=json keeps all",
+                    Finding.CONVERTED_VALUES,
                 )
             if len(key.first_rows) > 1 and sql_type == "jsonb":
                 place = f'{self.locate(sorted(key.first_rows.values())[1])}, column "{name}"'
-                yield Omission(place, "the column is jsonb, because its values have several types; see --type")
+                yield Omission(
+                    place, "the column is jsonb, because its values have several types; see --type", Finding.WIDER_TYPE
+                )
         yield from self._columns.notes(self._string_types(types), never=("bigint", *_KINDS))
 
     def read(self, types: Sequence[str]) -> Iterator[Chunk]:

@@ -22,6 +22,7 @@ from exdbsql.shell.importing.files.inference import Profile
 from exdbsql.shell.importing.files.reader import EmptyFile
 from exdbsql.shell.importing.files.spellings import LOCAL_BOOLEAN, SPELLINGS
 from exdbsql.shell.importing.files.text_file import bad_file, open_bytes
+from exdbsql.shell.importing.losses import Finding, Verdict
 from exdbsql.shell.importing.steps import Chunk, Omission, Options
 
 # isort: split
@@ -48,23 +49,31 @@ class ParquetFiles:
                 own = file.schema_arrow
                 for name in (column.path for column in file.schema if column.physical_type == "INT96"):
                     if _loses_nanoseconds(part, name):
-                        self._note(name, "the nanoseconds of INT96 timestamps are discarded")
+                        self._note(name, "the nanoseconds of INT96 timestamps are discarded", Finding.CONVERTED_VALUES)
                 for name in declared_indexes(own):
                     if name in range_indexes(own, self._counts[part]):
                         own = own.append(pa.field(name, pa.int64()))
                     else:
-                        self._note(name, "a file names this index of a data frame, but does not have its values")
+                        self._note(
+                            name,
+                            "a file names this index of a data frame, but does not have its values",
+                            Finding.SKIPPED_COLUMN,
+                        )
                 schema = _merged(schema, own, part)
         assert schema is not None
         kept = set(data_columns(schema)) - {_DASK_INDEX}
         self._kinds: dict[str, Any] = {}
         for field in schema:
             if field.name not in kept and sql_type(field.type) == "bigint":
-                self._note(field.name, "skipped, because it is a data frame's unnamed index")
+                self._note(field.name, "skipped, because it is a data frame's unnamed index", Finding.SKIPPED_COLUMN)
                 continue
             self._kinds[field.name] = field.type
             if extension := foreign_extension(field):
-                self._note(field.name, f"the type {extension} has no SQL form, so the column has its internal values")
+                self._note(
+                    field.name,
+                    f"the type {extension} has no SQL form, so the column has its internal values",
+                    Finding.CONVERTED_VALUES,
+                )
         types = {name: sql_type(kind) for name, kind in self._kinds.items()}
         types |= {name: found for name, found in self._partition_types().items() if name not in types}
         if not types:
@@ -80,11 +89,11 @@ class ParquetFiles:
             zone = getattr(self._kinds.get(name), "tz", None) or "UTC"
             if zone != "UTC" and target.startswith(("date", "time")) and not ("tz" in target or "with time" in target):
                 reason = f"times in {zone} are converted to UTC, because the column is {target}"
-                yield Omission(f'{self._root}, column "{name}"', reason)
+                yield Omission(f'{self._root}, column "{name}"', reason, Finding.CONVERTED_VALUES)
             can_round = "[ns" in str(self._kinds.get(name)) and target.startswith(("time", "interval"))
             if can_round and self._has_nanoseconds(name):
                 reason = f"nanoseconds are rounded to microseconds; --type {name}=text keeps them"
-                yield Omission(f'{self._root}, column "{name}"', reason)
+                yield Omission(f'{self._root}, column "{name}"', reason, Finding.CONVERTED_VALUES)
 
     def read(self, types: Sequence[str]) -> Iterator[Chunk]:
         columns, parsed = self._parsed_strings(types)
@@ -121,8 +130,8 @@ class ParquetFiles:
             row -= count
         return str(self._root)
 
-    def _note(self, column: str, reason: str) -> None:
-        self._notes.append(Omission(f'{self._root}, column "{column}"', reason))
+    def _note(self, column: str, reason: str, verdict: Verdict) -> None:
+        self._notes.append(Omission(f'{self._root}, column "{column}"', reason, verdict))
 
     def _has_nanoseconds(self, name: str) -> bool:
         batches = (batch for part in self._counts for batch in _batches(part, [name]))

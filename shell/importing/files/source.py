@@ -10,6 +10,7 @@ from exdbsql.shell.importing.files.discovery import Input, find_inputs
 from exdbsql.shell.importing.files.json_file import read_arrays
 from exdbsql.shell.importing.files.reader import EmptyFile, Reader
 from exdbsql.shell.importing.files.text_file import TextFile, bad_file
+from exdbsql.shell.importing.losses import Finding
 from exdbsql.shell.importing.steps import Chunk, Name, Omission, Options, Plan, Table
 from exdbsql.shell.importing.translation.names import SYSTEM_COLUMNS, Namespace, qualified, quote
 from exdbsql.shell.importing.translation.values import noting_losses
@@ -41,7 +42,7 @@ class _Planner:
             except EmptyFile:
                 if entry.path == path:
                     raise
-                self._notes.append(Omission(str(entry.path), "skipped, because it is empty"))
+                self._notes.append(Omission(str(entry.path), "skipped, because it is empty", Finding.NO_DATA))
         if not tables:
             hint: str | None = "For .txt files, set --format."
             if any(entry.is_dir() for entry in path.iterdir()):
@@ -93,7 +94,7 @@ class _Planner:
         return Name(folded, self._names.add(table, f"table of {entry.path}"))
 
     def _column_names(self, entry: Input, reader: Reader) -> list[str]:
-        names = Namespace(keep_case=self._options.keep_case, reserved=SYSTEM_COLUMNS)
+        names = Namespace(keep_case=self._options.keep_case, reserved=SYSTEM_COLUMNS, clash=Finding.RENAMED_COLUMN)
         columns = [
             names.add(_printable(name) or f"column{number}", f'{entry.path}, column "{name}"')
             for number, name in enumerate(reader.names, 1)
@@ -123,5 +124,5 @@ def _open_readers(entry: Input, options: Options, notes: list[Omission]) -> Mapp
 
         return {"": ParquetFiles(entry.path, entry.parts, options)}
     file = TextFile(entry.path, options.encoding, options.skip_lines or 0)
-    notes += [Omission(str(entry.path), note) for note in file.notes]
+    notes += [Omission(str(entry.path), note, Finding.GUESSED_ENCODING) for note in file.notes]
     return {"": CsvFile(file, options)} if entry.format == "csv" else read_arrays(file, options, notes)

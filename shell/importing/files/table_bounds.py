@@ -11,9 +11,11 @@ from exdbsql.schema.values.conversion import shortened
 from exdbsql.shell.importing.copy_text import NULL
 from exdbsql.shell.importing.files.inference import MISSING, Profile
 from exdbsql.shell.importing.files.spellings import SPELLINGS
+from exdbsql.shell.importing.losses import Finding, Verdict
 from exdbsql.shell.importing.steps import Options
 
 Row = list[str]
+Note = tuple[str, Verdict]
 
 SAMPLE_ROWS: Final = 200
 _MAX_TITLES: Final = 60
@@ -36,7 +38,7 @@ class Header(NamedTuple):
 
     names: list[str]  # empty strings if there is no header
     skipped: int  # records before the data
-    notes: list[str]
+    notes: list[Note]
 
 
 def filled_rows(records: Iterable[str], skipped: int = 0, limit: int | None = SAMPLE_ROWS) -> dict[int, Row]:
@@ -49,18 +51,28 @@ def find_header(sample: dict[int, Row], skipped: int, options: Options) -> Heade
     """`sample` is the result of `filled_rows`, and is not empty."""
     numbers, rows = list(sample), list(sample.values())
     titles = 0 if options.header is False or options.skip_lines is not None else _count_titles(rows, numbers)
-    notes = [skipped_note("title row", titles, " ".join(rows[0])) + "; see --skip-lines"] if titles else []
+    notes: list[Note] = []
+    if titles:
+        verdict = Finding.POSSIBLE_ROWS if _titles_can_be_rows(rows, numbers, titles) else Finding.NO_DATA
+        notes.append((skipped_note("title row", titles, " ".join(rows[0])) + "; see --skip-lines", verdict))
     first, body = rows[titles], rows[titles + 1 :]
     if options.header or (options.header is None and _is_header(first, body)):
         if options.header is None and not options.append and (doubt := _doubt(first, body)):
-            notes.append(f"the first row is read as column names {doubt}; see --header and --no-header")
+            notes.append(
+                (f"the first row is read as column names {doubt}; see --header and --no-header", Finding.GUESSED_LAYOUT)
+            )
         return Header(list(map(unescaped, first)), numbers[titles] + 1, notes)
     if options.header is None:
-        notes.append("the first row is read as data; if it has the column names, set --header")
+        notes.append(
+            (
+                "the first row is read as data; set --header if it has the column names, or else --no-header",
+                Finding.GUESSED_LAYOUT,
+            )
+        )
     return Header([""] * len(first), numbers[titles] if titles else skipped, notes)
 
 
-def find_footer(records: Sequence[str], width: int, options: Options) -> tuple[int, list[str]]:
+def find_footer(records: Sequence[str], width: int, options: Options) -> tuple[int, list[Note]]:
     """The number of `records`, which end a table, that come before its footer, and the notes."""
     start = max(0, len(records) - SAMPLE_ROWS - (options.skip_footer or 0))
     sample = filled_rows(records[start:], limit=None)
@@ -71,12 +83,31 @@ def find_footer(records: Sequence[str], width: int, options: Options) -> tuple[i
     if options.skip_footer:
         return start + numbers[max(end, 0)] + 1, []
     note = skipped_note("footer row", len(rows) - end, " ".join(rows[end]))
-    return start + numbers[end] + 1, [f"{note}; see --skip-footer"]
+    can_be_rows = _footer_can_be_rows(rows[:end], rows[end:], is_set_apart=numbers[end + 1] - numbers[end] > 1)
+    verdict = Finding.POSSIBLE_ROWS if can_be_rows else Finding.NO_DATA
+    return start + numbers[end] + 1, [(f"{note}; see --skip-footer", verdict)]
 
 
 def skipped_note(kind: str, count: int, first: str) -> str:
     """Names the first of some skipped lines."""
     return f'skipped the {kind} "{shortened(" ".join(first.split()))}"' + f" and {count - 1} more" * (count > 1)
+
+
+def _titles_can_be_rows(rows: Sequence[Row], numbers: Sequence[int], count: int) -> bool:
+    """Whether the rows above the header can belong to the table, or be a table of their own."""
+    header, titles = rows[count], [row for row in rows[:count] if not row[0].startswith("# ")]
+    if _is_clear_header(rows, count):
+        return any(_filled(row) >= _filled(header) for row in titles)
+    is_set_apart = numbers[count] - numbers[count - 1] > 1
+    return not all(_filled(row) == 1 and (is_set_apart or len(row) < len(header)) for row in titles)
+
+
+def _footer_can_be_rows(body: Sequence[Row], tail: Sequence[Row], *, is_set_apart: bool) -> bool:
+    """Only lines of text are certainly no rows, and only if a mark or a blank line sets them apart."""
+    if any(any(row[1:]) for row in tail):
+        return True
+    fits_no_row = 0 in _typed_columns(body, 1) or not {*map(len, body)} & {*map(len, tail)}
+    return not (_SOURCE.match(tail[0][0]) or _REMARK.match(tail[0][0]) or (is_set_apart and fits_no_row))
 
 
 def _count_titles(rows: Sequence[Row], numbers: Sequence[int]) -> int:

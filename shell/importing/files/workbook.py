@@ -18,6 +18,7 @@ from exdbsql.shell.importing.files.reader import chosen_parts
 from exdbsql.shell.importing.files.spellings import SPELLINGS
 from exdbsql.shell.importing.files.table_bounds import filled_rows, find_footer, find_header
 from exdbsql.shell.importing.files.text_file import BLOCK_SIZE, bad_file, open_bytes
+from exdbsql.shell.importing.losses import Finding
 from exdbsql.shell.importing.steps import Chunk, Omission, Options
 
 _TYPES: Final[dict[str, set[type]]] = {
@@ -50,18 +51,18 @@ def read_sheets(path: Path, options: Options, notes: list[Omission]) -> dict[str
             for name in chosen_parts(path, book.sheet_names, options.sheet):
                 place = f'{path}, sheet "{name}"'
                 if name in hidden and options.sheet is None:
-                    notes.append(Omission(place, "skipped, because it is hidden; see --sheet"))
+                    notes.append(Omission(place, "skipped, because it is hidden; see --sheet", Finding.SKIPPED_PART))
                     continue
                 sheet = book.get_sheet_by_name(name, load_merged_cells=False)
                 rows = [list(map(_plain, row)) for row in sheet.iter_rows(preserve_errors=True)]
                 if filled_rows(map(_record, rows), options.skip_lines or 0, limit=1):
                     sheets[name] = Sheet(place, rows, dict(_shown(path, name, rows, sheet.end)), options)
-        notes.extend(Omission(str(path), note) for note in sorted(set(_losses(path))))
+        notes.extend(Omission(str(path), note, Finding.CONVERTED_VALUES) for note in sorted(set(_losses(path))))
         if formats := unread_formats(path):
             reason = (
                 f"cells with the format {formats[0]} give their number, not its leading zeros; save the file as .xlsx"
             )
-            notes.append(Omission(str(path), reason))
+            notes.append(Omission(str(path), reason, Finding.CONVERTED_VALUES))
     except (CalamineError, zipfile.BadZipFile, ParseError) as error:
         hint = "Unpack an archive. Save a workbook as .xlsx or as CSV, without a password."
         raise bad_file(path, f"cannot read the file as a workbook: {error}", hint) from None
@@ -93,8 +94,8 @@ class Sheet:
         self._indexes = [at for at in range(start, start + count) if any(cell is not None for cell in rows[at])]
         self.row_count = len(self._indexes)
         if blank := count - self.row_count:
-            notes.append(f"skipped the blank rows ({blank})")
-        self._notes = [Omission(place, note) for note in notes + footer]
+            notes.append((f"skipped the blank rows ({blank})", Finding.NO_DATA))
+        self._notes = [Omission(place, *note) for note in notes + footer]
         kept = [at for at, name in enumerate(names) if name or any(rows[row][at] is not None for row in self._indexes)]
         columns = [(names[at], [rows[index][at] for index in self._indexes]) for at in kept]
         self.names = [name for name, _ in columns]
@@ -121,11 +122,11 @@ class Sheet:
                 reason = f"the format {one.format} shows something else, but the cell gives its number, {one.number}"
                 if one.text and _is_text(types[at]):
                     reason = f"the number {one.number} is imported as the text that it shows, {one.text}; see --type"
-                yield Omission(self._columns.place(at, row + 1), f"{reason} ({len(differing)})")
+                yield Omission(self._columns.place(at, row + 1), f"{reason} ({len(differing)})", Finding.CELL_FORMAT)
             if types[at] == "text" and not _sql_type(cells) and not self._is_appended:
                 row = next((row for row, cell in enumerate(cells, 1) if isinstance(cell, str)), 1)
                 reason = "the column is text, because its cells have several types; see --null and --type"
-                yield Omission(self._columns.place(at, row), reason)
+                yield Omission(self._columns.place(at, row), reason, Finding.WIDER_TYPE)
         yield from self._columns.notes(["" if sql_type == "text" else sql_type for sql_type in types])
 
     def read(self, types: Sequence[str]) -> Iterator[Chunk]:
@@ -152,12 +153,14 @@ class Sheet:
             cells = [None if _field(cell) == escape(self._null) else cell for cell in cells]
         if errors := [row for row, cell in enumerate(cells) if isinstance(cell, CellError)]:
             reason = f"error cells such as {_field(cells[errors[0]])} are NULL ({len(errors)}); see --null"
-            self._notes.append(Omission(self._columns.place(at, errors[0] + 1), reason))
+            self._notes.append(Omission(self._columns.place(at, errors[0] + 1), reason, Finding.CONVERTED_VALUES))
         # The library gives only the time of day for a negative day number.
         times = {cell for cell in cells if isinstance(cell, time)}
         if times == {time()} or (times and any(isinstance(cell, date) for cell in cells)):
             reason = "the cell is read as a time; if it is a date before 1900, save the sheet as CSV"
-            self._notes.append(Omission(self._columns.place(at, cells.index(min(times)) + 1), reason))
+            self._notes.append(
+                Omission(self._columns.place(at, cells.index(min(times)) + 1), reason, Finding.GUESSED_SPELLING)
+            )
         return [None if isinstance(cell, CellError) else cell for cell in cells]
 
 

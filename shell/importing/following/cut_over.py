@@ -15,6 +15,7 @@ from exdbsql.shell.importing.following.source import Source
 from exdbsql.shell.importing.loading.loader import load
 from exdbsql.shell.importing.objects import created_object
 from exdbsql.shell.importing.steps import Definition, Name, Omission
+from exdbsql.shell.importing.tolerance import Tolerance
 from exdbsql.shell.importing.translation.names import literal, qualified
 
 _QUIET_S: Final = 1.0
@@ -26,7 +27,7 @@ _WRITERS: Final = """
     WHERE database = current_database()"""
 
 
-def cut_over(url: str, place: str, say: Say) -> list[Omission]:
+def cut_over(url: str, place: str, tolerance: Tolerance, say: Say) -> list[Omission]:
     """Applies the last changes, copies what the slot does not carry, compares the tables, and ends the move."""
     omissions: list[Omission] = []
     ended: State | None = None
@@ -38,7 +39,7 @@ def cut_over(url: str, place: str, say: Say) -> list[Omission]:
             if state is not None and state.phase == "cut over":
                 _confirm(move, say)
             else:
-                state, omissions[:] = _finish(move, Follower(move, say), say)
+                state, omissions[:] = _finish(move, Follower(move, say), tolerance, say)
                 move.end(state, "cut over")
             ended = state
         move.clean_up(ended)
@@ -63,7 +64,7 @@ def _confirm(move: Move, say: Say) -> None:
     say(f"An earlier cut-over was interrupted. Compared {rows:,} rows again. The contents match the source.")
 
 
-def _finish(move: Move, follower: Follower, say: Say) -> tuple[State, list[Omission]]:
+def _finish(move: Move, follower: Follower, tolerance: Tolerance, say: Say) -> tuple[State, list[Omission]]:
     """Leaves a transaction open that has locked the returned state, and has made the target equal to the source."""
     source = move.source
     _refuse_writers([row[0] for row in source.query(_WRITERS)])
@@ -83,7 +84,7 @@ def _finish(move: Move, follower: Follower, say: Say) -> tuple[State, list[Omiss
     say(f"Compared {rows:,} rows. The contents match the source.")
     with slot.dump(source.url, "--data-only", "--blobs", "--exclude-table-data=*.*") as plan:
         script = [*plan.script, *_positions(unpublished[0]), *_refreshes(source, definitions)]
-        report = load(move.connection, replace(plan, script=script, omissions=[]), if_exists="replace")
+        report = load(move.connection, replace(plan, script=script, omissions=[]), tolerance, if_exists="replace")
     say(f"Copied the sequences ({len(unpublished[0]):,}) and the large objects ({len(plan.large_objects):,}).")
     follower.check_definitions()
     _check_quiet(source, state, unpublished)

@@ -1,6 +1,6 @@
 """Begins a move: creates the slot, and imports the source as the slot's snapshot shows it."""
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 
 from exdbsql.schema import sqlstate as states
@@ -12,13 +12,12 @@ from exdbsql.shell.importing.following.source import Source, connect_source
 from exdbsql.shell.importing.loading.loader import Report, load
 from exdbsql.shell.importing.loading.target import Target
 from exdbsql.shell.importing.steps import Name, Options, Plan
+from exdbsql.shell.importing.tolerance import Tolerance
 from exdbsql.shell.importing.translation.names import qualified, quote
 
 
-def copy(
-    url: str, place: str, options: Options, check: Callable[[Report], None], say: Say
-) -> tuple[Report, Sequence[str]] | None:
-    """Returns the report and the remarks, or None if the target has the copy. `check` can refuse it before its commit.
+def copy(url: str, place: str, options: Options, tolerance: Tolerance, say: Say) -> tuple[Report, Sequence[str]] | None:
+    """Returns the report and the remarks, or None if the target has the copy.
 
     A copy that fails leaves nothing on either side. One that was killed starts again with a new slot.
     """
@@ -34,9 +33,8 @@ def copy(
                 say(f"Creating the slot and the publication {state.slot}. This waits for open transactions.")
                 position, snapshot = slot.create(replication, state.slot, tables)
                 say("Copying. To give up the move, run this command with --abandon in place of --follow.")
-                report, plan = _load(move, snapshot, options)
+                report, plan = _load(move, snapshot, options, tolerance)
             move.store("table", catalog.table_digests(tables))
-            check(report)
             move.update(state, state._replace(phase="following", position=position))
         except BaseException:
             if state is not None:
@@ -79,12 +77,12 @@ def _warn(source: Source, state: State | None, say: Say) -> None:
             say(f"Warning: the source also has the slot or publication {name}, which this target does not follow.")
 
 
-def _load(move: Move, snapshot: str, options: Options) -> tuple[Report, Plan]:
+def _load(move: Move, snapshot: str, options: Options, tolerance: Tolerance) -> tuple[Report, Plan]:
     definitions = slot.dump_definitions(move.source.url, f"--snapshot={snapshot}")
     with slot.dump(move.source.url, f"--snapshot={snapshot}", "--no-blobs") as dumped:
         plan = collated(dumped, options)
         move.write_alone("SESSION")
-        report = load(move.connection, plan)
+        report = load(move.connection, plan, tolerance)
     move.store("definition", catalog.definition_digests(definitions))
     move.store("undo", dict(_suspend(move.target, report.rows)))
     return report, plan

@@ -9,6 +9,7 @@ from typing import NamedTuple
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.shell.importing.loading.target import Target
+from exdbsql.shell.importing.losses import Finding
 from exdbsql.shell.importing.steps import Name, Omission, Table, Writes
 from exdbsql.shell.importing.translation.names import literal, qualified, quote
 
@@ -117,7 +118,9 @@ def without_triggers(target: Target, names: Sequence[Name]) -> Iterator[None]:
     triggers = [row[1:] for row in rows if row[0] in oids]
     for table, trigger, _ in triggers:
         target.query(f"ALTER TABLE {table} DISABLE TRIGGER {quote(trigger)}")
-        target.omissions.append(Omission(f'trigger "{trigger}" on {table}', "did not fire for the imported rows"))
+        target.omissions.append(
+            Omission(f'trigger "{trigger}" on {table}', "did not fire for the imported rows", Finding.SUSPENDED_TRIGGER)
+        )
     yield
     for table, trigger, always in triggers:
         target.query(f"ALTER TABLE {table} ENABLE {'ALWAYS' if always else ''} TRIGGER {quote(trigger)}")

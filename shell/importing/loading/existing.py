@@ -6,6 +6,7 @@ from contextlib import contextmanager
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.shell.importing.loading.target import RELATIONS_SQL, Target
+from exdbsql.shell.importing.losses import Finding
 from exdbsql.shell.importing.objects import RELATIONS, TYPES, SchemaObject
 from exdbsql.shell.importing.steps import Name, Omission
 from exdbsql.shell.importing.translation.names import literal, qualified
@@ -69,7 +70,9 @@ def _keep_secured(target: Target, before: set[Name]) -> None:
     """Enables row-level security on the replaced tables that had it, because default privileges could open them."""
     for name in sorted(map(qualified, before - _secured_tables(target))):
         target.query(f"ALTER TABLE {name} ENABLE ROW LEVEL SECURITY")
-        target.omissions.append(Omission(f"table {name}", "keeps row-level security, but not its former policies"))
+        target.omissions.append(
+            Omission(f"table {name}", "keeps row-level security, but not its former policies", Finding.LOST_RULE)
+        )
 
 
 def _grants(target: Target) -> set[tuple[str, str]]:
@@ -86,7 +89,9 @@ def _grants(target: Target) -> set[tuple[str, str]]:
 def _note_lost_grants(target: Target, before: set[tuple[str, str]]) -> None:
     """Lists the replaced relations that a role can no longer use as before."""
     for name in sorted({name for name, _ in before - _grants(target)}):
-        target.omissions.append(Omission(name, "has lost its former grants; --data-only keeps them"))
+        target.omissions.append(
+            Omission(name, "has lost its former grants; --data-only keeps them", Finding.LOST_PRIVILEGES)
+        )
 
 
 def _refuse_node_local(target: Target, tables: Sequence[SchemaObject]) -> None:

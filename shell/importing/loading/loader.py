@@ -14,8 +14,10 @@ from exdbsql.shell.importing.loading.data_only import match_name, match_table
 from exdbsql.shell.importing.loading.ownership import Ownership
 from exdbsql.shell.importing.loading.refusals import Refusals
 from exdbsql.shell.importing.loading.target import Target
+from exdbsql.shell.importing.losses import OF_DEFINITIONS, Finding
 from exdbsql.shell.importing.objects import created_object, refreshed_view
 from exdbsql.shell.importing.steps import Definition, Name, Omission, Plan, Step, Table, Writes
+from exdbsql.shell.importing.tolerance import Tolerance
 from exdbsql.shell.importing.translation.names import literal, qualified, quote
 from exdbsql.shell.render.progress import progress_bar
 
@@ -49,8 +51,10 @@ def definitions(plan: Plan) -> Iterator[Definition]:
     yield from positions(plan)
 
 
-def load(connection: Connection, plan: Plan, *, if_exists: IfExists = "refuse", only_data: bool = False) -> Report:
-    """Begins a transaction, and loads the plan. The caller commits."""
+def load(
+    connection: Connection, plan: Plan, tolerance: Tolerance, *, if_exists: IfExists = "refuse", only_data: bool = False
+) -> Report:
+    """Begins a transaction, and loads the plan. Raises 0A000 if `tolerance` refuses a loss. The caller commits."""
     if hasattr(connection.session, "may_use_files"):  # an embedded session
         connection.session.may_use_files = False  # a dump's functions run in this session
     connection.autocommit = True
@@ -58,13 +62,26 @@ def load(connection: Connection, plan: Plan, *, if_exists: IfExists = "refuse", 
     for setting in _SETTINGS + (_REPLACING_SETTINGS if if_exists == "replace" else ()):
         target.query(f"SET {setting}")
     if plan.collation:
-        target.require(Definition("--collation", f"SELECT 'a' < 'B' COLLATE {quote(plan.collation)}"))
+        target.require(
+            Definition("the order of text, which --collation sets", f"SELECT 'a' < 'B' COLLATE {quote(plan.collation)}")
+        )
     target.query("BEGIN")
     if if_exists == "replace":
         for oid in plan.large_objects:
             target.query(f"SELECT lo_unlink(oid) FROM pg_largeobject_metadata WHERE oid = {oid}")
-    rows = _fill(target, plan, if_exists) if only_data else _create(target, plan, if_exists)
-    return Report(rows, list(dict.fromkeys([*plan.omissions, *target.omissions])), plan.has_counts)
+
+    def checked_omissions() -> list[Omission]:
+        planned = [item for item in plan.omissions if not (only_data and item.loss in OF_DEFINITIONS)]
+        tolerance.check(omissions := list(dict.fromkeys([*planned, *target.omissions])))
+        return omissions
+
+    if only_data:
+        rows, steps = _fill(target, plan, if_exists)
+        checked_omissions()  # A rollback would not move the sequences back.
+        _advance_sequences(target, plan, steps)
+    else:
+        rows = _create(target, plan, if_exists)
+    return Report(rows, checked_omissions(), plan.has_counts)
 
 
 def _create(target: Target, plan: Plan, if_exists: IfExists) -> dict[Name, int]:
@@ -88,7 +105,8 @@ def _create(target: Target, plan: Plan, if_exists: IfExists) -> dict[Name, int]:
         return ownership.counts() if ownership and not plan.has_counts else dict.fromkeys(tables, 0) | rows
 
 
-def _fill(target: Target, plan: Plan, if_exists: IfExists) -> dict[Name, int]:
+def _fill(target: Target, plan: Plan, if_exists: IfExists) -> tuple[dict[Name, int], list[Table | Writes]]:
+    """Returns the number of rows for each table, and the steps that have loaded them."""
     steps: list[Table | Writes] = []
     defined = []  # a dump with INSERTs has no step for the rows of an empty table
     for step in plan.steps():
@@ -98,7 +116,7 @@ def _fill(target: Target, plan: Plan, if_exists: IfExists) -> dict[Name, int]:
             reason = "--data-only and --append run only COPY and INSERT"
             if step.required and steps:  # An earlier statement cannot change the script's rows.
                 raise DataError(f"{step.subject}: {reason}")
-            target.omissions.append(Omission(step.subject, reason))
+            target.omissions.append(Omission(step.subject, reason, Finding.SKIPPED_STATEMENT))
         elif _INPUT_SETTING.match(step.sql):
             target.require(step)
         elif (item := created_object(step)) and item.kind == "table" and target.oid(item.name):
@@ -113,10 +131,9 @@ def _fill(target: Target, plan: Plan, if_exists: IfExists) -> dict[Name, int]:
         with data_only.in_key_order(target, steps) as ordered:
             before = {name: target.count(name) for name in names}
             rows = _run(target, steps if plan.reads_rows else ordered, before, plan)
-    _advance_sequences(target, plan, steps)
     views = [qualified(view) for view in map(refreshed_view, definitions(plan)) if view and target.oid(view)]
     _run(target, [Definition(f"refresh of {view}", f"REFRESH MATERIALIZED VIEW {view}") for view in views], {}, plan)
-    return rows
+    return rows, steps
 
 
 def _names(steps: Sequence[Step]) -> list[Name]:

@@ -17,7 +17,7 @@ from exdbsql.schema.lexer.tokens import scan
 from exdbsql.schema.model.entries.oids import FIRST_USER_OID
 from exdbsql.shell.importing.loading.target import RELATIONS_SQL, Target
 from exdbsql.shell.importing.objects import read_name, written_tables
-from exdbsql.shell.importing.steps import Definition, Name, Omission
+from exdbsql.shell.importing.steps import Definition, Name
 from exdbsql.shell.importing.translation.names import qualified
 
 _CATALOGS: Final = (
@@ -52,7 +52,7 @@ class Ownership:
         except DataError:
             if step.required:
                 raise
-            self._target.omissions.append(Omission(step.subject, "the script does not create this object"))
+            self._target.omit(step, "the script does not create this object")
             return None
         if first_keywords(step.sql, 1) == ("PREPARE",):
             self._prepared.setdefault(read_name(tokens[1:], None)[0].name, []).extend(names)
@@ -65,7 +65,7 @@ class Ownership:
         if step.required and error.sqlstate != states.DEPENDENT_OBJECTS_STILL_EXIST:  # PostgreSQL refuses that too.
             error.message = f"{step.subject}: {error.message}"
             raise error
-        self._target.omissions.append(Omission(step.subject, error.message))
+        self._target.omit(step, error.message)
         return error
 
     def counts(self) -> dict[Name, int]:

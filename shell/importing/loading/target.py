@@ -12,7 +12,10 @@ from exdbsql import Connection
 from exdbsql.common.result import result_of
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import ClusterError, DataError, Error
+from exdbsql.schema.lexer.statements import first_keywords
 from exdbsql.shell.importing.copy_text import select_fields
+from exdbsql.shell.importing.losses import Finding, Loss
+from exdbsql.shell.importing.objects import verdict_on
 from exdbsql.shell.importing.steps import Definition, Name, Omission, Table
 from exdbsql.shell.importing.translation.names import literal, qualified, quote, quote_all
 from exdbsql.shell.render.progress import progress_bar
@@ -21,6 +24,8 @@ RELATIONS_SQL: Final = "pg_class c JOIN pg_namespace n ON n.oid = relnamespace"
 # These errors describe the connection, the transaction or the machine, and not the statement.
 _FATAL_STATES: Final = ("08", "25", "40", "53", "55P03", "57", "58")
 _COPY_PLACE: Final = re.compile(r'^COPY .*?, line (\d+)(?:, column (.*?))?(?:: "|$)', re.MULTILINE)
+_ACCESS: Final = "owners and grants"  # A dump has such statements for each object, so they share an omission.
+_MISSING_ROLE: Final = re.compile(r'role "(.*)" does not exist', re.DOTALL)
 
 
 class Target:
@@ -99,15 +104,12 @@ class Target:
         if definition.required:
             self.require(definition)
             return None
-        error = self.attempt(definition.sql)
+        while (error := self.attempt(definition.sql)) and self._supplies_role(definition.sql, error):
+            pass
         if error is None or error.sqlstate == states.DUPLICATE_SCHEMA:
             return None
-        if (
-            error.sqlstate == states.UNDEFINED_OBJECT
-            and error.message.startswith("role ")
-            and _names_role(definition.sql)
-        ):
-            self.omissions.append(Omission("owners and grants", error.message))
+        if 'role "' in error.message and verdict_on(definition.sql) in (Loss.OWNERS, Loss.PRIVILEGES):
+            self.omit(replace(definition, subject=_ACCESS), error.message)
             return error
         reason = error.message + (f" ({error.detail.rstrip('.')})" if error.detail else "")
         is_violated = error.sqlstate in (states.FOREIGN_KEY_VIOLATION, states.CHECK_VIOLATION)
@@ -118,8 +120,21 @@ class Target:
             reason += f"; replaced by {definition.fallback.subject}"
         elif definition.sql.startswith("CREATE "):
             reason = f"not created: {reason}"
-        self.omissions.append(Omission(definition.subject, reason))
+        self.omit(definition, reason)
         return error
+
+    def omit(self, definition: Definition, reason: str) -> None:
+        """Reports a statement that has not had its effect."""
+        self.omissions.append(Omission(definition.subject, reason, definition.loss or verdict_on(definition.sql)))
+
+    def _supplies_role(self, sql: str, error: Error) -> bool:
+        """Creates the role that a definition lacks, if the user may. A script cannot act as such a role."""
+        found = _MISSING_ROLE.fullmatch(error.message)
+        if not found or first_keywords(sql, 1) == ("SET",) or self.attempt(f"CREATE ROLE {quote(found[1])}"):
+            return False
+        reason = "created without LOGIN, other attributes or memberships, because the source only names it"
+        self.omissions.append(Omission(f'role "{found[1]}"', reason, Finding.CREATED_ROLE))
+        return True
 
     def copy_into_new(self, table: Table) -> int:
         """Like `copy`. A column stays generated only if its translated expression gives the source's values."""
@@ -135,7 +150,7 @@ class Target:
                 self.query(f"ALTER TABLE {name} ALTER {column} DROP EXPRESSION")
                 self.query(f"UPDATE {name} SET {column} = {given} WHERE {differs}")
                 reason = "it keeps its values but is not generated: the expression gives other values here"
-                self.omissions.append(Omission(f"table {name}, column {column}", reason))
+                self.omissions.append(Omission(f"table {name}, column {column}", reason, Finding.LOST_RULE))
             self.query(f"ALTER TABLE {name} DROP {given}")
         return count
 
@@ -150,7 +165,11 @@ class Target:
         is_sent = [column not in generated for column in table.columns]
         columns = f"({quote_all(list(compress(table.columns, is_sent)))})" if table.columns else ""
         self.omissions += [
-            Omission(f'table {name}, column "{column}"', "the target computes it, so the source's values are not used")
+            Omission(
+                f'table {name}, column "{column}"',
+                "the target computes it, so the source's values are not used",
+                Finding.RECOMPUTED_VALUES,
+            )
             for column in table.columns
             if column in generated
         ]
@@ -185,20 +204,22 @@ class Target:
             with suppress(Error):
                 stream.abort("the import has stopped")
             raise
-        return result_of(stream.finish()).rowcount
+        result = result_of(stream.finish())
+        self.omissions += [Omission("warning", text, Finding.CONVERTED_VALUES) for text in _warnings(result.notices)]
+        return result.rowcount
 
     def _execute(self, sql: str) -> int:
         result = self._connection.session.execute(sql)
-        for notice in result.notices:
-            if notice.startswith("WARNING:"):
-                subject = "owners and grants" if _names_role(sql) else "warning"
-                self.omissions.append(Omission(subject, notice.removeprefix("WARNING:").strip().partition("\n")[0]))
+        for text in _warnings(result.notices):
+            loss = verdict_on(sql)
+            self.omissions.append(
+                Omission(_ACCESS if loss in (Loss.OWNERS, Loss.PRIVILEGES) else "warning", text, loss)
+            )
         return result.rowcount
 
 
-def _names_role(sql: str) -> bool:
-    """Whether the statement sets an owner or grants. A dump has one for each object, so they share an omission."""
-    return re.match(r"GRANT |ALTER .* OWNER TO ", sql) is not None
+def _warnings(notices: Sequence[str]) -> list[str]:
+    return [each.removeprefix("WARNING:").strip().partition("\n")[0] for each in notices if each.startswith("WARNING:")]
 
 
 def _locate(error: Error, table: Table) -> None:

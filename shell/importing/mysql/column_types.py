@@ -4,6 +4,7 @@ import re
 from collections.abc import Sequence
 from typing import Final
 
+from exdbsql.shell.importing.losses import Finding, Verdict
 from exdbsql.shell.importing.mysql.constants import ZERO_DATE, content
 from exdbsql.shell.importing.mysql.definitions import SourceColumn
 from exdbsql.shell.importing.mysql.times import elapsed
@@ -73,21 +74,28 @@ def target_type(column: SourceColumn, *, has_misfits: bool, keep_number: bool) -
     return _TYPES.get(column.type, "bytea").format(f"({arguments})" if arguments else "")
 
 
-def type_difference(column: SourceColumn, chosen: str) -> str | None:
+def type_difference(column: SourceColumn, chosen: str) -> tuple[str, Verdict] | None:
     """Says how a column of the `chosen` type behaves differently, if it does."""
     if column.type not in _TYPES:
-        return f"the type {column.type} became bytea, with MySQL's internal format"
+        return f"the type {column.type} became bytea, with MySQL's internal format", Finding.WIDER_TYPE
     if column.type in TEXTS and chosen == "bytea":
-        return "text with NUL characters became bytea in UTF-8"
+        return "text with NUL characters became bytea in UTF-8", Finding.CONVERTED_VALUES
     if column.unsigned and column.type == chosen == "bigint":
-        return "bigint unsigned became bigint, which holds the present values but none from 2^63"
+        return "bigint unsigned became bigint, which holds the present values but none from 2^63", Finding.WIDER_TYPE
     if column.type == "year":
-        return "year became smallint, so 99 no longer means 1999"
+        return "year became smallint, so 99 no longer means 1999", Finding.WIDER_TYPE
     if is_rounded_float(column) and chosen == "double precision":
-        return "values are not rounded to the declared decimal places"
+        return "values are not rounded to the declared decimal places", Finding.LOST_RULE
     if column.holds_json:
-        return "JSON text became jsonb, which does not keep spacing, key order or duplicate keys"
-    return "enum became text with a check, and sorts alphabetically" if column.type == "enum" else None
+        return (
+            "JSON text became jsonb, which does not keep spacing, key order or duplicate keys; see --type",
+            Finding.CONVERTED_VALUES,
+        )
+    if column.type == "enum":
+        is_sorted = column.arguments == sorted(column.arguments, key=str.lower)
+        verdict = Finding.TRANSLATED_RULE if is_sorted else Finding.LOST_COLLATION
+        return "enum became text with a check, and sorts alphabetically", verdict
+    return None
 
 
 def operand_difference(column: SourceColumn) -> str:

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field, replace
 from typing import Final, NamedTuple
 
 from exdbsql.shell.importing.mysql.clauses import TOKEN, Clauses
+from exdbsql.shell.importing.mysql.collations import full_name
 from exdbsql.shell.importing.mysql.script import DumpError, not_importable
 
 CASE_SENSITIVE: Final = ("_bin", "_cs", "_cs_ks", "binary")  # the endings of collations
@@ -14,6 +15,7 @@ _KEY_KINDS: Final = ("PRIMARY", "UNIQUE", "FULLTEXT", "SPATIAL", "VECTOR KEY", "
 _STORAGE_OPTIONS: Final = (
     *("ENGINE", "ROW_FORMAT", "KEY_BLOCK_SIZE", "PAGE_CHECKSUM", "TRANSACTIONAL", "PACK_KEYS", "CHECKSUM"),
     *("STATS_PERSISTENT", "STATS_AUTO_RECALC", "DELAY_KEY_WRITE", "MAX_ROWS", "MIN_ROWS", "AVG_ROW_LENGTH"),
+    *("STATS_SAMPLE_PAGES", "TABLESPACE", "COMPRESSION", "PAGE_COMPRESSED", "ALGORITHM", "LOCK"),
 )
 _FIRST: Final = "FIRST"
 _OTHER_PARTS: Final = (*_KEY_KINDS, "CONSTRAINT", "PERIOD FOR", "SYSTEM VERSIONING", "PARTITION")
@@ -84,6 +86,7 @@ class SourceTable:
     unknown: list[str] = field(default_factory=list)
     # For each column, the number of values that its usual type in the target cannot hold.
     misfits: Counter[str] = field(default_factory=Counter)
+    padded: set[str] = field(default_factory=set)  # the text columns that have a value with trailing spaces
 
     def create(self, clauses: Clauses) -> None:
         """Reads what follows the name in CREATE TABLE."""
@@ -92,6 +95,8 @@ class SourceTable:
         if not self.columns:
             raise DumpError(f'CREATE TABLE "{self.name}" has no list of columns')
         self._set_options(clauses)
+        for column in self.columns.values():  # A later default of the table does not change them.
+            column.collation = column.collation or self.collation
 
     def alter(self, actions: list[Clauses], convert: Convert | None) -> None:
         """Runs the actions of ALTER TABLE. `convert` is None if the table has no rows."""
@@ -172,9 +177,13 @@ class SourceTable:
             column.generated = renamed(column.generated)
 
     def collations(self) -> dict[str, str]:
-        """Returns the collation or character set of each text column. It is "" if the dump names none."""
+        """Returns the collation of each text column."""
         texts = {key: each for key, each in self.columns.items() if each.type.endswith(("char", "text", "enum", "set"))}
-        return {key: (each.collation or self.collation).lower() for key, each in texts.items() if not each.holds_json}
+        return {
+            key: full_name((each.collation or self.collation).lower())
+            for key, each in texts.items()
+            if not each.holds_json
+        }
 
     def _set_options(self, clauses: Clauses) -> None:
         unknown = []
@@ -252,6 +261,8 @@ def _read_attribute(column: SourceColumn, clauses: Clauses) -> bool:
         column.auto_increment = True
     elif clauses.accept("COLLATE", "CHARACTER SET", "CHARSET"):
         column.collation = clauses.value()
+    elif clauses.accept("BINARY"):
+        column.collation = f"{column.collation.partition('_')[0] or 'utf8mb4'}_bin"
     elif clauses.accept("DEFAULT"):
         column.default = "" if clauses.accept("NULL") else _operand(clauses)
     elif clauses.accept("ON UPDATE"):

@@ -1,7 +1,7 @@
 """Finds the constructs that are translated, but whose answers can differ for some values.
 
-The target has none of MySQL's collations. Comparisons and sort keys imitate a case-insensitive collation with upper().
-Grouping does not, because MySQL does not define which spelling stands for a group.
+Constants and some columns lack MySQL's collations, so comparisons and sort keys also ignore case with upper(). Grouping
+does not, because MySQL does not define which spelling stands for a group.
 """
 
 import re
@@ -24,11 +24,16 @@ from exdbsql.shell.importing.translation.expressions import Node
 COMPARISONS: Final = ("eq", "neq", "gt", "gte", "lt", "lte", "nullsafeeq", "between", "in")
 
 
-def find_differences(node: Node, *, only_utf8: bool) -> Iterator[str]:
-    """Yields the reasons for a node whose children are translated. `only_utf8` describes the columns of the dump."""
-    if any(ignores_case(key) and not all(map(is_enum, key)) for key in _unfolded_keys(node)):
+def find_differences(node: Node, *, only_utf8: bool, keeps_collations: bool) -> Iterator[str]:
+    """Yields the reasons for a node whose children are translated. The flags describe the columns of the dump."""
+
+    def loses_collation(operands: list[Node]) -> bool:
+        is_kept = keeps_collations and not is_stored_order(node) and not any(one.find(exp.Collate) for one in operands)
+        return ignores_case(operands) and not is_kept
+
+    if any(loses_collation(key) and not all(map(is_enum, key)) for key in _unfolded_keys(node)):
         yield "case, accents and trailing spaces now count where it groups, deduplicates or merges text"
-    if ignores_case(_compared(node)):
+    if loses_collation(_compared(node)):
         yield "accents and trailing spaces now count where it compares or sorts text"
     if node.key == "order" and isinstance(node.this, exp.Distinct) and not sorts_distinct_values(node):
         yield "group_concat with DISTINCT places a repeated value by its first sort key"
@@ -44,6 +49,11 @@ def find_differences(node: Node, *, only_utf8: bool) -> Iterator[str]:
         and not only_utf8
     ):
         yield "length and md5 now read all text as UTF-8"
+
+
+def is_stored_order(node: Node) -> bool:
+    """Whether the node compares by order in the definition of a table, where the target has only code point order."""
+    return node.key in ("gt", "gte", "lt", "lte", "between") and not node.parent_select
 
 
 def _unfolded_keys(node: Node) -> list[list[Node]]:

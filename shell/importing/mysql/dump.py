@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from textwrap import shorten
 from typing import IO, Final, NamedTuple, TypeAlias
 
+from exdbsql.shell.importing.losses import Finding, Verdict
 from exdbsql.shell.importing.mysql.clauses import TOKEN, Clauses
 from exdbsql.shell.importing.mysql.constants import decode
 from exdbsql.shell.importing.mysql.definitions import Key, SourceTable
@@ -21,9 +22,11 @@ _PROGRAMS: Final = ("TRIGGER", "PROCEDURE", "FUNCTION", "EVENT", "PACKAGE")
 _INDEXES: Final = ("UNIQUE INDEX", "FULLTEXT INDEX", "SPATIAL INDEX", "INDEX")
 _OBJECTS: Final = ("TABLE", "VIEW", "SEQUENCE", "DATABASE", "SCHEMA", *_INDEXES, *_PROGRAMS)
 _WITHOUT_EFFECT: Final = (
-    *("FLUSH", "ALTER DATABASE"),
+    "FLUSH",
     *(f"DROP {kind}" for kind in ("SEQUENCE", *_PROGRAMS)),
 )
+_ONLY_READING: Final = ("SELECT", "SHOW", "DESCRIBE", "DESC", "EXPLAIN", "ANALYZE", "OPTIMIZE", "CHECK", "XA END")
+_ON_ACCOUNTS: Final = ("GRANT", "REVOKE", "CREATE USER", "CREATE ROLE", "ALTER USER")
 _CHANGING_ROWS: Final = ("UPDATE", "DELETE", "LOAD", "ROLLBACK", "XA ROLLBACK")
 _CLOSED_BY: Final = {
     "LOCK": "UNLOCK",
@@ -37,7 +40,9 @@ _PLAIN_QUERY: Final = re.compile(
 )
 _PLACEHOLDER: Final = re.compile(r"SELECT\s+(?:1|NULL) AS ")  # A real definition has "select" in lower case.
 _UNCHECKED: Final = Omission(
-    "completeness", "the dump has no end marker, so missing rows or tables at its end cannot be detected"
+    "completeness",
+    "the dump has no end marker, so missing rows or tables at its end cannot be detected",
+    Finding.NO_END_MARKER,
 )
 _SYSTEM_DATABASES: Final = frozenset({"mysql", "sys", "performance_schema", "information_schema"})
 
@@ -74,6 +79,7 @@ class Dump:
         self._script, self._spool, self._encoding = script, spool, encoding
         self._variables, self._evaluator = Variables(), evaluator
         self._database = ""
+        self._collations: dict[str, str] = {}  # the default of each database
         self._awaited: set[str] = set()  # the statements that must still follow
         self._placeholders: set[SourceName] = set()  # the views whose definitions must still follow
         self._insert_triggers: dict[SourceName, SourceName] = {}  # the table of each trigger that no INSERT has met
@@ -134,7 +140,12 @@ class Dump:
             self._omit(text)
 
     def _omit(self, text: str) -> None:
-        self.omissions.append(Omission(f"line {self._script.line}", f"not run: {shorten(text, 40)}"))
+        verdict: Verdict = Finding.SKIPPED_STATEMENT
+        if Clauses(text).accept(*_ON_ACCOUNTS):
+            verdict, text = Finding.LOST_PRIVILEGES, re.split("(?i)IDENTIFIED", text)[0]  # A password can follow.
+        elif Clauses(text).accept(*_ONLY_READING) and not self._calls_function(text):
+            verdict = Finding.NO_EFFECT
+        self.omissions.append(Omission(f"line {self._script.line}", f"not run: {shorten(text, 40)}", verdict))
 
     def _calls_function(self, text: str) -> bool:
         return any(name.upper() in self._functions for name in re.findall(r"(\w+)`?\s*\(", text))
@@ -171,6 +182,9 @@ class Dump:
             if name not in self.tables or not (table := self.tables[name]).columns:
                 return False
             table.next_value, table.misfits, table.query = 1, Counter(), ""
+        elif clauses.accept("ALTER DATABASE", "ALTER SCHEMA"):
+            is_named = clauses.peek() not in ("DEFAULT", "CHARACTER", "CHARSET", "COLLATE")
+            self._set_collation(clauses.value() if is_named else self._database, clauses)
         elif clauses.accept("DROP DATABASE", "DROP SCHEMA"):
             clauses.accept("IF EXISTS")
             database = clauses.value()
@@ -188,6 +202,13 @@ class Dump:
         else:
             return False
         return True
+
+    def _set_collation(self, database: str, options: Clauses) -> None:
+        while options:
+            if options.accept("COLLATE", "CHARSET", "CHARACTER SET"):
+                self._collations[database] = options.value()
+            else:
+                options.take()
 
     def _alter(self, verb: str, name: SourceName, clauses: Clauses) -> None:
         actions = clauses.split()
@@ -247,6 +268,8 @@ class Dump:
             self._drop(name)
             (table := self._table(name)).create(clauses)
             self._skip_empty_query(table)
+        elif kind in ("DATABASE", "SCHEMA"):
+            self._set_collation(name[1], clauses)
         elif kind == "VIEW":
             self._create_view(name, modifiers, clauses)
         elif kind == "SEQUENCE":
@@ -257,7 +280,10 @@ class Dump:
             table = self._table(clauses.path(self._database))
             table.keys.append(Key(kind.split()[0], name[1], clauses.group(), clauses.rest()))
         elif kind in _PROGRAMS and name[0] not in _SYSTEM_DATABASES:
-            self.omissions.append(Omission(f'{kind.lower()} "{name[1]}"', "stored programs are not translated"))
+            verdict = Finding.LOST_TRIGGER if kind in ("TRIGGER", "EVENT") else Finding.LOST_DEFINITION
+            self.omissions.append(
+                Omission(f'{kind.lower()} "{name[1]}"', "stored programs are not translated", verdict)
+            )
             if clauses.accept("BEFORE INSERT ON", "AFTER INSERT ON"):
                 self._insert_triggers[name] = clauses.path(name[0])
             elif kind == "FUNCTION":
@@ -309,7 +335,7 @@ class Dump:
             reason = (
                 f'trigger "{trigger[1]}" did not run for its rows, so the rows or values that it writes are missing'
             )
-            self.omissions.append(Omission(f'table "{table.name}"', reason))
+            self.omissions.append(Omission(f'table "{table.name}"', reason, Finding.ROWS_OF_TRIGGER))
         self.lacks_zone |= not self._variables.zone
         encoding, zone = self._encoding or self._variables.encoding, self._variables.zone or "+00:00"
         reading = Reading(encoding, zone, tuple(names))
@@ -321,7 +347,7 @@ class Dump:
         self._insert = None
 
     def _table(self, name: SourceName) -> SourceTable:
-        return self.tables.setdefault(name, SourceTable(*name))
+        return self.tables.setdefault(name, SourceTable(*name, collation=self._collations.get(name[0], "")))
 
     def _drop(self, name: SourceName) -> None:
         for objects in (self.tables, self.rows, self.views):
@@ -332,7 +358,8 @@ class Dump:
         for name in [*self.tables, *self.views]:
             if name[0] in _SYSTEM_DATABASES:
                 self._drop(name)
-                self.omissions.append(Omission(f'database "{name[0]}"', "it belongs to the MySQL server"))
+                verdict = Finding.LOST_PRIVILEGES if name[0] == "mysql" else Finding.SERVER_DATABASE
+                self.omissions.append(Omission(f'database "{name[0]}"', "it belongs to the MySQL server", verdict))
 
 
 def _changes_rows(clauses: Clauses) -> bool:

@@ -17,6 +17,7 @@ from exdbsql.shell.importing.steps import Name
 from exdbsql.shell.importing.translation.expressions import Relation, UntranslatableError
 from exdbsql.shell.importing.translation.names import literal
 
+READS_CLOCK: Final = "rows that ask for the current time get that of the import"
 _CLOCK: Final = re.compile(r"(?i)\bnow\(\)|\bCURRENT_")
 _VOLATILE: Final = re.compile(r"(?i)random")
 
@@ -52,7 +53,7 @@ class Evaluator:
         if re.search(r"(?i)\(\s*SELECT\b", re.sub("'[^']*'", "", sql)):
             raise ConstantError(f"cannot compute {expression[:60]}: it has a subquery")
         if _CLOCK.search(sql):
-            differences.add("rows that ask for the current time get that of the import")
+            differences.add(READS_CLOCK)
         return sql, differences
 
     @cached_property

@@ -7,7 +7,7 @@ from typing import Final
 from sqlglot import exp
 
 from exdbsql.shell.importing.translation.expressions import Node, UntranslatableError
-from exdbsql.shell.importing.translation.templates import build
+from exdbsql.shell.importing.translation.templates import build, enclosed
 
 # During translation, otherwise unused types record how MySQL compares text. Plain text is case-insensitive.
 EXACT_TEXT: Final = "name"  # case-sensitive
@@ -120,6 +120,14 @@ def as_text(node: Node) -> Node:
     if is_boolean(node) or is_integer(node) or has_type(node, _TYPE.UUID):
         return build("CAST(a AS text)", "text", as_number(node))
     raise UntranslatableError(f"it uses {node.sql('postgres')} as text")
+
+
+def by_code_point(node: Node) -> Node:
+    """Converts an operand that must not have the collation of its column."""
+    text = as_text(node)
+    result = exp.Paren(this=exp.Collate(this=enclosed(text.copy()), expression=exp.var('"C"')))
+    result.type = text.type
+    return result
 
 
 def as_moment(node: Node) -> Node:

@@ -12,7 +12,7 @@ from sqlglot import ErrorLevel, exp
 
 from exdbsql.shell.importing.mysql.clauses import TOKEN
 from exdbsql.shell.importing.mysql.constants import TEXT_TYPES
-from exdbsql.shell.importing.mysql.differences import COMPARISONS, find_differences
+from exdbsql.shell.importing.mysql.differences import COMPARISONS, find_differences, is_stored_order
 from exdbsql.shell.importing.mysql.functions import CALLS, RULES, rounded
 from exdbsql.shell.importing.mysql.operands import (
     EXACT_TEXT,
@@ -20,6 +20,7 @@ from exdbsql.shell.importing.mysql.operands import (
     as_moment,
     as_number,
     as_text,
+    by_code_point,
     decimal,
     has_type,
     ignores_case,
@@ -62,11 +63,12 @@ _Column: TypeAlias = tuple[str, str]  # the alias of the table, and the name
 class MySQLTranslator(Translator):
     """Translates MySQL's dialect."""
 
-    def __init__(self, *, only_utf8: bool) -> None:
+    def __init__(self, *, only_utf8: bool, keeps_collations: bool = False) -> None:
         super().__init__("mysql", self._rewrite)
         self.sequences: dict[tuple[str, str], Name] = {}
         self.primary_keys: dict[Name, list[str]] = {}  # with the names in the target
         self._only_utf8 = only_utf8
+        self.keeps_collations = keeps_collations  # whether all columns have theirs
 
     def parse(self, sql: str) -> Node:
         """Parses, and hides `CALLS` from sqlglot, whose translation of them differs between its versions."""
@@ -103,7 +105,9 @@ class MySQLTranslator(Translator):
         return self.expression(root, table)
 
     def _rewrite(self, node: Node) -> Node:
-        self.differences.update(find_differences(node, only_utf8=self._only_utf8))
+        self.differences.update(
+            find_differences(node, only_utf8=self._only_utf8, keeps_collations=self.keeps_collations)
+        )
         if node.key == "select":
             _add_dependent_keys(node, self.primary_keys)
         if node.key in _UNCHANGED:
@@ -113,6 +117,8 @@ class MySQLTranslator(Translator):
             raise UntranslatableError(f"{_construct(node)} is not translated")
         # The result of a string function inherits a case-sensitive collation from any argument.
         exact = node.key in _STRING_FUNCTIONS and any(map(is_exact, node.iter_expressions()))
+        if exact:
+            _prefer_exact(list(node.iter_expressions()))
         result = rule(node)
         return typed(result, EXACT_TEXT) if exact and is_text(result) else result
 
@@ -156,12 +162,19 @@ def _make_comparable(operands: list[Node]) -> None:
     operands = _convert(operands, rounded)
     if ignores_case(operands):
         _convert(operands, _folded)
+    elif any(map(is_exact, operands)):
+        _prefer_exact(operands)
     elif any(has_type(each, _TYPE.DATE) for each in operands):
         _convert([each for each in operands if each.is_string], as_moment)
     elif any(_reads_differently(constant, other) for other in operands[:2] for constant in operands):
         raise UntranslatableError("it compares bits or bytes with a string")
     else:
         _widen(operands)
+
+
+def _prefer_exact(operands: list[Node]) -> None:
+    """Beside a case-sensitive operand, the collation of the others does not apply."""
+    _convert([each for each in operands if ignores_case([each]) and each.find(exp.Column)], by_code_point)
 
 
 def _reads_differently(constant: Node, other: Node) -> bool:
@@ -181,12 +194,17 @@ def _widen(operands: list[Node]) -> list[Node]:
 def _comparison(node: Node) -> Node:
     query = node.args.get("query")
     _make_comparable([node.this, *output_columns(query)[0]] if query else list(node.iter_expressions()))
+    if is_stored_order(node):
+        _convert([each for each in node.iter_expressions() if is_text(each) and each.find(exp.Column)], by_code_point)
     return typed(enclosed(node) if isinstance(node.parent, exp.Predicate) else node, "boolean")
 
 
 def _like(node: Node) -> Node:
     operands = _convert([node.this, node.expression], as_text)
-    return typed(exp.ILike(**node.args) if ignores_case(operands) else node, "boolean")
+    if ignores_case(operands):
+        return typed(exp.ILike(**node.args), "boolean")
+    _prefer_exact(operands)
+    return typed(node, "boolean")
 
 
 def _is(node: Node) -> Node:
@@ -206,7 +224,9 @@ def _unify(node: Node, results: list[Node]) -> Node:
     """Gives the possible results of a node a common type."""
     results = [each for each in results if each and not isinstance(each, exp.Null)]
     if any(map(is_text, results)):
-        _convert(results, as_text)
+        results = _convert(results, as_text)
+        if any(map(is_exact, results)):
+            _prefer_exact(results)
         return typed(node, EXACT_TEXT if any(map(is_exact, results)) else "text")
     results = _widen(results)
     if any(map(is_float, results)):

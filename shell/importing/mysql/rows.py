@@ -16,6 +16,7 @@ from typing import IO, Final, NamedTuple
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError
 from exdbsql.shell.importing.copy_text import CHUNK_BYTES, NULL, escape
+from exdbsql.shell.importing.losses import Finding, Verdict
 from exdbsql.shell.importing.mysql.column_types import DATES, TEXTS, count_misfits, target_type
 from exdbsql.shell.importing.mysql.constants import (
     CONSTANT,
@@ -27,7 +28,7 @@ from exdbsql.shell.importing.mysql.constants import (
     decode,
 )
 from exdbsql.shell.importing.mysql.definitions import SourceColumn, SourceTable
-from exdbsql.shell.importing.mysql.evaluation import Evaluator
+from exdbsql.shell.importing.mysql.evaluation import READS_CLOCK, Evaluator
 from exdbsql.shell.importing.mysql.script import DumpError, Script, not_importable
 from exdbsql.shell.importing.mysql.variables import Variables
 from exdbsql.shell.importing.steps import Chunk
@@ -89,7 +90,7 @@ class Rows:
         self.names, self.width = names, width
         self.count = 0
         self.omitted: set[str] = set()  # the columns for which some row has no value
-        self.differences: set[tuple[str, str]] = set()  # a column and what differs for it
+        self.differences: set[tuple[str, str, Verdict]] = set()  # a column and what differs for it
         self._evaluator, self._variables = evaluator, variables  # The caller flushes before a variable changes.
         self.largest: dict[str, int] = {}  # of each column that has AUTO_INCREMENT, or may get it with its key
         self._file_name, self._spool, self._table = file_name, spool, table
@@ -127,6 +128,9 @@ class Rows:
             if column.auto_increment:
                 columns[key] = self._numbered(column, columns.get(key) or [_DEFAULT] * len(self._lines))
             self._examine(column, columns.get(key, [_DEFAULT]))
+        for key, constants in () if self._table.columns else columns.items():
+            if ZERO_DATE in b"".join(constants):
+                self.differences.add((key, "zero dates become NULL in a column for dates", Finding.CONVERTED_VALUES))
         self._batches.append(self._store(self._lines, columns, self._reading))
         self.count += len(self._lines)
         self._pending, self._lines, self._pending_bytes = [], [], 0
@@ -211,7 +215,10 @@ class Rows:
             raise DumpError(f'column "{name}": {error}') from error
 
     def _note(self, name: str, expression: str, type_name: str) -> None:
-        self.differences.update((name, each) for each in self._evaluator.translation(expression, type_name)[1])
+        for each in self._evaluator.translation(expression, type_name)[1]:
+            self.differences.add(
+                (name, each, Finding.CURRENT_TIME if each == READS_CLOCK else Finding.CONVERTED_VALUES)
+            )
 
     def _examine(self, column: SourceColumn, constants: Sequence[bytes]) -> None:
         name = column.name.lower()
@@ -223,6 +230,8 @@ class Rows:
                     self._note(column.name, column.default, _usual_type(column))
         if constants:
             self._table.misfits[name] += count_misfits(column, constants)
+            if column.type in TEXTS - {"char"} and any(each.endswith((b" '", b' "')) for each in constants):
+                self._table.padded.add(name)
             if column.auto_increment or ("int" in column.type and not self._table.keys):
                 numbers = filter(bytes.isdigit, b",".join(constants).replace(b"'", b"").split(b","))
                 self.largest[name] = max([self.largest.get(name, 0), *map(int, numbers)])
@@ -235,7 +244,9 @@ class Rows:
             if digits == b"0" and not self._keeps_zero:
                 is_missing = self._table.next_value == 1
                 outcome = "gets the next value" if is_missing else "is kept"
-                self.differences.add((column.name, f"the key 0 {outcome}; the dump lacks NO_AUTO_VALUE_ON_ZERO"))
+                self.differences.add(
+                    (column.name, f"the key 0 {outcome}; the dump lacks NO_AUTO_VALUE_ON_ZERO", Finding.GUESSED_KEYS)
+                )
             if is_missing:
                 keys[at] = b"%d" % (last := self._variables.next_key(last))
             elif digits.isdigit():
@@ -245,7 +256,9 @@ class Rows:
         if (reserved := self._variables.next_in_series(last)) > last + 1:  # InnoDB keeps it if the settings change.
             self._table.next_value = reserved
         if not set(keys).isdisjoint(constants):
-            self.differences.add((column.name, "only some rows have keys; MySQL may leave gaps before the others"))
+            self.differences.add(
+                (column.name, "only some rows have keys; MySQL may leave gaps before the others", Finding.GUESSED_KEYS)
+            )
         return keys
 
     def _load(self) -> Iterator[tuple[list[int], dict[str, Sequence[bytes]], Reading]]:

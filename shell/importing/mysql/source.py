@@ -16,11 +16,13 @@ from sqlglot import exp
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, ProgrammingError
-from exdbsql.shell.importing.mysql.constants import CONSTANT
-from exdbsql.shell.importing.mysql.definitions import CASE_SENSITIVE
+from exdbsql.shell.importing.collation import icu_locale, is_code_point_order
+from exdbsql.shell.importing.losses import Finding, Verdict
+from exdbsql.shell.importing.mysql.collations import Collation, is_binary, language_of, pads, translated
+from exdbsql.shell.importing.mysql.constants import CONSTANT, TEXT_TYPES
 from exdbsql.shell.importing.mysql.dump import Dump, SourceName, SourceView
 from exdbsql.shell.importing.mysql.evaluation import Evaluator
-from exdbsql.shell.importing.mysql.keys import primary_key, primary_key_columns, translate_key
+from exdbsql.shell.importing.mysql.keys import linked_columns, primary_key, primary_key_columns, translate_key
 from exdbsql.shell.importing.mysql.rewrites import MySQLTranslator
 from exdbsql.shell.importing.mysql.script import DumpError, Script
 from exdbsql.shell.importing.mysql.tables import TargetTable
@@ -31,42 +33,12 @@ from exdbsql.shell.importing.translation.values import noting_losses
 from exdbsql.shell.importing.translation.views import View, omitted_view, translate_views
 
 _CHECK_OPTION: Final = re.compile(r"(?i)(\sWITH\s+(?:CASCADED\s+|LOCAL\s+)?CHECK\s+OPTION)$")
-_CASE_INSENSITIVE: Final = (
-    "case-insensitive collations",
-    "case, accents and trailing spaces now count, also in unique keys",
+_PARTITIONING: Final = re.compile(r"(?i)PARTITION BY ")
+_COLLATED: Final = (
+    "Text columns have MySQL's collations, so they ignore case and accents where MySQL does. Sorting is slower, and each "
+    "node needs libicu. Indexes serve equality, but not ranges or ORDER BY. Regular expressions and searches other than "
+    'LIKE need COLLATE "C". See --collation.'
 )
-_CASE_SENSITIVE: Final = "case-sensitive collations", "trailing spaces count"
-# The languages in the names of collations. Those of MySQL 8 have a code instead, as in utf8mb4_sv_0900_ai_ci.
-_LANGUAGES: Final = {
-    "swedish": "sv",
-    "danish": "da",
-    "german1": "de",
-    "german2": "de",
-    "spanish": "es",
-    "spanish2": "es",
-    "polish": "pl",
-    "czech": "cs",
-    "slovak": "sk",
-    "slovenian": "sl",
-    "croatian": "hr",
-    "hungarian": "hu",
-    "romanian": "ro",
-    "turkish": "tr",
-    "estonian": "et",
-    "latvian": "lv",
-    "lithuanian": "lt",
-    "icelandic": "is",
-    "ukrainian": "uk",
-    "bulgarian": "bg",
-    "persian": "fa",
-    "vietnamese": "vi",
-    "esperanto": "eo",
-    "thai": "th",
-    "sinhala": "si",
-    "japanese": "ja",
-    "korean": "ko",
-    "chinese": "zh",
-}
 
 
 @contextmanager
@@ -93,14 +65,6 @@ def _reader(file: BufferedReader) -> Callable[[int], bytes]:
     return file.read
 
 
-def _locale(collation: str) -> str:
-    """Returns the ICU locale that is closest to a collation, or to the default one of a character set."""
-    if collation.endswith(("_bin", "binary")):
-        return "C"
-    part = "swedish" if collation == "latin1" else f"{collation}_".split("_")[1]
-    return part if len(part) == 2 and "_0900_" in collation else _LANGUAGES.get(part, "und")
-
-
 def _alias_namesakes(tree: Node) -> None:
     """Gives aliases to tables that differ only in their database."""
     tables = [table for table in tree.find_all(exp.Table) if table.db and not table.alias]
@@ -116,9 +80,11 @@ def _alias_namesakes(tree: Node) -> None:
 class _Planner:
     def __init__(self, dump: Dump, options: Options) -> None:
         self._dump, self._options = dump, options
-        self._collations = sorted({each for table in dump.tables.values() for each in table.collations().values()})
-        only_utf8 = all(each.startswith(("utf8", "ascii")) for each in self._collations if each)
-        self._translator = MySQLTranslator(only_utf8=only_utf8)
+        used = {each for table in dump.tables.values() for each in table.collations().values()}
+        only_utf8 = all(each.startswith(("utf8", "ascii")) for each in used)
+        self._collations: set[Collation] = set()
+        self._linked = set(linked_columns(dump.tables.values()))
+        self._translator = MySQLTranslator(only_utf8=only_utf8, keeps_collations=bool(used))
         self._namespace = partial(Namespace, keep_case=options.keep_case)
         self._names = {name[0]: self._namespace() for name in [*dump.tables, *dump.views, *dump.sequences]}
         schemas = self._namespace()
@@ -143,15 +109,18 @@ class _Planner:
         omissions = self._omissions + [step for step in steps if isinstance(step, Omission)]
         after = [step for step in steps if isinstance(step, Definition)]
         locales = {
-            (table.name, table.columns[key].name): _locale(collation)
+            (table.name, table.columns[key].name): language_of(collation)
             for table in self._targets.values()
             for key, collation in table.source.collations().items()
         }
         # Columns with different collations could not be compared, so all get the most common one.
         common = Counter(locale for locale in locales.values() if locale != "C").most_common(1)
+        is_collated = bool(self._collations) and not self._options.append
         return Plan(
             locale=common[0][0] if common else "C",
             binary={column for column, locale in locales.items() if locale == "C"},
+            collation="und-x-icu" if is_collated else "",
+            remarks=[_COLLATED] * is_collated,
             before=before,
             tables=tables,
             after=after,
@@ -171,8 +140,33 @@ class _Planner:
         table = TargetTable(self._dump.tables[name], self._name("table", name), self._translator)
         names = table.choose_columns(partial(self._chosen_type, name[1]), keep_case=self._options.keep_case)
         self._omissions += names.omissions
+        for key, collation in table.source.collations().items():
+            if (kind := table.columns[key].type.lower()).startswith(TEXT_TYPES) and "collate" not in kind:
+                self._collate(table, key, collation, is_linked=(name, key) in self._linked)
         self._translator.relations[self._label(name)] = table.relation
         return table
+
+    def _collate(self, table: TargetTable, key: str, name: str, *, is_linked: bool) -> None:
+        """Gives a text column its collation. If it cannot have that, its unique keys get it."""
+        column, chosen = table.source.columns[key].name, self._options.collation or "source"
+        if is_binary(name):
+            if pads(name):
+                table.unique_keys[key] = "rtrim({})"
+            if pads(name) and key in table.source.padded:
+                table.differences.append((column, "trailing spaces now count in comparisons", Finding.LOST_COLLATION))
+            return
+        collation = translated(name, None if chosen == "source" else icu_locale(chosen))
+        if collation is None or is_code_point_order(chosen):
+            reason = f"{name} is left out, so case, accents and trailing spaces now count, also in unique keys"
+        else:
+            self._collations.add(collation)
+            if not is_linked:
+                table.collations[key] = collation
+                return
+            table.unique_keys[key] = f"{{}} COLLATE {collation.sql}"
+            reason = f"a foreign key cannot have {name}, so case and accents now count, except in unique keys"
+        table.differences.append((column, reason, Finding.LOST_COLLATION))
+        self._translator.keeps_collations = False
 
     def _chosen_type(self, table: str, column: str) -> str | None:
         types = {key.lower(): value for key, value in self._options.types.items()}
@@ -181,6 +175,7 @@ class _Planner:
         return types.get(long) or types.get(short)
 
     def _before(self) -> Iterator[Definition]:
+        yield from (collation.definition for collation in sorted(self._collations))
         for schema in self._schemas.values():
             yield Definition(f'schema "{schema}"', f"CREATE SCHEMA IF NOT EXISTS {quote(schema)}", required=True)
         for name, sequence in self._dump.sequences.items():
@@ -192,6 +187,7 @@ class _Planner:
 
     def _table(self, name: SourceName, table: TargetTable) -> Table:
         rows = self._dump.rows.get(name)
+        table.differences += sorted(rows.differences, key=lambda each: each[:2]) if rows else ()
         if rows and not table.columns:
             columns = list(map(self._namespace().add, rows.names))
             return Table(table.name, "", columns, partial(rows.read, range(rows.width)), rows.locate, rows.count)
@@ -203,7 +199,6 @@ class _Planner:
         if rows is None:
             columns = [column.name for key, column in table.columns.items() if key not in table.generated]
             return Table(table.name, create, columns, lambda _: iter(()), lambda _: self._dump.file_name, 0)
-        table.differences += sorted(rows.differences)
         for key, column in table.source.columns.items():
             is_computed = column.default and not CONSTANT.fullmatch(column.default)
             is_numbered = column.auto_increment and key in rows.largest
@@ -211,7 +206,11 @@ class _Planner:
                 rows.include([column.name])
             if key in rows.omitted and column.generated and self._options.append:
                 table.differences.append(
-                    (column.name, "the dump lacks the generated values; the target must compute them")
+                    (
+                        column.name,
+                        "the dump lacks the generated values; the target must compute them",
+                        Finding.RECOMPUTED_VALUES,
+                    )
                 )
         keys = {
             at: key for at, key in enumerate(map(str.lower, rows.names)) if key not in table.generated & rows.omitted
@@ -237,13 +236,10 @@ class _Planner:
     def _views(self) -> Iterator[Definition | Omission]:
         views = []
         for name, view in self._dump.views.items():
-            subject = f'view "{self._label(name)}"'
             try:
                 views.append(self._view(name, view))
             except UntranslatableError as error:
                 yield omitted_view(self._label(name), error)
-            if view.invoker:
-                yield Omission(subject, "SQL SECURITY INVOKER is left out")
         yield from translate_views(views, self._translator, keep_case=self._options.keep_case)
 
     def _view(self, name: SourceName, view: SourceView) -> View:
@@ -255,28 +251,28 @@ class _Planner:
             if table.db or table.name not in local:
                 table.set("alias", exp.TableAlias(this=exp.to_identifier(table.alias_or_name)))
                 table.set("this", exp.to_identifier(self._label((table.db or name[0], table.name)), quoted=True))
-        return View(self._label(name), self._name("view", name), tree, view.columns, "".join(check_option))
+        return View(
+            self._label(name), self._name("view", name), tree, view.columns, "".join(check_option), view.invoker
+        )
 
     def _differences(self) -> Iterator[Omission]:
-        columns = defaultdict[str, list[str]](list)
+        columns = defaultdict[tuple[str, Verdict], list[str]](list)
         for name, table in self._targets.items():
-            for column, difference in table.differences:
-                columns[difference].append(f'"{self._label(name)}.{column}"')
+            for column, difference, verdict in table.differences:
+                columns[difference, verdict].append(f'"{self._label(name)}.{column}"')
             for clause in table.source.unknown:
-                yield Omission(f'table "{self._label(name)}"', f"{shorten(clause, 60)} is left out")
-            if self._dump.lacks_zone and any(each.type == "timestamp" for each in table.source.columns.values()):
-                yield Omission("time zone", "the dump names none, so its timestamps are read as UTC")
-            if not table.columns:
-                yield Omission("rows without CREATE TABLE", "any zero dates become NULL")
+                verdict = Finding.NO_EFFECT if _PARTITIONING.match(clause) else Finding.LOST_RULE
+                yield Omission(f'table "{self._label(name)}"', f"{shorten(clause, 60)} is left out", verdict)
         for name, rows in self._dump.rows.items():
+            source = self._dump.tables[name]
+            stamps = [key for key, each in source.columns.items() if each.type == "timestamp" and key in source.misfits]
+            if self._dump.lacks_zone and stamps:
+                reason = "the dump names none, so its timestamps are read as UTC; SET time_zone decides"
+                yield Omission("time zone", reason, Finding.GUESSED_ZONE)
             if not rows.names:
                 reason = "the dump names no columns, so values go by position; dump with --complete-insert"
-                yield Omission(f'table "{self._label(name)}"', reason)
-        for collation in self._collations:
-            if not collation.endswith(("nopad_bin", "0900_bin", "binary")):
-                subject, reason = _CASE_SENSITIVE if collation.endswith(CASE_SENSITIVE) else _CASE_INSENSITIVE
-                yield Omission(subject, reason + ", and text sorts by code point" * (not self._options.collation))
-        for difference, labels in columns.items():
-            yield Omission(f"column{'s' * (len(labels) > 1)} {', '.join(labels)}", difference)
+                yield Omission(f'table "{self._label(name)}"', reason, Finding.GUESSED_COLUMNS)
+        for (difference, verdict), labels in columns.items():
+            yield Omission(f"column{'s' * (len(labels) > 1)} {', '.join(labels)}", difference, verdict)
         for names in self._names.values():
             yield from names.omissions

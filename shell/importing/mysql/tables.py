@@ -8,7 +8,9 @@ from typing import Final
 
 from sqlglot import exp
 
+from exdbsql.shell.importing.losses import Finding, Verdict
 from exdbsql.shell.importing.mysql.clauses import Clauses
+from exdbsql.shell.importing.mysql.collations import Collation
 from exdbsql.shell.importing.mysql.column_types import (
     DATES,
     count_misfits,
@@ -40,7 +42,10 @@ class TargetTable:
     generated: set[str] = field(default_factory=set)
     identities: set[str] = field(default_factory=set)
     after: list[Definition] = field(default_factory=list)
-    differences: list[tuple[str, str]] = field(default_factory=list)  # a column and what differs for it
+    differences: list[tuple[str, str, Verdict]] = field(default_factory=list)  # a column and what differs for it
+    collations: dict[str, Collation] = field(default_factory=dict)
+    # For the columns that lack their collation, a template of an index key that has it.
+    unique_keys: dict[str, str] = field(default_factory=dict)
 
     def choose_columns(self, override: Callable[[str], str | None], *, keep_case: bool) -> Namespace:
         """Chooses the names and types. `override` returns the user's type for a column."""
@@ -89,7 +94,9 @@ class TargetTable:
             for name, clock in stamps.items()
         )
         # Generated columns are not yet computed in NEW, so whole rows would always differ.
-        changed = f"({new}) IS DISTINCT FROM ({old})" if self.generated else "NEW IS DISTINCT FROM OLD"
+        new, old = (f"ROW({new})", f"ROW({old})") if self.generated else ("NEW", "OLD")
+        exact = '::text COLLATE "C"' * bool(self.collations)  # A new spelling is a change.
+        changed = f"{new}{exact} IS DISTINCT FROM {old}{exact}"
         body = literal(f"BEGIN IF {changed} THEN {steps}END IF; RETURN NEW; END")
         function = qualified(Name(self.name.schema, names.add(f"{self.name.name}_on_update")))
         subject = f'ON UPDATE of table "{self.source.name}"'
@@ -101,7 +108,7 @@ class TargetTable:
         unseen = bool(column.generated) and not self._has_values(column)  # Values may be other than 0 and 1.
         chosen = target_type(column, has_misfits=self._has_misfits(column), keep_number=is_key or unseen)
         if difference := type_difference(column, chosen):
-            self.differences.append((column.name, difference))
+            self.differences.append((column.name, *difference))
         return chosen
 
     def _has_values(self, column: SourceColumn) -> bool:
@@ -115,21 +122,29 @@ class TargetTable:
     def _column(self, key: str, column: SourceColumn) -> Iterator[str]:
         target = self.columns[key]
         yield f"{quote(target.name)} {target.type}"
+        if key in self.collations:
+            yield f"COLLATE {self.collations[key].sql}"
         differences = self.translator.collect_differences()
         try:
             yield from self._value_clause(key, column)
-            self.differences += [(column.name, each) for each in sorted(differences)]
+            self.differences += [(column.name, each, Finding.LOST_RULE) for each in sorted(differences)]
         except UntranslatableError as error:
             what = "the expression (the column has only what the dump holds)" if column.generated else "the default"
-            self.differences.append((column.name, f"{what} is left out: {error}"))
+            is_empty = column.generated and not self._has_values(column)
+            verdict = Finding.CONVERTED_VALUES if is_empty else Finding.LOST_RULE
+            self.differences.append((column.name, f"{what} is left out: {error}", verdict))
         if column.type in DATES and target.type.startswith(("date", "timestamp")) and self._has_misfits(column):
-            self.differences.append((column.name, "zero dates became NULL, and NULL is allowed"))
+            self.differences.append(
+                (column.name, "zero dates became NULL, and NULL is allowed", Finding.CONVERTED_VALUES)
+            )
         elif column.not_null and (key in self.generated or not column.generated):
             yield "NOT NULL"
         if condition := self._domain(column, target):
             yield f"CHECK ({condition})"
         if column.unknown:
-            self.differences.append((column.name, f"{shorten(' '.join(column.unknown), 60)} is left out"))
+            self.differences.append(
+                (column.name, f"{shorten(' '.join(column.unknown), 60)} is left out", Finding.LOST_RULE)
+            )
         if column.comment:
             comment = f"COMMENT ON COLUMN {qualified(self.name)}.{quote(target.name)} IS {literal(column.comment)}"
             self.after.append(Definition(self._subject("comment on", column), comment))
@@ -180,6 +195,7 @@ class TargetTable:
     def _domain(self, column: SourceColumn, target: Column) -> str | None:
         """Returns the condition that the source's type implies."""
         name, labels = quote(target.name), ", ".join(map(literal, column.arguments))
+        name += ' COLLATE "C"' * (column.name.lower() in self.collations)  # A label has one spelling.
         if column.type == "enum" and target.type == "text":
             # Outside strict mode, MySQL stores an invalid label as ''.
             return f"{name} IN ({labels}, '')" if self._has_misfits(column) else f"{name} IN ({labels})"

@@ -23,12 +23,14 @@ from exdbsql.shell.commands.scripts import inputs, precedes_rows, with_dump_sett
 from exdbsql.shell.connection.words import command_place, split_commands
 from exdbsql.shell.execution.script_lines import Lines, ScriptEncodingError
 from exdbsql.shell.importing.copy_text import encode_lines
+from exdbsql.shell.importing.losses import Finding, Verdict
 from exdbsql.shell.importing.objects import (
     RELATIONS,
     attached_tables,
     created_object,
     read_name,
     tokens_with_body,
+    verdict_on,
     words_of,
 )
 from exdbsql.shell.importing.postgresql.branches import Branches
@@ -42,6 +44,11 @@ _SETVAL: Final = re.compile(r"'((?:[^']|'')+)', *(-?\d+)(?:, *(true|false|'[tf]'
 _SET_CONFIG: Final = re.compile(r"'(search_path|timezone)', *'((?:[^']|'')*)', *(true|false)\)", re.IGNORECASE)
 _LISTED: Final = re.compile(r'"[^"]*"|[^\s,]+')
 _COPY_COMMAND: Final = re.compile(r"\s*\\(copy\s.*\sfrom\s+stdin\b.*?)[;\s]*", re.IGNORECASE)
+_CONNECT_AS: Final = re.compile(r"\\c(?:onnect)?\s+\w+\s+\w")
+# These commands of psql only print, or the reader follows them.
+_DISPLAY_COMMAND: Final = re.compile(
+    r"\\(?:q?echo|warn|timing|pset|[aCfHtTxlz]|o|out|d\w*\+?|conninfo|(?:un)?set|if|elif|else|endif)"
+)
 _LOCALE: Final = re.compile(r"\b(ICU_LOCALE|LC_COLLATE|LOCALE)\s*=?\s*'([^']*)'", re.IGNORECASE)
 _OPENING: Final = re.compile(r"""\$[^$]*\$|/\*|.*?['"]""")
 _PLAIN_STRING: Final = re.compile("[nN]?'")
@@ -197,9 +204,11 @@ class _Reader:
             self._abandon(self._savepoints[0])
         if self._lines.has_guessed:
             reason = "backslashes start escapes, as before PostgreSQL 8.2; SET standard_conforming_strings decides"
-            self._omissions.append(Omission("strings", reason))
+            self._omissions.append(Omission("strings", reason, Finding.GUESSED_ESCAPES))
         if self._lines.is_version_7:
-            self._omissions.append(Omission("completeness", "a dump of PostgreSQL 7 has no end marker"))
+            self._omissions.append(
+                Omission("completeness", "a dump of PostgreSQL 7 has no end marker", Finding.NO_END_MARKER)
+            )
         elif self._lines.is_unfinished:
             raise DataError(f"{self._lines.name} is incomplete: the closing comment of pg_dump is missing")
         return Plan(
@@ -226,7 +235,9 @@ class _Reader:
             raise DataError(f"{self._lines.name} is incomplete: its last transaction has no COMMIT")
         if steps:
             del self._steps[start.at :]
-            self._omissions.append(Omission("the last transaction", "it has no COMMIT, so it is not run"))
+            self._omissions.append(
+                Omission("the last transaction", "it has no COMMIT, so it is not run", Finding.SKIPPED_STATEMENT)
+            )
 
     def _with_need(self, step: Step) -> Step:
         """Makes a setting or a PREPARE required if rows depend on it."""
@@ -247,15 +258,18 @@ class _Reader:
         self._branches.follow(command, arguments)
         if self._branches.state in ("waiting", "done"):
             if command in ("\\if", "\\elif", "\\else"):
-                self._omissions.append(Omission(self._numbered(text), "this branch is skipped"))
+                self._omissions.append(Omission(self._numbered(text), "this branch is skipped", Finding.SKIPPED_BRANCH))
             return
-        if text.split()[:2] == ["\\connect", "-"]:
-            self._omissions.append(Omission("owners and grants", "\\connect does not change the role"))
-        elif command in ("\\c", "\\connect") and self._relations:
+        if text.split()[:2] == ["\\connect", "-"] or _CONNECT_AS.match(text):
+            self._omissions.append(
+                Omission("owners and grants", "\\connect does not change the role", Finding.LOST_OWNER)
+            )
+        if command in ("\\c", "\\connect") and self._relations and arguments[:1] != ["-"]:
             raise DataError(f"{self._place}: the dump has more than one database", hint="Dump each with pg_dump.")
         precedes_connect = text.split() == ["\\encoding", "SQL_ASCII"]
         if command not in ("\\c", "\\connect", "\\restrict", "\\unrestrict") and not precedes_connect:
-            self._omit(text, "an import runs no backslash commands")
+            verdict = Finding.NO_EFFECT if _DISPLAY_COMMAND.fullmatch(command) else Finding.SKIPPED_STATEMENT
+            self._note(text, "an import runs no backslash commands", verdict)
 
     def _statement(self, sql: str) -> None:
         if "\\" in sql and any(token.is_symbol("\\") for token in scan(sql)):
@@ -318,7 +332,7 @@ class _Reader:
         word, *rest = [token.value for token in scan(sql)]
         names, is_named = [each.name for each in self._savepoints], word == "release" or "to" in rest
         if not names and (is_named or word == "savepoint"):
-            self._omit(sql, "it is not in a transaction")
+            self._note(sql, "it is not in a transaction", Finding.NO_EFFECT)
         elif word == "savepoint" or (word in ("begin", "start") and not names):
             self._save(rest[-1] if word == "savepoint" and rest else None)
         elif is_named and (not rest or rest[-1] not in names):
@@ -390,7 +404,7 @@ class _Reader:
             self._emptied.add(hidden.name)
             if hidden in self._relations:  # Later statements would reach the table that this one hides.
                 self._receive(hidden)
-            self._omit(sql, "an import is one transaction, so it has no ON COMMIT DELETE ROWS")
+            self._note(sql, "an import is one transaction, so it has no ON COMMIT DELETE ROWS", Finding.NO_EFFECT)
             return
         if words.startswith("create function ") and self._lines.escapes and "\\" in sql:
             self._omit(sql, "a backslash in the body's strings now starts an escape only in E'...'")
@@ -489,8 +503,9 @@ class _Reader:
             if function == "lo_create":
                 self._large_objects += map(int, re.findall(r"\d+", arguments))
             self._write(None, sql)
-        elif _WITHOUT_EFFECT.match(words_of(scan(sql))):
-            self._omit(sql, "an import does not run such statements; exdbsql shell -f does")
+        elif _WITHOUT_EFFECT.match(words := words_of(scan(sql))):
+            verdict = verdict_on(sql) if words.startswith(("security", "reassign", "update")) else Finding.NO_EFFECT
+            self._note(sql, "an import does not run such statements; exdbsql shell -f does", verdict)
         elif function != "lo_unlink" or self._large_objects:  # An earlier call is from --clean.
             self._run(sql, writes=_is_write(sql), may_write=not _GUARDED_DEFINITION.match(sql))
 
@@ -528,7 +543,10 @@ class _Reader:
         self._steps.append(replace(table, row_count=count, copy_options=options))
 
     def _omit(self, sql: str, reason: str) -> None:
-        self._omissions.append(Omission(_subject(sql), reason))
+        self._note(sql, reason, verdict_on(sql))
+
+    def _note(self, text: str, reason: str, verdict: Verdict) -> None:
+        self._omissions.append(Omission(_subject(text), reason, verdict))
 
 
 def _loads_data(step: Step) -> bool:

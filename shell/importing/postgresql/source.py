@@ -14,6 +14,7 @@ from urllib.parse import unquote
 from exdbsql.schema.errors import InterfaceError, OperationalError
 from exdbsql.shell.importing.postgresql.script import read_script
 from exdbsql.shell.importing.steps import Options, Plan
+from exdbsql.shell.importing.translation.values import noting_losses
 
 _FLAGS = ("--no-tablespaces", "--create")  # only --create writes the database's settings, which the report lists
 # By default, libpq waits for two hours if the server's machine vanishes.
@@ -28,7 +29,7 @@ def open_source(path: Path, options: Options) -> Iterator[Plan]:
     with TemporaryFile() as spool:
         with _output(restore, {}) if is_archive else path.open(encoding="utf-8") as lines:
             plan = read_script(lines, str(path), spool, options.encoding, is_generated=is_archive)
-        yield plan
+        yield noting_losses(plan, options)
 
 
 @contextmanager
@@ -41,7 +42,7 @@ def open_server(url: str, options: Options, flags: Sequence[str] = ()) -> Iterat
     with TemporaryFile() as spool:
         with _output(dump, {"PGPASSWORD": password} if password else {}) as lines:
             plan = read_script(lines, "the output of pg_dump", spool, options.encoding, is_generated=True)
-        yield plan
+        yield noting_losses(plan, options)
 
 
 def split_password(url: str) -> tuple[str, str]:

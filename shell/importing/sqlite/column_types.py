@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import Final, NamedTuple
 
+from exdbsql.shell.importing.losses import Finding, Verdict
 from exdbsql.shell.importing.sqlite.database import Database
 from exdbsql.shell.importing.sqlite.syntax import quoted
 
@@ -18,7 +19,12 @@ class Candidate(NamedTuple):
 
     type: str
     condition: str
-    remark: str = ""
+    remark: str = ""  # how it changes values all the same
+
+    @property
+    def verdict(self) -> Verdict:
+        """What is lost if a column gets this type in place of its declared one."""
+        return Finding.CONVERTED_VALUES if self.remark else Finding.WIDER_TYPE
 
 
 def _matching(pattern: str) -> str:

@@ -9,6 +9,7 @@ from typing import Any, Final
 
 from sqlglot import exp
 
+from exdbsql.shell.importing.losses import Finding, Verdict
 from exdbsql.shell.importing.sqlite.comparisons import mark_untyped
 from exdbsql.shell.importing.sqlite.database import Database
 from exdbsql.shell.importing.sqlite.operands import assigned, condition
@@ -62,7 +63,8 @@ class TableWriter:
             yield from self._attempt(f"check {' '.join(check.split())} of {table.subject()}", self._check, name, check)
         query = 'SELECT name, "unique", origin FROM pragma_index_list(?) ORDER BY name'
         for index in self.database.rows(query, table.source_name):
-            yield from self._attempt(f'index "{index[0]}" of {table.subject()}', self._index, *index)
+            verdict = Finding.LOST_RULE if index[1] else Finding.LOST_INDEX
+            yield from self._attempt(f'index "{index[0]}" of {table.subject()}', self._index, *index, verdict=verdict)
 
     def foreign_keys(self, tables: Mapping[str, SourceTable]) -> Iterator[Definition]:
         """Yields the foreign keys. `tables` has all tables by their folded names."""
@@ -73,15 +75,17 @@ class TableWriter:
             subject = f"foreign key ({', '.join(row[0] for row in rows)}) of {self.table.subject()}"
             yield from self._attempt(subject, self._foreign_key, key, rows, tables.get(fold(rows[0][2])))
 
-    def _attempt(self, subject: str, write: Callable[..., str | None], *arguments: object) -> Iterator[Definition]:
+    def _attempt(
+        self, subject: str, write: Callable[..., str | None], *arguments: object, verdict: Verdict = Finding.LOST_RULE
+    ) -> Iterator[Definition]:
         try:
             if sql := write(*arguments):
                 yield Definition(subject, sql)
         except (UntranslatableError, sqlite3.OperationalError) as error:
-            self._omit(subject, str(error))
+            self._omit(subject, str(error), verdict)
 
-    def _omit(self, subject: str, reason: str) -> None:
-        self.table.omissions.append(Omission(subject, reason))
+    def _omit(self, subject: str, reason: str, verdict: Verdict = Finding.LOST_RULE) -> None:
+        self.table.omissions.append(Omission(subject, reason, verdict))
 
     def _alter(self, action: str) -> str:
         return f"ALTER TABLE {quote(self.table.name)} {action}"
@@ -124,7 +128,11 @@ class TableWriter:
         key = self.table.key
         nulls = " OR ".join(f"{quoted(each.source_name)} IS NULL" for each in key)
         if self.database.value(f"SELECT 1 FROM {quoted(self.table.source_name)} WHERE {nulls} LIMIT 1"):
-            self._omit(f"primary key of {self.table.subject()}", "imported as UNIQUE, because it has NULL values")
+            self._omit(
+                f"primary key of {self.table.subject()}",
+                "imported as UNIQUE, because it has NULL values",
+                Finding.TRANSLATED_RULE,
+            )
             return self._key("UNIQUE", key)
         return self._key("PRIMARY KEY", key)
 

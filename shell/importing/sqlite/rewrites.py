@@ -72,6 +72,10 @@ def _transparent(node: Node) -> Node:
 def _join(node: Node) -> Node:
     if node.method == "NATURAL":  # Older versions of sqlglot do not resolve its columns.
         raise refusal(node)
+    if node.kind != "CROSS" and not (node.args.get("on") or node.args.get("using")):
+        node.set("on", exp.true())
+    elif node.kind == "CROSS" and (node.args.get("on") or node.args.get("using")):
+        node.set("kind", None)
     return _convert(node, condition, "on")
 
 

@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from exdbsql.schema.errors import DataError
 from exdbsql.shell.importing.copy_text import encode_lines, escape, field
+from exdbsql.shell.importing.losses import Finding
 from exdbsql.shell.importing.sqlite.column_types import define_conditions
 from exdbsql.shell.importing.sqlite.comparisons import mark_untyped
 from exdbsql.shell.importing.sqlite.database import Database, open_file, reporting
@@ -129,11 +130,17 @@ def _views(
 
 def _unsupported(database: Database) -> Iterator[Omission]:
     for name in sorted(database.virtual_tables):
-        yield Omission(f'virtual table "{name}"', "virtual tables and their rows are not imported")
+        yield Omission(
+            f'virtual table "{name}"', "virtual tables and their rows are not imported", Finding.VIRTUAL_TABLE
+        )
     for name in database.objects("trigger"):
-        yield Omission(f'trigger "{name}"', "triggers are not translated")
+        yield Omission(f'trigger "{name}"', "triggers are not translated", Finding.LOST_TRIGGER)
     if version := database.value("PRAGMA user_version"):
-        yield Omission(f"PRAGMA user_version = {version}", "the target has no such setting; keep it in a table")
+        yield Omission(
+            f"PRAGMA user_version = {version}",
+            "the target has no such setting; keep it in a table",
+            Finding.LOST_DEFINITION,
+        )
 
 
 def read_rows(database: Database, table: str, columns: Sequence[str], types: Sequence[str]) -> Iterator[Chunk]:

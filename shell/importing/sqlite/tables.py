@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
+from exdbsql.shell.importing.losses import Finding, Verdict
 from exdbsql.shell.importing.sqlite.column_types import Candidate, choose_types, declared_candidates
 from exdbsql.shell.importing.sqlite.database import Database
 from exdbsql.shell.importing.sqlite.spellings import operand_type
@@ -116,10 +117,13 @@ def _type_columns(database: Database, table: SourceTable, options: Options, *, d
             if django and any(f'JSON_VALID("{column.source_name}")' in check for _, check in table.clauses.checks):
                 declaration = "jsonb"
             declared[key] = declared_candidates(declaration, django=django)
+        elif table.clauses.collations.get(key, "BINARY") != "BINARY" and re.match("(?i)text|varchar|char", column.type):
+            reason = f"COLLATE {table.clauses.collations[key]} is left out, because of --type"
+            table.omissions.append(Omission(table.subject(column), reason, Finding.LOST_COLLATION))
     for key, chosen in choose_types(database, table.source_name, declared).items():
         column = table.columns[key]
-        reasons = _set_type(column, chosen, declared[key], table.clauses.collations.get(key, "BINARY"))
-        table.omissions += [Omission(table.subject(column), reason) for reason in reasons]
+        notes = _set_type(column, chosen, declared[key], table.clauses.collations.get(key, "BINARY"))
+        table.omissions += [Omission(table.subject(column), *note) for note in notes]
 
 
 def _find_spellings(database: Database, table: SourceTable, views: str) -> None:
@@ -146,7 +150,11 @@ def _possible_durations(database: Database, table: SourceTable, options: Options
         is_given = any(fold(key) in table.type_keys(column) for key in options.types)
         if column.declaration.lower() == "bigint" and not is_key and not is_given:
             option = f"--type {table.source_name}.{column.source_name}=interval"
-            yield Omission(table.subject(column), f"if it is a DurationField, Django needs {option} instead of bigint")
+            yield Omission(
+                table.subject(column),
+                f"if it is a DurationField, Django needs {option} instead of bigint",
+                Finding.POSSIBLE_DURATION,
+            )
 
 
 def _referenced_declaration(database: Database, table: SourceTable, column: SourceColumn) -> str:
@@ -156,16 +164,18 @@ def _referenced_declaration(database: Database, table: SourceTable, column: Sour
     return database.value(query, table.source_name, column.source_name) or ""
 
 
-def _set_type(column: SourceColumn, chosen: Candidate, declared: Sequence[Candidate], collation: str) -> list[str]:
-    """Returns how the column differs from its declaration."""
+def _set_type(
+    column: SourceColumn, chosen: Candidate, declared: Sequence[Candidate], collation: str
+) -> Iterator[tuple[str, Verdict]]:
+    """Yields how the column differs from its declaration."""
     column.type, remark = chosen.type, chosen.remark
     if declared and chosen not in declared and not remark:
         remark = f"not all of its values fit {column.declaration or declared[0].type}"
-    reasons = [f"imported as {chosen.type}: {remark}; --type sets another type"] if remark else []
+    if remark:
+        yield f"imported as {chosen.type}: {remark}; --type sets another type", chosen.verdict
     if collation != "BINARY" and re.match("text|varchar", chosen.type):
         if collation == "NOCASE":
             column.type = "citext"
-            reasons.append("COLLATE NOCASE becomes citext, which also ignores case outside ASCII")
+            yield "COLLATE NOCASE becomes citext, which also ignores case outside ASCII", Finding.TRANSLATED_COLLATION
         else:
-            reasons.append(f"COLLATE {collation} is not translated")
-    return reasons
+            yield f"COLLATE {collation} is not translated", Finding.LOST_COLLATION

@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterable
 from typing import Final
 
 from exdbsql.schema.lexer.identifiers import MAX_NAME_BYTES, RESERVED_WORDS, fold
+from exdbsql.shell.importing.losses import Finding, Verdict
 from exdbsql.shell.importing.steps import Name, Omission
 
 SYSTEM_COLUMNS: Final = ("ctid", "xmin", "xmax", "cmin", "cmax", "tableoid")
@@ -36,9 +37,9 @@ def literal(text: str) -> str:
 class Namespace:
     """Names that must differ: the columns of a table, or the tables, views and indexes of a schema."""
 
-    def __init__(self, *, keep_case: bool, reserved: Iterable[str] = ()) -> None:
+    def __init__(self, *, keep_case: bool, reserved: Iterable[str] = (), clash: Verdict = Finding.TAKEN_NAME) -> None:
         self._fold: Callable[[str], str] = str if keep_case else fold
-        self._taken = set(reserved)
+        self._taken, self._clash = set(reserved), clash
         self.omissions: list[Omission] = []
 
     def add(self, name: str, subject: str | None = None) -> str:
@@ -51,7 +52,8 @@ class Namespace:
         self._taken.add(chosen)
         if subject and chosen != wanted:
             cause = "is too long" if len(wanted.encode()) > MAX_NAME_BYTES else "is taken" if wanted else "is empty"
-            self.omissions.append(Omission(subject, f'renamed to "{chosen}", because its name {cause}'))
+            verdict = self._clash if number > 1 else Finding.SHORTENED_NAME
+            self.omissions.append(Omission(subject, f'renamed to "{chosen}", because its name {cause}', verdict))
         return chosen
 
     def add_index(self, table: str, name: str) -> str:

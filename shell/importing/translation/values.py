@@ -8,6 +8,7 @@ from decimal import Decimal
 from functools import partial
 from typing import Final
 
+from exdbsql.shell.importing.losses import Finding
 from exdbsql.shell.importing.steps import Chunk, Omission, Options, Plan, Table
 
 _ROUNDED: Final = "values are rounded"
@@ -33,7 +34,11 @@ def noting_losses(plan: Plan, options: Options, *, always: bool = False) -> Plan
     """Returns a plan that, while its rows are read, gains a note for each column whose type changes a value."""
     if not (always or options.types or options.append):
         return plan  # The source has chosen types that hold its values.
-    return replace(plan, tables=[_watched(table, plan.omissions) for table in plan.tables])
+    script = [
+        _watched(step, plan.omissions) if isinstance(step, Table) and not step.copy_options else step
+        for step in plan.script
+    ]
+    return replace(plan, tables=[_watched(table, plan.omissions) for table in plan.tables], script=script)
 
 
 def _watched(table: Table, notes: list[Omission]) -> Table:
@@ -45,7 +50,9 @@ def _watched(table: Table, notes: list[Omission]) -> Table:
                 if any(map(test, set(fields[at :: len(types)]))):
                     column = f'"{table.columns[at]}"' if table.columns else at + 1
                     subject = f'column {column} of table "{table.name.name}"'
-                    notes.append(Omission(subject, f"{loss}, because the column is {types[at]}"))
+                    notes.append(
+                        Omission(subject, f"{loss}, because the column is {types[at]}", Finding.CONVERTED_VALUES)
+                    )
                     del tests[at, loss]
             yield chunk
 

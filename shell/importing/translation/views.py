@@ -5,6 +5,7 @@ from typing import NamedTuple
 
 from sqlglot import exp
 
+from exdbsql.shell.importing.losses import Finding
 from exdbsql.shell.importing.steps import Definition, Name, Omission
 from exdbsql.shell.importing.translation.expressions import Column, Node, Relation, Translator, UntranslatableError
 from exdbsql.shell.importing.translation.names import Namespace, qualified, quote_all
@@ -18,6 +19,7 @@ class View(NamedTuple):
     query: Node
     columns: Sequence[str] = ()  # as the source names them; by default, the query does
     suffix: str = ""  # such as " WITH CHECK OPTION"
+    is_invoker: bool = False  # whether it has the privileges of the role that reads it
 
 
 def translate_views(
@@ -42,7 +44,7 @@ def translate_views(
 
 def omitted_view(source_name: str, error: Exception) -> Omission:
     """Reports a view that has no translation."""
-    return Omission(f'view "{source_name}"', f"not created: {error}")
+    return Omission(f'view "{source_name}"', f"not created: {error}", Finding.LOST_DEFINITION)
 
 
 def _translate(view: View, translator: Translator, names: Namespace) -> Iterator[Definition | Omission]:
@@ -53,7 +55,8 @@ def _translate(view: View, translator: Translator, names: Namespace) -> Iterator
     targets = [names.add(label, f'column "{label}" of {subject}') for label in labels]
     columns = map(Column, targets, [column.type for column in query.columns])
     translator.relations[view.source_name] = Relation(view.name, dict(zip(labels, columns, strict=False)))
-    yield Definition(subject, f"CREATE VIEW {qualified(view.name)} ({quote_all(targets)}) AS {query.sql}{view.suffix}")
+    head = f"CREATE VIEW {qualified(view.name)} ({quote_all(targets)}){' WITH (security_invoker)' * view.is_invoker}"
+    yield Definition(subject, f"{head} AS {query.sql}{view.suffix}")
     if differences:
-        yield Omission(subject, "its answers can differ: " + "; ".join(sorted(differences)))
+        yield Omission(subject, "its answers can differ: " + "; ".join(sorted(differences)), Finding.LOST_DEFINITION)
     yield from names.omissions

@@ -21,6 +21,7 @@ from exdbsql.shell.importing.loading.target import Target
 from exdbsql.shell.importing.postgresql.source import split_password
 from exdbsql.shell.importing.sources import detect_format
 from exdbsql.shell.importing.steps import Name, Plan, Table
+from exdbsql.shell.importing.tolerance import Tolerance
 
 HEAD, END = "--\n-- PostgreSQL database dump\n", "\n-- PostgreSQL database dump complete\n"
 TABLE = "CREATE TABLE t (id serial PRIMARY KEY, n integer NOT NULL);\n"
@@ -99,7 +100,7 @@ def test_replace_lists_the_grants_that_it_loses():
     grant = "GRANT SELECT ON t TO PUBLIC;"
     run(TABLE + grant)
     run(TABLE + grant, "--replace", "--strict")
-    assert "public.t: has lost its former grants" in run(TABLE, "--replace")
+    assert "public.t: has lost its former grants" in run(TABLE, "--replace", "--accept=privileges")
 
 
 @pytest.mark.parametrize(("kind", "name"), [("LOCAL", "t"), ("DISTRIBUTED", 's."T t"')])
@@ -113,7 +114,8 @@ def test_a_dump_changes_no_other_table_and_no_file():
     output = run(
         """DROP TABLE t; ALTER TABLE t DROP n;\n\\! touch out
         CREATE FUNCTION w() RETURNS int LANGUAGE plpgsql AS $$BEGIN COPY t TO 'out'; RETURN 1; END$$;
-        CREATE MATERIALIZED VIEW m AS SELECT w();"""
+        CREATE MATERIALIZED VIEW m AS SELECT w();""",
+        "--accept=statements,rules,definitions",
     )
     assert all(part in output for part in ("\\! touch out", "materialized view m"))
     assert "does not create the table t" in run("DELETE FROM t;", code=1)
@@ -128,12 +130,12 @@ def test_refused_definitions_are_listed_and_open_no_table():
     script = f"""{TABLE}{ROWS}ALTER TABLE t ADD CHECK (n < 15); GRANT SELECT ON t TO reader;
         ALTER TABLE t ENABLE ROW LEVEL SECURITY; CREATE POLICY a ON t USING (true);
         CREATE POLICY b ON t AS RESTRICTIVE USING (missing());"""
-    run(script, "--strict", code=1)
-    output = run(script)
+    run(script, code=1)
+    output = run(script, "--accept=rules")
     assert "NOT VALID" in output
     assert "hides all rows" in output
     assert query("SET ROLE reader", "SELECT * FROM t") == []
-    run(TABLE + ROWS + "GRANT SELECT ON t TO reader;", "--replace")
+    run(TABLE + ROWS + "GRANT SELECT ON t TO reader;", "--replace", "--accept=rules")
     assert query("SET ROLE reader", "SELECT * FROM t") == []
 
 
@@ -180,7 +182,7 @@ def test_text_is_unchanged_and_the_count_is_compared():
     table = Table(Name(None, "t"), "CREATE TABLE t (a text)", ["a"], lambda _: encode_lines(lines), str, row_count=7)
     with closing(exdbsql.connect()) as connection:
         with pytest.raises(exdbsql.DataError, match="7 rows for t, but the table gained 6"):
-            load(connection, Plan(tables=[table]))
+            load(connection, Plan(tables=[table]), Tolerance())
         assert connection.execute("SELECT a FROM t").fetchall() == rows
 
 
@@ -256,12 +258,12 @@ def test_a_source_is_read_while_the_server_works(exdbsql_url, error):
     with closing(exdbsql.connect(exdbsql_url)) as connection:
         if error:
             with pytest.raises(type(error)) as caught:
-                load(connection, plan)
+                load(connection, plan, Tolerance())
             assert caught.value is error
             connection.rollback()
             assert connection.execute("SELECT to_regclass('t')").fetchall() == [(None,)]
         else:
-            load(connection, plan)
+            load(connection, plan, Tolerance())
             assert connection.execute("SELECT count(*) FROM t WHERE length(s) = 50000 * n").fetchall() == [(5,)]
 
 
@@ -274,7 +276,7 @@ def test_a_file_without_a_header_is_appended_by_position():
 def test_the_target_computes_its_generated_columns():
     query("CREATE TABLE t (a integer, g integer GENERATED ALWAYS AS (a * 2) STORED, b text)")
     Path("t.csv").write_text('a,g,b\n1,9,"x\ty"\n2,4,\n')
-    assert 'column "g": the target computes it' in command("t.csv", "db", "--append")
+    assert 'column "g": the target computes it' in command("t.csv", "db", "--append", "--accept=values")
     assert query("SELECT * FROM t") == [(1, 2, "x\ty"), (2, 4, None)]
     Path("t.csv").write_text("g\n1\n")
     assert "only generated columns" in command("t.csv", "db", "--append", code=1)
@@ -303,7 +305,9 @@ COPY "t" FROM stdin;
 SELECT setval ('"t_id_seq"', 9, 'f');
 """
     Path("d.sql").write_text(HEAD + head + script + end, encoding="utf-8")
-    assert ("backslashes start escapes" in command("d.sql", "db")) == is_guessed
+    assert (
+        "backslashes start escapes" in command("d.sql", "db", "--accept=owners" + ",guesses" * is_guessed)
+    ) == is_guessed
     found = query("INSERT INTO t DEFAULT VALUES", "TABLE t")
     assert dict(found) == {1: "a'; \\A", 2: "b;\n\\c'\n", 3: "\n'\\n", 4: "\\", 5: "'\\", 9: "d\\"}
 
@@ -362,7 +366,7 @@ def test_the_settings_of_the_source_database_are_reported():
                 source.execute(f"""{TABLE}ALTER DATABASE "{name}" SET timezone = 'Asia/Tokyo'""")
                 source.execute(f'REVOKE ALL ON DATABASE "{name}" FROM PUBLIC')
             subprocess.run(["pg_dump", "--format=custom", "-f", "d", url], check=True)
-            for output in (command(url, "db"), command("d", "db", "--replace")):
+            for output in (command(url, "db", code=1), command("d", "db", "--accept=definitions,privileges")):
                 assert f'ALTER DATABASE "{name}" SET "TimeZone"' in output
                 assert "FROM PUBLIC: an import changes only the contents" in output
         finally:

@@ -103,7 +103,8 @@ def _in_empty_folder(tmp_path, monkeypatch):
 
 
 def run(script, *options, code=0):
-    arguments = ["import", "-", "./db", "--format=postgresql", *options]
+    accepting = [] if "--strict" in options else ["--accept=all"]  # Most of these scripts lose a statement.
+    arguments = ["import", "-", "./db", "--format=postgresql", *accepting, *options]
     result = CliRunner().invoke(main, arguments, input=script, catch_exceptions=False)
     assert result.exit_code == code, result.output
     return result.output

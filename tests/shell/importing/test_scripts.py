@@ -96,12 +96,8 @@ def order():
     [
         (TABLE, "source", "apple ärger Zebra"),
         (TABLE, "sv_SE", "apple Zebra ärger"),
-        (f"CREATE DATABASE d WITH LOCALE = 'sv_SE.UTF-8';\n{TABLE}", "source", "apple Zebra ärger"),
         ("CREATE DOMAIN d AS varchar(9) NOT NULL; CREATE TABLE t (name d);", "source", "apple ärger Zebra"),
         ("CREATE TABLE t (id serial); ALTER TABLE t ADD name character varying;", "de", "apple ärger Zebra"),
-        ("CREATE TABLE t (name varchar(9)) CHARSET=utf8mb4;", "source", "apple ärger Zebra"),
-        ("CREATE TABLE t (name text) CHARSET=latin1;", "source", "apple Zebra ärger"),
-        ("CREATE TABLE t (name text COLLATE utf8mb4_bin, b text) ENGINE=InnoDB;", "source", "Zebra apple ärger"),
     ],
 )
 def test_the_order_of_text(script, locale, expected):
@@ -111,6 +107,23 @@ def test_the_order_of_text(script, locale, expected):
     assert "not ranges or ORDER BY" in output and "Zebra" not in output
     assert "does not come from a text column sorts by code point" in output
     assert order() == expected
+
+
+@pytest.mark.parametrize(
+    ("script", "expected"),
+    [
+        (f"CREATE DATABASE d WITH LOCALE = 'sv_SE.UTF-8';\n{TABLE}", "apple Zebra ärger"),
+        ("CREATE TABLE t (name varchar(9)) CHARSET=utf8mb4;", "apple ärger Zebra"),
+        ("CREATE TABLE t (name text) CHARSET=latin1;", "apple Zebra ärger"),
+        ("CREATE TABLE t (name text COLLATE utf8mb4_bin, b text) ENGINE=InnoDB;", "Zebra apple ärger"),
+    ],
+)
+def test_a_source_that_names_its_order_keeps_it(script, expected):
+    for options in ((), ("--replace", "--collation", "source")):
+        assert "not ranges or ORDER BY" in run(script + WORDS, *options)
+        assert order() == expected
+    run(script + WORDS, "--replace", "--collation", "C", "--accept", "collations")
+    assert order() == "Zebra apple ärger"
 
 
 def test_text_outside_text_columns_keeps_code_point_order():
@@ -134,7 +147,7 @@ def test_definitions_that_need_code_point_order_keep_it():
         CREATE TABLE p (k text, v text[], c text COLLATE "C") PARTITION BY RANGE (k);
         CREATE TABLE public.q (k text, v text[], c text COLLATE "C");
         ALTER TABLE ONLY p ATTACH PARTITION public.q DEFAULT;""",
-        *("--collation", "en-US"),
+        *("--collation", "en-US", "--accept", "collations"),
     )
     assert "table t without the collation" in output and "range partitions" in output
     sql = "SELECT table_name, column_name FROM information_schema.columns WHERE collation_name = 'en-US-x-icu'"

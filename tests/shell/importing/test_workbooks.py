@@ -86,7 +86,8 @@ def test_only_text_cells_follow_local_conventions(save):
 @pytest.mark.parametrize(
     ("options", "code", "output"),
     [
-        ([], 0, '1  one\n0  two\n.*"secret": skipped'),
+        ([], 1, '"secret": skipped.*--accept rows'),
+        (["--accept", "rows"], 0, '1  one\n0  two\n.*"secret": skipped'),
         (["--strict"], 1, "nothing was imported.*hidden"),
         (["--strict", "--sheet", "secret"], 0, "^1  secret\nImported"),
         (["--sheet", "2"], 0, "^1  one\nImported"),

@@ -24,7 +24,7 @@ api GET /users/bob/tokens
 without_scopes >tokens
 stop
 
-exdbsql import jupyterhub.sqlite "$URL"
+exdbsql import --accept all jupyterhub.sqlite "$URL"
 
 for node in 0 1 2; do
     start_on $node

@@ -9,13 +9,13 @@ install() {
 export MLFLOW_DISABLE_TELEMETRY=true
 python journey.py sqlite:///mlflow.db 0
 
-exdbsql import mlflow.db "$URL"
+exdbsql import --accept all mlflow.db "$URL"
 use_node 1
 python journey.py "$SQLALCHEMY_URL" 1
 
 sql -c 'CREATE DATABASE migrated'
 python journey.py "${SQLALCHEMY_URL%/*}/migrated" 0
-exdbsql import --data-only --replace mlflow.db "${URL%/*}/migrated"
+exdbsql import --data-only --replace --accept all mlflow.db "${URL%/*}/migrated"
 
 kill_node 0
 use_node 2

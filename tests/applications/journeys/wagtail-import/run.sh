@@ -20,7 +20,7 @@ python manage.py migrate
 step 'publish(0)'
 contents >before.json
 
-exdbsql import db.sqlite3 "$URL"
+exdbsql import --accept all db.sqlite3 "$URL"
 cp "$SOURCE/../wagtail/local.py" zoo/settings/
 contents | diff before.json -
 

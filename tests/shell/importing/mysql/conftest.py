@@ -4,8 +4,10 @@ import pytest
 
 import exdbsql
 from exdbsql.shell.importing.loading.loader import load
+from exdbsql.shell.importing.losses import Loss
 from exdbsql.shell.importing.mysql.source import open_source
 from exdbsql.shell.importing.steps import Options
+from exdbsql.shell.importing.tolerance import Tolerance
 
 
 class Importer:
@@ -16,7 +18,9 @@ class Importer:
         """Returns the reasons of the omissions by subject."""
         self.path.write_bytes(dump if isinstance(dump, bytes) else dump.encode())
         with open_source(self.path, Options(**options)) as plan:
-            report = load(self.connection, plan, if_exists=if_exists, only_data=options.get("append", False))
+            report = load(
+                self.connection, plan, Tolerance(set(Loss)), if_exists=if_exists, only_data=options.get("append", False)
+            )
         self.connection.execute("COMMIT")
         return {omission.subject: omission.reason for omission in report.omissions}
 

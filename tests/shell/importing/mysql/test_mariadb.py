@@ -242,3 +242,23 @@ def test_statements_take_effect_in_their_order(importer, run, statements):
     assert "left out" not in str(importer.load(script))
     found = ["\t".join(map(printed, row)) for row in importer.rows("SELECT * FROM t")]
     assert sorted(found) == sorted(expected.decode().splitlines())
+
+
+@pytest.mark.parametrize(
+    "collation",
+    ["utf8mb4_general_ci", "utf8mb4_unicode_ci", "utf8mb4_unicode_nopad_ci", "latin1_swedish_ci", "latin1_general_ci"],
+)
+def test_text_compares_as_in_the_server(importer, run, collation):
+    rng = random.Random(collation)
+    words = ["".join(rng.choices("aAäÄeéÉzZ1 ", k=rng.randint(1, 3))) for _ in range(60)]
+    rows = ", ".join(f"({at}, '{word}')" for at, word in enumerate(words))
+    table = f"CREATE TABLE t (n int, v varchar(9) COLLATE {collation}); INSERT INTO t VALUES {rows};"
+    run("mariadb", sql=f"CREATE OR REPLACE DATABASE c; USE c; {table}")
+    assert importer.load(run("mariadb-dump", "c")) == {}
+    for query in (
+        "SELECT a.n, b.n FROM t a JOIN t b ON a.v = b.v ORDER BY 1, 2",
+        "SELECT a.n, b.n FROM t a JOIN t b ON a.v LIKE concat('%', b.v) ORDER BY 1, 2",
+        "SELECT min(n), count(*) FROM t GROUP BY v ORDER BY 1",
+    ):
+        expected = run("mariadb", "-N", "c", sql=query).decode().splitlines()
+        assert ["\t".join(map(printed, row)) for row in importer.rows(query)] == expected

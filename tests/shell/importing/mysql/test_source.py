@@ -40,11 +40,10 @@ def test_values_and_omissions(importer, dump):
         (None, "01:00:00", date(2024, 2, 29), b"", b"plain", None),
     ]
     assert importer.rows("SELECT * FROM sales JOIN best USING (name)") == [("Zoë", 2, Decimal("23.48"), 4.5, 2, "2+1")]
-    assert omissions.keys() - {'column "odd.doc"'} == {
+    assert omissions.keys() - {'column "odd.doc"', 'view "texts"'} == {
         *('trigger "tidy"', 'event "nightly"', 'procedure "fill"', 'index "words" of "Customer"', 'view "sounds"'),
         *(f'column "{name}"' for name in ("Customer.size", "odd.nul", "odd.day", "odd.padded", "order.id")),
-        *("case-insensitive collations", 'column "odd.born"'),
-        *(f'view "{name}"' for name in ("sales", "best", "texts", "first_name")),
+        'column "odd.born"',
     }
 
 
@@ -107,9 +106,11 @@ def test_rows_after_the_end_marker_may_be_incomplete(importer):
         ("SELECT {} = 'e' FROM t", "compares or sorts"),
     ],
 )
-def test_views_that_depend_on_a_case_insensitive_collation_are_listed(importer, query, reason):
+def test_views_that_depend_on_a_lost_collation_are_listed(importer, query, reason):
     views = "".join(f"CREATE VIEW {name} AS {query.format(name)};" for name in ("loose", "exact"))
-    omissions = importer.load(f"CREATE TABLE t (loose text, exact text COLLATE utf8mb4_bin); {views}")
+    dump = f"CREATE TABLE t (loose text, exact text COLLATE utf8mb4_bin); {views}"
+    assert list(importer.load(dump)) == ["completeness"]
+    omissions = importer.load(dump, if_exists="replace", collation="C")
     assert reason in omissions['view "loose"']
     assert 'view "exact"' not in omissions
     assert importer.rows("SELECT * FROM loose") == importer.rows("SELECT * FROM exact")

@@ -7,8 +7,10 @@ import pytest
 
 import exdbsql
 from exdbsql.shell.importing.loading.loader import load
+from exdbsql.shell.importing.losses import Loss
 from exdbsql.shell.importing.sqlite.source import open_source
 from exdbsql.shell.importing.steps import Options
+from exdbsql.shell.importing.tolerance import Tolerance
 
 
 class Migration:
@@ -18,7 +20,7 @@ class Migration:
     def load(self, path, **options):
         """Returns the reason of each omission by its subject."""
         with open_source(path, Options(**options)) as plan:
-            report = load(self.target, plan, only_data=options.get("append", False))
+            report = load(self.target, plan, Tolerance(set(Loss)), only_data=options.get("append", False))
         self.target.execute("COMMIT")
         return {each.subject: each.reason for each in report.omissions}
 
