@@ -22,7 +22,7 @@ LOADS = {
     "sort": "SELECT s FROM large ORDER BY s, v OFFSET 1000000",
     "scan": "SELECT max(md5(s || v)) FROM large",
     "short": "SELECT max(md5(s || v)) FROM small",
-    "regex": "SELECT repeat('a', 60) || 'c' ~ '^(a|aa)+$'",
+    "regex": r"SELECT repeat('a', 300) || 'bab' ~ '^(a*)(a*)(a*)(a*)(a*)(a*)\1\2\3\4\5\6(.)\7b$'",
     "recursion": "WITH RECURSIVE r(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM r WHERE n < 200000) SELECT max(n) FROM r",
     "sleep": "SELECT pg_sleep(1000)",
     "lock": "SELECT pg_advisory_xact_lock(1)",

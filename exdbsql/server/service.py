@@ -23,8 +23,7 @@ import threading
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
-import exdbsql.engine.query.runtime.search_process
-import exdbsql.engine.routines.plpgsql  # noqa: F401 - loading these two on first use would stall the event loop
+import exdbsql.engine.routines.plpgsql  # noqa: F401 - loading it on first use would stall the event loop
 from exdbsql.auth.authenticator import Authenticator, AuthPolicy
 from exdbsql.auth.limits import Refusable
 from exdbsql.commands.configuration.setting_definitions import SERVER_VERSION

@@ -21,7 +21,7 @@ from exdbsql.schema.files.loads import cached_load, exposing_shortage
 Stamp = tuple[tuple[str, ...], bytes]
 """The names of sources, and one digest of their versions."""
 
-RESULTS_VERSION: Final = 3
+RESULTS_VERSION: Final = 4
 """Raise this when a release corrects the result of an immutable function."""
 
 _ZONE_NAMES: Final = "zones"

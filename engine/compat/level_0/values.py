@@ -7,9 +7,9 @@ from decimal import Decimal
 from typing import Any
 
 from exdbsql.engine.compat.level import LEVEL_0, AnyFunction
+from exdbsql.engine.compat.level_1.regexps import expression
 from exdbsql.engine.query.library import text_values
 from exdbsql.engine.query.parser import lexical
-from exdbsql.engine.query.runtime import regular_expressions
 from exdbsql.engine.query.runtime import text as matching
 from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.types import datetime_types, number_types
@@ -34,7 +34,7 @@ def _ilike(_: AnyFunction, text: str, pattern: str, escape: str = "\\") -> bool:
     return bool(_case_insensitive_matcher(pattern, escape)(text))
 
 
-@LEVEL_0.replaces(regular_expressions.most_unrolled)
+@LEVEL_0.replaces(expression.most_unrolled)
 def _any_size(_: AnyFunction, source: str) -> float:
     return math.inf
 

@@ -4,51 +4,30 @@ import re
 from typing import Any, Final
 
 from exdbsql.engine.compat.level import LEVEL_1, AnyFunction
+from exdbsql.engine.compat.level_1.regexps.expression import Expression, compiled
+from exdbsql.engine.compat.level_1.regexps.posix_syntax import PatternReader, with_options
 from exdbsql.engine.query.library import regex_values, similar_patterns
 from exdbsql.engine.query.runtime import regular_expressions
-from exdbsql.engine.query.runtime.posix_syntax import ASCII_CLASSES, PatternReader
-from exdbsql.engine.query.runtime.regular_expressions import Expression, compiled
 from exdbsql.engine.query.runtime.text import check_escape
+from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, NotSupportedError
 from exdbsql.schema.memory.caches import text_cache
 
 _REFERENCE: Final = re.compile(r"\\(\d|&|\\)")
 _PREFIX: Final = re.compile(r"\*\*\*|\(\?[a-zA-Z]+\)")
-_CLASS: Final = re.compile(r"\[:(\w*):\]")
-
-
-class _PatternReader(PatternReader):
-    r"""Classes contain only ASCII, and ``\x`` takes two digits."""
-
-    def _part(self) -> str:
-        if self._pattern.startswith(("(?<=", "(?<!", "(?#"), self._at):
-            LEVEL_1.refuse("lookbehind or a comment in a regular expression")
-        return super()._part()
-
-    def _escape(self, *, in_bracket: bool) -> str:
-        if self._pattern.startswith(("\\x", "\\d", "\\D"), self._at):
-            return self._taken(2, self._pattern[self._at : self._at + 2])
-        return super()._escape(in_bracket=in_bracket)
-
-    def _element(self, character: str) -> str:
-        named = _CLASS.match(self._pattern, self._at)
-        if named is None or named[1] not in ASCII_CLASSES:
-            return super()._element(character)
-        if named[1] == "ascii":
-            LEVEL_1.refuse("the character class ascii")
-        return self._taken(len(named[0]), ASCII_CLASSES[named[1]])
 
 
 @text_cache(512)
 def _translated(pattern: str, flags: int) -> Expression:
     if _PREFIX.match(pattern):
         LEVEL_1.refuse("a regular expression with embedded options")
-    return compiled("".join(_PatternReader(pattern, flags).parts()), flags)
+    return compiled("".join(PatternReader(pattern, flags).parts()), flags)
 
 
 @LEVEL_1.replaces(regular_expressions.regular_expression)
-def _regular_expression(_: AnyFunction, pattern: str, flags: int) -> Expression:
-    return _translated(pattern, flags)
+def _regular_expression(_: AnyFunction, pattern: str, flags: str) -> Expression:
+    options = with_options(re.DOTALL, flags.replace("g", ""), sqlstate.INVALID_PARAMETER_VALUE)
+    return compiled(re.escape(pattern), options & ~re.VERBOSE) if "q" in flags else _translated(pattern, options)
 
 
 @LEVEL_1.replaces(regular_expressions.regexp_like)
@@ -110,13 +89,13 @@ def _group(text: str, pattern: str, start: int, n: int, flags: str, group: int) 
     """The number is checked only if there is a match, and a pattern without groups has no group 1."""
     if not regex_values.regexp_instr(text, pattern, start, n, 0, flags):
         return 0
-    found = regex_values.expression(pattern, flags).search(text)
+    found = regular_expressions.regular_expression(pattern, flags).search(text)
     return 2 if group == 1 and found is not None and not found.re.groups else group
 
 
 @LEVEL_1.replaces(similar_patterns.similar_to)
 def _similar_to(_: AnyFunction, text: str, pattern: str, escape: str = "\\") -> bool:
-    return _translated(_similar_source(pattern, escape), re.DOTALL).fullmatch(text) is not None
+    return _translated(_similar_source(pattern, escape), re.DOTALL).is_all_of(text)
 
 
 @LEVEL_1.replaces(similar_patterns.similar_to_escape)

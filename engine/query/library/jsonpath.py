@@ -7,7 +7,6 @@ unknown (None). An error inside a predicate makes it unknown.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Iterator
 from datetime import date, time
 from decimal import Decimal, localcontext
@@ -17,7 +16,7 @@ from exdbsql.engine.query.ir.expressions import COMPARATORS
 from exdbsql.engine.query.library import jsonpath_datetimes as moments
 from exdbsql.engine.query.library.jsonpath_methods import apply_method, is_number
 from exdbsql.engine.query.runtime.arithmetic import NUMERIC_CONTEXT, numeric_divide, numeric_modulo
-from exdbsql.engine.query.runtime.regular_expressions import Expression, compiled, regular_expression
+from exdbsql.engine.query.runtime.regular_expressions import Matcher, regular_expression
 from exdbsql.schema.errors import DataError, Error, NotSupportedError
 from exdbsql.schema.threads.decimal_context import negated
 from exdbsql.schema.threads.preemption import give_way, preempted, yielding
@@ -326,15 +325,14 @@ def _starts(item: Any, beginning: Any) -> bool | None:
     return item.startswith(beginning)
 
 
-def _matcher(pattern: str, flags: str) -> Expression:
-    options = 0
+def _matcher(pattern: str, flags: str) -> Matcher:
     for flag in flags:
         if flag not in "isx" + "mq":
             raise _error(f'invalid input syntax: unrecognized flag character "{flag}" in LIKE_REGEX predicate', "42601")
-        options |= {"i": re.IGNORECASE, "s": re.DOTALL, "m": re.MULTILINE}.get(flag, 0)
     if "x" in flags:
         raise NotSupportedError('XQuery "x" flag (expanded regular expressions) is not implemented')
-    return compiled(re.escape(pattern), options) if "q" in flags else regular_expression(pattern, options)
+    newlines = ("w" if "s" in flags else "n") if "m" in flags else "s" if "s" in flags else "p"
+    return regular_expression(pattern, "".join(flag for flag in "iq" if flag in flags) + newlines)
 
 
 # the functions

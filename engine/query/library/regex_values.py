@@ -3,31 +3,15 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from itertools import islice
 from typing import Final
 
-from exdbsql.engine.query.runtime.posix_syntax import with_options
-from exdbsql.engine.query.runtime.regular_expressions import Expression, Match, compiled, regular_expression
-from exdbsql.schema import sqlstate
+from exdbsql.engine.query.runtime.regular_expressions import Match, Matcher, regular_expression
 from exdbsql.schema.errors import invalid_argument
-from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.memory.size_limits import SMALL, check_size, checked_join
 from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.values.array import Array
-
-
-def expression(pattern: str, flags: str) -> Expression:
-    """A pattern with PostgreSQL's flags."""
-    options = _options(flags)
-    if "q" in flags:
-        return compiled(re.escape(pattern), options & ~re.VERBOSE)
-    return regular_expression(pattern, options)
-
-
-@text_cache(64)
-def _options(flags: str) -> int:
-    return with_options(re.DOTALL, flags.replace("g", ""), sqlstate.INVALID_PARAMETER_VALUE)
-
 
 _REPLACED: Final = re.compile(r"\\([0-9]|&|\\)")
 
@@ -38,7 +22,16 @@ def regexp_replace(text: str, pattern: str, new: str, flags: str = "") -> str:
     def replaced(found: Match) -> str:
         return _expanded(new, found)
 
-    return expression(pattern, flags).replaced(text, replaced, limit=None if "g" in flags else 1)
+    return _replaced(regular_expression(pattern, flags), text, replaced, 0, None if "g" in flags else 1)
+
+
+def _replaced(matcher: Matcher, text: str, new: Callable[[Match], str], start: int, limit: int | None) -> str:
+    parts: list[str] = []
+    end = 0
+    for found in yielding(matcher.matches(text, start, limit)):
+        parts += (text[end : found.start()], new(found))
+        end = found.end()
+    return checked_join("", [*parts, text[end:]])
 
 
 def _expanded(replacement: str, found: Match) -> str:
@@ -70,20 +63,20 @@ def regexp_match(text: str, pattern: str, flags: str = "") -> Array | None:
         raise invalid_argument(
             'regexp_match() does not support the "global" option', hint="use the regexp_matches function instead"
         )
-    found = expression(pattern, flags).search(text)
+    found = regular_expression(pattern, flags).search(text)
     return None if found is None else _groups(found)
 
 
 def regexp_matches(text: str, pattern: str, flags: str = "") -> list[tuple[Array]]:
     """``regexp_matches``."""
-    matches = expression(pattern, flags).matches(text, limit=None if "g" in flags else 1)
+    matches = regular_expression(pattern, flags).matches(text, limit=None if "g" in flags else 1)
     return [(_groups(found),) for found in yielding(matches)]
 
 
 def regexp_split(text: str, pattern: str, flags: str = "") -> list[str]:
     """The parts between the matches; a match of nothing at the ends, or right after a match, divides nothing."""
     parts, end = [], 0
-    for found in yielding(expression(pattern, flags).matches(text)):
+    for found in yielding(regular_expression(pattern, flags).matches(text)):
         if found.end() == found.start() and (found.start() in (0, len(text)) or found.start() == end):
             continue
         parts.append(text[end : found.start()])
@@ -103,7 +96,7 @@ def regexp_split_to_table(text: str, pattern: str, flags: str = "") -> list[tupl
 
 def regexp_count(text: str, pattern: str, start: int = 1, flags: str = "") -> int:
     """``regexp_count``."""
-    matches = expression(pattern, flags).matches(text, max(0, start - 1))
+    matches = regular_expression(pattern, flags).matches(text, max(0, start - 1))
     return 0 if _is_past_end(text, start) else sum(1 for _ in matches)
 
 
@@ -114,7 +107,7 @@ def _is_past_end(text: str, start: int) -> bool:
 
 def regexp_like_flags(text: str, pattern: str, flags: str = "") -> bool:
     """``regexp_like``."""
-    return expression(pattern, flags).is_found_in(text)
+    return regular_expression(pattern, flags).is_found_in(text)
 
 
 def regexp_instr(
@@ -137,7 +130,7 @@ def _nth_span(text: str, pattern: str, start: int, n: int, flags: str, group: in
     """The start and end of a group of the n-th match. In a pattern without groups, group 1 is the whole match."""
     _require_at_least("start", start, 1)
     _require_at_least("n", n, 1)
-    found = next(islice(expression(pattern, flags).matches(text, start - 1, n), n - 1, None), None)
+    found = next(islice(regular_expression(pattern, flags).matches(text, start - 1, n), n - 1, None), None)
     _require_at_least("subexpr", group, 0)
     if found is None or _is_past_end(text, start):
         return None
@@ -164,13 +157,13 @@ def regexp_replace_from(text: str, pattern: str, new: str, start: int, n: int = 
             return found.group()
         return _expanded(new, found)
 
-    matcher = expression(pattern, flags)
-    return text if _is_past_end(text, start) else matcher.replaced(text, replaced, start - 1, n or None)
+    matcher = regular_expression(pattern, flags)
+    return text if _is_past_end(text, start) else _replaced(matcher, text, replaced, start - 1, n or None)
 
 
 def substring_pattern(text: str, pattern: str) -> str | None:
     """``substring(text FROM pattern)``: the first group, or all that matches."""
-    found = expression(pattern, "").search(text)
+    found = regular_expression(pattern, "").search(text)
     if found is None:
         return None
     return found.group(1) if found.re.groups else found.group()

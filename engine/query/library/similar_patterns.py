@@ -4,7 +4,7 @@ import re
 from typing import Final
 
 from exdbsql.engine.query.library.regex_values import substring_pattern
-from exdbsql.engine.query.runtime.regular_expressions import Expression, regular_expression
+from exdbsql.engine.query.runtime.regular_expressions import C_LOCALE, regexp_like
 from exdbsql.engine.query.runtime.text import check_escape
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.memory.caches import text_cache
@@ -16,45 +16,23 @@ _BRACKET_START: Final = re.compile(r"\[\^?\]?")
 
 def similar_to(text: str, pattern: str, escape: str = "\\") -> bool:
     """``text SIMILAR TO pattern ESCAPE escape``."""
-    return _matcher(pattern, escape).fullmatch(text) is not None
-
-
-@text_cache(512)
-def _matcher(pattern: str, escape: str) -> Expression:
-    return _joined(*_parts(pattern, escape))
-
-
-def _joined(*parts: str) -> Expression:
-    return regular_expression("".join(f"(?:{part})" for part in parts), re.DOTALL)
+    return regexp_like(text, _translated(pattern, escape))
 
 
 def similar_substring(text: str, pattern: str, escape: str) -> str | None:
-    """``substring(text SIMILAR pattern ESCAPE escape)``: the text that the part between the separators matches.
-
-    The first part matches as little as possible, and the second as much as possible.
-    """
-    if _matcher(pattern, escape).fullmatch(text) is None:
-        return None
-    parts = _parts(pattern, escape)
-    if len(parts) == 1:
-        return text
-    first, second, third = map(_joined, (*parts, "")[:3])
-    rest = _joined(*parts[1:])
-    for start in range(len(text) + 1):
-        if first.fullmatch(text[:start]) and rest.fullmatch(text[start:]):
-            for end in range(len(text), start - 1, -1):
-                if preempted:
-                    give_way()
-                if third.fullmatch(text[end:]) and second.fullmatch(text[start:end]):
-                    return text[start:end]
-    # A constraint such as a word boundary depends on the text around its part.
-    return substring_pattern(text, similar_to_escape(pattern, escape))
+    """``substring(text SIMILAR pattern ESCAPE escape)``: the text that the part between the separators matches."""
+    return substring_pattern(text, _translated(pattern, escape))
 
 
 def similar_to_escape(pattern: str, escape: str = "\\") -> str:
     """The regular expression for a SIMILAR TO pattern. PostgreSQL prints SIMILAR TO as a call of this function."""
     openings = ("^(?:", "){1,1}?(", "){1,1}(?:")
     return "".join(map(str.__add__, openings, _parts(pattern, escape))) + ")$"
+
+
+@text_cache(512)
+def _translated(pattern: str, escape: str) -> str:
+    return C_LOCALE * pattern.startswith(C_LOCALE) + similar_to_escape(pattern.removeprefix(C_LOCALE), escape)
 
 
 def _parts(pattern: str, escape: str) -> list[str]:

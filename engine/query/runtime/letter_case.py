@@ -1,7 +1,14 @@
 """Upper and lower case, one character for one, as PostgreSQL maps them in a UTF-8 locale of the C library.
 
 Python's methods differ: they expand some characters (``ß`` to ``SS``) and have a rule for a final sigma.
+In the locale C, only the letters of ASCII have a case.
 """
+
+from string import ascii_lowercase, ascii_uppercase
+from typing import Final
+
+_ASCII_LOWER: Final = str.maketrans(ascii_uppercase, ascii_lowercase)
+_ASCII_UPPER: Final = str.maketrans(ascii_lowercase, ascii_uppercase)
 
 
 def lower_case(text: str) -> str:
@@ -15,3 +22,13 @@ def upper_case(text: str) -> str:
     if len(upper) == len(text):
         return upper
     return text.translate({ord(c): next(u for u in (c.upper(), c.title(), c) if len(u) == 1) for c in set(text)})
+
+
+def ascii_lower(text: str) -> str:
+    """``lower`` in the locale C."""
+    return text.lower() if text.isascii() else text.translate(_ASCII_LOWER)
+
+
+def ascii_upper(text: str) -> str:
+    """``upper`` in the locale C."""
+    return text.upper() if text.isascii() else text.translate(_ASCII_UPPER)

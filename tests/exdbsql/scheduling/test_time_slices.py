@@ -20,7 +20,7 @@ JOIN = "SELECT count(*) FROM generate_series(1, 9999) a, generate_series(1, 9999
 ENDLESS = [
     JOIN,
     "WITH RECURSIVE r(n) AS (SELECT 1 UNION ALL SELECT n FROM r) SELECT n FROM r WHERE n < 0 LIMIT 1",
-    "SELECT count(*) FROM generate_series(1, 9999) n WHERE repeat('a', 24) || n ~ '^(a|aa)+$'",
+    "SELECT count(*) FROM generate_series(1, 999999) n WHERE repeat('a', 24) || n ~ '^(a|aa)+$'",
     "SELECT pg_sleep(10000)",
     "SELECT pg_advisory_lock(1)",
 ]

@@ -2,15 +2,13 @@ r"""Translates POSIX advanced regular expressions to Python syntax (PostgreSQL's
 
 In PostgreSQL, ``$`` does not match before a final newline, ``\y \m \M`` are word boundaries and ``\b`` is a backspace.
 Brackets may contain ``[:classes:]``, and a brace without a number is literal. Other syntax that only Python or only
-PostgreSQL supports is rejected.
+PostgreSQL supports is rejected. Named classes contain only ASCII, and ``\x`` takes two digits.
 """
 
 import re
-from collections.abc import Callable
-from functools import cache
-from itertools import groupby
 from typing import Final
 
+from exdbsql.engine.compat.level import LEVEL_1
 from exdbsql.schema.errors import DataError, NotSupportedError
 from exdbsql.schema.threads.preemption import give_way, preempted
 
@@ -30,25 +28,11 @@ ASCII_CLASSES: Final = {
     "word": r"\w",
     "ascii": r"\x00-\x7f",
 }
-_BEYOND_ASCII: Final[dict[str, Callable[[str], bool]]] = {
-    **dict.fromkeys(("alpha", "alnum"), lambda c: c.isalpha() or c.isdecimal()),
-    "upper": str.isupper,
-    "lower": str.islower,
-    **dict.fromkeys(("graph", "print"), str.isprintable),
-    "punct": lambda c: c.isprintable() and not (c.isalpha() or c.isdecimal()),
-}
-"""The classes that also have other characters than ASCII, as in the locale C.UTF-8."""
-_LAST_CLASSIFIED: Final = 0x323AF
-_HEXADECIMAL: Final = re.compile(r"\\x([0-9a-fA-F]+)")
 _PLACES: Final = {"y": r"\b", "Y": r"\B", "m": r"\b(?=\w)", "M": r"\b(?<=\w)", "A": r"\A", "Z": r"\Z"}
 _ESCAPES: Final = {"b": r"\x08", "B": r"\\", "e": r"\x1b"}
-_DIGITS: Final = {"d": "0-9", "D": r"\x00-/:-\U0010ffff"}
-"""The ranges of the digit classes. Those of `re` include other scripts."""
-_IN_RANGE: Final = re.compile(r"(?<=[^\[^\\]-)|..-[^\]]")
 _BOUNDS: Final = {"[[:<:]]": _PLACES["m"], "[[:>:]]": _PLACES["M"]}
 _BOUND: Final = re.compile(r"\{[0-9]+(,[0-9]*)?\}\??|[*+?]\??")
 _CLASS: Final = re.compile(r"\[:(\w*):\]")
-_EMBEDDED_OPTIONS: Final = re.compile(r"\(\?([a-zA-Z]+)\)")
 _NEWLINE_FLAGS: Final = re.DOTALL | re.MULTILINE
 _OPTIONS: Final[dict[str, tuple[int, int]]] = {
     "i": (0, re.IGNORECASE),
@@ -66,18 +50,6 @@ _SET_CHARACTERS: Final = frozenset("[&|~")
 """They begin an operation between sets in what Python may come to read."""
 
 
-def in_python(pattern: str, flags: int) -> str:
-    """The pattern as `re` is to read it with these flags.
-
-    Raises:
-        DataError: 2201B, PostgreSQL would not take it.
-        NotSupportedError: a construct that Python has no word for.
-    """
-    if pattern.startswith("***"):
-        raise DataError("invalid regular expression: quantifier operand invalid", sqlstate="2201B")
-    return "".join(PatternReader(pattern, flags).parts())
-
-
 def with_options(flags: int, letters: str, state: str) -> int:
     """Apply option letters to the flags of `re`. The caller handles ``q``. An unknown letter raises `state`."""
     for letter in letters:
@@ -88,17 +60,6 @@ def with_options(flags: int, letters: str, state: str) -> int:
         removed, added = _OPTIONS[letter]
         flags = flags & ~removed | added
     return flags
-
-
-def without_prefix(pattern: str, flags: int) -> tuple[str, int, bool]:
-    """Apply a leading director or ``(?options)``. Return the rest, its flags, and whether it is a literal string."""
-    if pattern.startswith("***="):
-        return pattern[4:], flags & ~re.VERBOSE, True
-    pattern = pattern.removeprefix("***:")
-    if (options := _EMBEDDED_OPTIONS.match(pattern)) is None:
-        return pattern, flags, False
-    flags, is_literal = with_options(flags, options[1], "2201B"), "q" in options[1]
-    return pattern[options.end() :], flags & ~re.VERBOSE if is_literal else flags, is_literal
 
 
 class PatternReader:
@@ -131,10 +92,8 @@ class PatternReader:
                 return self._bracket()
             case "$":
                 return self._taken(1, self._ends)
-            case "(" if rest[1:4] in ("?<=", "?<!"):
-                return self._taken(4, rest[:4])
-            case "(" if rest[1:3] == "?#":
-                return self._taken(len(self._pattern[self._at :].partition(")")[0]) + 1, "")
+            case "(" if rest.startswith(("(?<=", "(?<!", "(?#")):
+                LEVEL_1.refuse("lookbehind or a comment in a regular expression")
             case "(" if rest[1:2] == "?" and rest[2:3] not in (":", "=", "!"):
                 raise DataError("invalid regular expression: quantifier operand invalid", sqlstate="2201B")
             case "#" if self._comments:
@@ -160,12 +119,6 @@ class PatternReader:
         letter = self._pattern[self._at + 1 : self._at + 2]
         if letter in _PLACES and in_bracket:
             raise DataError("invalid regular expression: invalid escape \\ sequence", sqlstate="2201B")
-        if code := _HEXADECIMAL.match(self._pattern, self._at):
-            return self._taken(len(code[0]), f"\\U{int(code[1][:9], 16):08x}")
-        if letter in _DIGITS and not (
-            in_bracket and _IN_RANGE.match(self._pattern, self._at)
-        ):  # `re` rejects that range.
-            return self._taken(2, _DIGITS[letter] if in_bracket else f"[{'^' * (letter == 'D')}0-9]")
         if letter == "c" and self._at + 2 < len(self._pattern):
             return self._taken(3, f"\\x{ord(self._pattern[self._at + 2]) & 31:02x}")
         return self._taken(2, _PLACES.get(letter) or _ESCAPES.get(letter) or f"\\{letter}")
@@ -201,12 +154,6 @@ class PatternReader:
                 sqlstate="2201B",
                 hint=f"the classes are {', '.join(ASCII_CLASSES)}",
             )
-        others = _ranges_beyond_ascii(named[1]) if named[1] in _BEYOND_ASCII else ""
-        return self._taken(len(named.group()), ASCII_CLASSES[named[1]] + others)
-
-
-@cache
-def _ranges_beyond_ascii(name: str) -> str:
-    characters = map(chr, range(0x80, _LAST_CLASSIFIED + 1))
-    runs = ("".join(run) for is_member, run in groupby(characters, _BEYOND_ASCII[name]) if is_member)
-    return "".join(f"{run[0]}-{run[-1]}" for run in runs)
+        if named[1] == "ascii":
+            LEVEL_1.refuse("the character class ascii")
+        return self._taken(len(named.group()), ASCII_CLASSES[named[1]])

@@ -4,14 +4,14 @@ For ``fo|foob`` in ``foobar``, `re` takes the first alternative, ``fo``. Postgre
 or the shortest if the first quantifier is non-greedy. Both start at the same position. From there, this module walks
 the parse tree of `re` with the set of reachable positions, which avoids backtracking.
 
-Two differences remain: ``{1,1}`` does not force greediness, and groups inside a repetition capture as in `re`.
+It has two differences from PostgreSQL: ``{1,1}`` does not force greediness, and groups inside a repetition capture as in `re`.
 """
 
 from collections.abc import Callable
 from re import _compiler, _parser  # type: ignore[attr-defined]  # they are not documented
 from typing import Any, Final
 
-from exdbsql.engine.query.runtime.backtracking import Tree, exclude_each_other
+from exdbsql.engine.compat.level_1.regexps.backtracking import Tree, exclude_each_other
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.threads.preemption import give_way, preempted, yielding
