@@ -22,6 +22,7 @@ from exdbsql.backup.restore import Destination, warn_of_unused_data
 from exdbsql.cluster.host.duplicate_id import refuse_duplicate_id
 from exdbsql.cluster.host.incarnations import usable
 from exdbsql.cluster.host.node import ClusterNode
+from exdbsql.cluster.host.starting_schema import StartingSchema
 from exdbsql.cluster.information import NodeInfo
 from exdbsql.cluster.parameters import ClusterParams, ModeMask, SslParameters, check_bool
 from exdbsql.cluster.threads import callbacks
@@ -33,13 +34,13 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.storage import Storage
 from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.query.dictionary import Dictionary
-from exdbsql.replication.cluster_seed import ClusterSeed
+from exdbsql.replication.cluster_seed import ClusterSeed, cluster_seed
 from exdbsql.replication.conflict_file import ConflictFile
 from exdbsql.replication.distributed_tables import EngineTables
 from exdbsql.replication.durability.damaged_start import has_other_voters
 from exdbsql.replication.durability.node_storage import NodeStorage
 from exdbsql.replication.durability.storage_health import repairs_itself, storage_state
-from exdbsql.replication.joining import packed_definitions
+from exdbsql.replication.joining import definitions_text, is_from_earlier_release, packed_definitions
 from exdbsql.replication.logged_sequences import ReplicatedSequences
 from exdbsql.replication.replicator import Replication
 from exdbsql.replication.site_commands import SiteCommands
@@ -47,6 +48,7 @@ from exdbsql.replication.table_versions import table_versions
 from exdbsql.schema.credentials.keyring import Keyring
 from exdbsql.schema.ddl.files import canonical
 from exdbsql.schema.errors import (
+    Error,
     InterfaceError,
     InternalError,
     InvalidParameterError,
@@ -120,7 +122,8 @@ def load_dictionary(schema: str | Path, persistent: bool = False, debug: bool = 
         The dictionary, with `.tables` and `.indexes`. `open_database` inserts the seed rows into a new database.
 
     Raises:
-        DatabaseError: the schema is invalid. The error gives the file, line and column.
+        DatabaseError: the schema is invalid. The error gives the file, line and column. If an existing database may
+            stem from the schema, the dictionary is empty instead, and the creation of a database raises the error.
         InvalidParameterError: `schema` is not text or a path, or `persistent` is set without ``is_disk=True``.
         OperationalError: the file cannot be read.
     """
@@ -305,11 +308,11 @@ def open_in_memory(
         if seed is not None:
             seed.load(engine)
         return Database(dbname, engine)
-    cluster_seed = None
+    first = cluster_seed(seed, dictionary, engine.dictionary)
     if seed is not None:
-        cluster_seed = ClusterSeed(seed, engine.dictionary)
         seed.load_rows(engine, {TableKind.LOCAL})
-    return Database(dbname, engine, join_cluster(engine, params, folder, seed=cluster_seed, **options))
+    refusal = None if seed is None else seed.refusal
+    return Database(dbname, engine, join_cluster(engine, params, folder, seed=first, refusal=refusal, **options))
 
 
 def open_durable(
@@ -328,8 +331,8 @@ def open_durable(
     if params is None:
         alone = Storage.open(folder, dictionary, limit, debug, seed, settings)
         return _opened_with(dictionary, Database(dbname, alone.engine, storage=alone))
-    dictionary = canonical(dictionary)
-    cluster_seed = None if seed is None else ClusterSeed(seed, dictionary)
+    whole, dictionary = dictionary, canonical(dictionary)
+    first = cluster_seed(seed, whole, dictionary)
     node_id, checks_tables = params.nodeId, False
     may_repair = has_other_voters(folder, node_id)
     while True:
@@ -338,7 +341,8 @@ def open_durable(
         )
         storage.damage.checks_tables = checks_tables
         try:
-            replication = join_cluster(storage.engine, params, folder, storage, cluster_seed, **options)
+            refusal = seed.refusal if seed is not None and storage.is_blank else None
+            replication = join_cluster(storage.engine, params, folder, storage, first, refusal=refusal, **options)
             return _opened_with(dictionary, Database(dbname, storage.engine, replication, storage))
         except BaseException as problem:
             storage.close()
@@ -385,6 +389,7 @@ def join_cluster(
     storage: NodeStorage | None = None,
     seed: ClusterSeed | None = None,
     staged: StagedBackup | None = None,
+    refusal: Error | None = None,
     **options: Any,
 ) -> Replication:
     """Attach an engine to a cluster node. The node sends nothing before `listen()` is called.
@@ -396,8 +401,12 @@ def join_cluster(
         storage: the storage of a durable node.
         seed: the initial data of a new cluster.
         staged: the backup from which an in-memory node starts.
+        refusal: why the start-up schema cannot found a cluster. The node then has no definitions until it joins one.
         options: passed to the replicator.
     """
+    detached = bool(params.mode_mask & ModeMask.START_DETACHED)
+    if refusal is not None and detached:
+        raise refusal
     warn_of_unused_data(folder, params, is_disk=storage is not None)
     replication = Replication(
         engine,
@@ -432,6 +441,7 @@ def join_cluster(
         confinement=SiteCommands(engine, lambda: replication.log.stages.by_id.copy().values()),
         has_little_memory=engine.placement.has_little_memory,
         definitions=lambda: packed_definitions(engine),
+        schema=StartingSchema(refusal, lambda: is_from_earlier_release(engine), definitions_text),
         first_command=None if seed is None else lambda: seed.pending_command(engine, node.status().cluster),
         restored=None if staged is None else staged.replicated_state(params),
         peer_service=replication.sql_addresses,
@@ -443,10 +453,9 @@ def join_cluster(
     node.watch_tables(partial(table_versions, engine))
     if staged is not None:
         staged.load_own_rows(engine)
-    detached = bool(params.mode_mask & ModeMask.START_DETACHED)
     awaits_seed = seed is not None and seed.pending_command(engine) is not None
     if seed is not None and awaits_seed and not params.hub_only:
-        for site in seed.data.access.admissions:
+        for site in seed.dictionary.access.admissions:
             node.operator.check_admission(site)
     if seed is not None and awaits_seed and detached and (storage is None or not storage.is_alone):
         seed.data.load_rows(engine, {TableKind.REPLICATED})  # attach() replaces them with the rows of the cluster

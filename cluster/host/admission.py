@@ -1,17 +1,20 @@
 """Decides which peers may connect, and records the refusals in both directions while the node waits (R21).
 
 The checks are in cluster/transport/handshake.py. A peer is admitted if its dictionary is one that the cluster started
-from. The digests of initial dictionaries that this peer knows are then trusted too.
+from. The digests of initial dictionaries that this peer knows are then trusted too. starting_schema.py has the exceptions.
 """
 
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Final
 
+from exdbsql.cluster.core.bootstrap import STATELESS
 from exdbsql.cluster.core.budget import Budget
 from exdbsql.cluster.core.phases import ASKING
 from exdbsql.cluster.features import CONFINED_SITES, LOWEST_LEVEL, SUPPORTED_LEVEL, MemberLevels
 from exdbsql.cluster.host.foreign_members import ForeignMembers
 from exdbsql.cluster.host.hosted_machine import HostedMachine
+from exdbsql.cluster.host.starting_schema import SchemaAdmission
 from exdbsql.cluster.replica.replica import Replica
 from exdbsql.cluster.transport.frames import CONTROL
 from exdbsql.cluster.transport.handshake import MAX_DIGESTS, Hello, Refusal, check_hello, digest_of, refuse_level
@@ -35,13 +38,13 @@ class PeerAdmission:
         self,
         replica: Replica,
         machine: HostedMachine,
-        schema_text: str,
+        schema: SchemaAdmission,
         levels: MemberLevels,
         foreign: ForeignMembers,
         finish: Callable[[Error], None],
         on_change: Callable[[], None],
     ) -> None:
-        """`schema_text`: the dictionary that the node was started with.
+        """`schema`: presents the dictionary that the node was started with.
 
         `finish`: ends the incarnation. `on_change`: told of new reasons.
         """
@@ -50,8 +53,9 @@ class PeerAdmission:
         self._machine = machine
         self._levels = levels
         self._foreign = foreign
-        self._schema_text = schema_text
-        self._digests = {digest_of(schema_text)}
+        self._schema = schema
+        self._first_digest = digest_of(schema.presented)
+        self._digests = {self._first_digest}
         self._finish = finish
         self._on_change = on_change
 
@@ -69,7 +73,7 @@ class PeerAdmission:
             running=self._is_running,
             channel=channel,
             modes=(("disk", config.durable),),
-            dictionary=self._schema_text,
+            dictionary=self._schema.presented,
             digests=tuple(sorted(self._digests)),
             # Who was in no cluster yet belongs to the one that it was told of, and to none of its kin.
             lineage=core.lineage if core.has_marker else (),
@@ -97,6 +101,7 @@ class PeerAdmission:
             # Members may have joined at different versions of the schema, and a restart loses the digests.
             accepted = accepted | {digest_of(hello.dictionary)}
         refusal = check_hello(hello, own, accepted, self._machine.dictionary_difference)
+        refusal = self._schema.review(hello, own, refusal)
         refusal = refusal or self._check_level(hello, own)
         if refusal is not None:
             self._note(hello.node_id, refusal)
@@ -137,7 +142,7 @@ class PeerAdmission:
         if hello.site_key is not None:  # The runtime may not have seen its admission yet.
             self._replica.core.sites.confined |= {hello.node_id}
         self._levels.learn(hello.node_id, hello.level, hello.known_levels)
-        begins_alike = digest_of(hello.dictionary) == digest_of(self._schema_text)
+        begins_alike = digest_of(hello.dictionary) == self._first_digest
         elsewhere = self._replica.core.begin_elsewhere
         (elsewhere.discard if begins_alike else elsewhere.add)(hello.node_id)
         for digest in (digest_of(hello.dictionary), *hello.digests):
@@ -147,11 +152,24 @@ class PeerAdmission:
     def refused(self, refusal: Refusal) -> None:
         """Another node did not let this one in."""
         self._foreign.refused(refusal)
+        if refusal.reason == "dictionary" and not self._is_running:
+            peer = self._replica.core.known.get(refusal.refused_by)
+            if peer is not None and self._schema.may_overcome(refusal, peer.addr):
+                refusal = replace(refusal, fatal=False)
         if refusal.fatal and (refusal.reason == "duplicate" or not self._is_running):
-            self._finish(refusal.to_error())
+            cause = self._machine.schema.refusal if refusal.reason == "dictionary" else None
+            self._finish(cause or refusal.to_error())
         elif refusal.reason != "self":
             self._note(refusal.refused_by, refusal)
             self._on_change()
+
+    def stop_without_schema(self) -> None:
+        """End a node whose start-up schema is refused, if it would have to found a cluster."""
+        core = self._replica.core
+        if core.phase in STATELESS:
+            voters = [one.node_id for one in core.known.values() if one.rank and one.addr and one.node_id != core.id]
+            if (error := self._schema.failure(voters)) is not None:
+                self._finish(error)
 
     def _note(self, node_id: int, refusal: Refusal) -> None:
         """What speaks against another node, or another node against this one.

@@ -7,6 +7,7 @@ from typing import Final
 from exdbsql.cluster.core.confinement import Confinement
 from exdbsql.cluster.core.health_states import HEALTHY
 from exdbsql.cluster.core.spool import Spool
+from exdbsql.cluster.host.starting_schema import StartingSchema
 from exdbsql.cluster.replica.machine import CountedMachine
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.cluster.threads.strand import Strand
@@ -24,6 +25,7 @@ class HostedMachine(CountedMachine):
         is_locked: tells whether another thread holds the lock that a command needs.
         diverged: called when the state must no longer be served.
         definitions: encodes the current definitions.
+        schema: what is known about the start-up schema.
         confinement: the rules for confined sites.
         has_little_memory: whether the log must stay short.
         storage_state: tells whether the files of the state are healthy, full or damaged.
@@ -41,6 +43,7 @@ class HostedMachine(CountedMachine):
     is_locked: Callable[[], bool] = staticmethod(lambda: False)
     diverged: Callable[[], None] = staticmethod(lambda: None)
     definitions: Callable[[], bytes] = staticmethod(lambda: b"")
+    schema = StartingSchema()
     confinement = Confinement()
     has_little_memory = False
 

@@ -38,6 +38,7 @@ from exdbsql.cluster.host.proposal_timeout import GRACE_S
 from exdbsql.cluster.host.proposals import TAKEN_OFF, leaving_error
 from exdbsql.cluster.host.read_calls import ReadCalls
 from exdbsql.cluster.host.runtime import Runtime
+from exdbsql.cluster.host.starting_schema import StartingSchema
 from exdbsql.cluster.host.tracing import TRACING
 from exdbsql.cluster.information import ClusterInfo, ClusterState, MemberInfo, NodeInfo, QuorumReport
 from exdbsql.cluster.parameters import ClusterParams, ClusterWindow, ModeMask, wrong
@@ -101,6 +102,7 @@ class ClusterNode:
             of a quorum, the first time before `wait_ready` returns. An Error that it raises ends the node.
         diverged: called when the replicated state must not be served until the next call of `synchronised`.
         definitions: encodes the current definitions for a node of another cluster that wants to join.
+        schema: what is known about the start-up schema.
         confinement: the rules for confined sites.
         has_little_memory: whether the log must stay short.
         first_command: gives a command that must be applied before the node is ready, or None once it has been. Several
@@ -136,6 +138,7 @@ class ClusterNode:
         synchronised: Callable[[], object] = lambda: None,
         diverged: Callable[[], None] = lambda: None,
         definitions: Callable[[], bytes] = bytes,
+        schema: StartingSchema | None = None,
         confinement: Confinement | None = None,
         has_little_memory: bool = False,
         first_command: Callable[[], bytes | None] | None = None,
@@ -147,6 +150,7 @@ class ClusterNode:
         self.node_id = params.nodeId
         self._machine = HostedMachine(params.nodeId, state_machine, synchronised, first_command, sequences)
         self._machine.diverged, self._machine.definitions = diverged, definitions
+        self._machine.schema = schema or StartingSchema()
         self._machine.confinement = confinement or Confinement()
         self._machine.has_little_memory = has_little_memory
         self._runtimes = RuntimeFactory(

@@ -19,7 +19,7 @@ from exdbsql.cluster.core.configuration import Member
 from exdbsql.cluster.core.health_states import CATCHING_UP, HEALTHY
 from exdbsql.cluster.core.message_codec import from_wire
 from exdbsql.cluster.core.node_ids import IdRequest
-from exdbsql.cluster.core.phases import HALTED, RECOVERING
+from exdbsql.cluster.core.phases import HALTED, RECOVERING, WAITING
 from exdbsql.cluster.exchange.coordinator import ExchangeCoordinator
 from exdbsql.cluster.features import HEALTH_REPORTS, QUIET_SITES, MemberLevels
 from exdbsql.cluster.host.admission import PeerAdmission
@@ -38,6 +38,7 @@ from exdbsql.cluster.host.placement import Placement
 from exdbsql.cluster.host.proposal_timeout import ProposalTimeout
 from exdbsql.cluster.host.proposals import CLOSE, Proposals
 from exdbsql.cluster.host.ready_loop import TICK_S, ReadyLoop
+from exdbsql.cluster.host.starting_schema import SchemaAdmission
 from exdbsql.cluster.host.wait_log import WaitLog
 from exdbsql.cluster.host.work_watch import WorkWatch
 from exdbsql.cluster.information import NodeInfo
@@ -178,6 +179,7 @@ class Runtime:
             if founds is None:
                 # A new cluster would begin without the rows that the disk still has.
                 founds = left is None or not is_durable
+            founds = founds and machine.schema.refusal is None
             config = replace(config, durable=is_durable, saved=saved, founds=founds, left_marker=left)
             self.replica = Replica(config, machine)
             if left is not None:
@@ -207,8 +209,9 @@ class Runtime:
         levels_file = None if disk is None else marker_file.path.with_name(f"node-{self.node_id}.levels.json")
         self.levels = MemberLevels(self.node_id, levels_file)
         self.progress = MemberProgress(self.node_id, self.send_control)
+        schema = SchemaAdmission(machine.schema, schema_text, params)
         self.admission = PeerAdmission(
-            self.replica, machine, schema_text, self.levels, self.progress.foreign, self.finish, on_change
+            self.replica, machine, schema, self.levels, self.progress.foreign, self.finish, on_change
         )
         self._first_level = FirstLevel(self.replica, self.levels, self.ask)
         self._id_requests = IdRequests(self.replica, self.ask)
@@ -443,6 +446,7 @@ class Runtime:
             self.progress.follow_foreign(self.status, self.connected())
             self.locks.service.tick()
             self.departure.stop_without_quorum()
+            self.admission.stop_without_schema()
             self.proposal_timeout.look(self.status.leader, loop.time(), self._why_no_leader)
             self.reachability_transfer.look(loop.time())
             self.placement.look(loop.time())
@@ -480,6 +484,8 @@ class Runtime:
             except Error as error:
                 self.finish(error)
                 return
+        if status.phase == WAITING and (refusal := self._machine.schema.refusal) is not None:
+            status = replace(status, waiting_for=f"an existing cluster, because its start-up schema fails: {refusal}")
         if status.ready and (awaited := self._first_level.awaited(status)):
             status = replace(status, ready=False, waiting_for=awaited)
         if status.ready:
@@ -560,6 +566,8 @@ class Runtime:
                     self._notify(0, member)
                 elif self._there.pop(member.node_id, None) is not None:
                     self._notify(1, member)
+            case core_ready.Founded() if self._machine.schema.refusal is not None:
+                self.finish(self._machine.schema.refusal)
             case core_ready.QuorumChanged(has_quorum):
                 self.proposal_timeout.quorum_changed(has_quorum)
             case core_ready.Refused(reason, text):

@@ -134,6 +134,7 @@ class Refusal:
         fatal: the refused node must give up.
         refused_by: id of the node that refuses.
         cluster_id: its cluster, if that is the reason and it is the node that was dialled; else 0.
+        level: the highest feature level that it supports, if `check_hello` refuses. Releases before level 6 send none.
     """
 
     reason: str
@@ -142,6 +143,7 @@ class Refusal:
     fatal: bool = False
     refused_by: int = -1
     cluster_id: int = 0
+    level: int = 0
 
     def to_frame(self) -> list[Any]:
         """The REFUSED frame."""
@@ -154,6 +156,7 @@ class Refusal:
             self.fatal,
             self.refused_by,
             self.cluster_id,
+            self.level,
         ]
 
     def to_error(self) -> ClusterError:
@@ -251,7 +254,7 @@ def read_refusal(frame: list[Any]) -> Refusal:
         _, magic, reason, message, lines, fatal, refused_by = frame[:7]
         if magic != MAGIC:
             raise ValueError("wrong magic")
-        numbers = map(_int, (refused_by, *frame[7:8]))  # Earlier versions send no cluster ID.
+        numbers = map(_int, (refused_by, *frame[7:9]))  # Earlier versions send fewer.
         return Refusal(_str(reason), _str(message), tuple(_str(line) for line in lines), bool(fatal), *numbers)
     except (ValueError, TypeError, RecursionError) as error:
         raise ProtocolError(f"a refusal is malformed: {error}") from None
@@ -296,7 +299,7 @@ def check_hello(
     """
 
     def refuse(reason: str, message: str, lines: Collection[str] = (), fatal: bool = own.running) -> Refusal:
-        return Refusal(reason, message, tuple(lines), fatal, own.node_id)
+        return Refusal(reason, message, tuple(lines), fatal, own.node_id, level=own.level)
 
     if hello.incarnation == own.incarnation:
         return refuse("self", f"{own.addr} is the node's own address", fatal=False)

@@ -7,9 +7,7 @@ release reached: the same definitions, the same rows, or an error. This version 
   else, so a new feature needs no gate of its own.
 - The other modules of `level_1` and `level_0` are frozen results, wrong ones included. Each replaces functions through
   :mod:`exdbsql.schema.versioning.overrides`. Level 0 has the replacements of level 1 below its own.
-- `rules` assembles them. A stored definition that no longer binds is also bound with them, and so is a start-up
-  schema that level 1 accepts.
-- `startup_binding` and `startup_texts` give every start-up schema the texts that release 0.3.0 stored.
+- `rules` assembles them. A stored definition that no longer binds is also bound with them.
 
 Nodes of level 2 log the result of DDL, and can be members beside this version. `inventories` finds the definitions
 that a level cannot use, and `clients` hides those from its clients. `level_3` and `level_4` find the definitions that

@@ -42,5 +42,3 @@ class Level:
 
 LEVEL_0: Final = Level(0)
 LEVEL_1: Final = Level(1)
-STARTUP: Final = Level(3)
-"""The replacements with which a start-up schema gives the definitions of release 0.3.0."""

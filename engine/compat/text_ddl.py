@@ -45,7 +45,7 @@ TRANSACTION: Final = "ddl+txn"
 
 T = TypeVar("T")
 
-_WITHOUT_BOUNDS: Final = Restriction("feature level 5", lambda: False, False, lambda notice: None)
+_WITHOUT_BOUNDS: Final = Restriction("feature level 5", lambda: False, lambda notice: None)
 _LEVEL_1_MARK: Final = "\n/* coercion rules 2 */"
 """Ends each text that is applied under the rules of level 1. A text without it has those of level 0."""
 

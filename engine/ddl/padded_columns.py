@@ -24,15 +24,14 @@ from exdbsql.schema.model.statements.ddl_actions import (
 from exdbsql.schema.model.statements.ddl_statements import AlterTable, CreatePartition, CreateTable, DdlStatement
 from exdbsql.schema.types.sql_types import TEXT, array_of
 from exdbsql.schema.types.type_names import parse_type
-from exdbsql.schema.versioning.overrides import in_startup_schema
 
 Group = list[tuple[Table, Column]]
 """Columns whose values are compared with each other."""
 
 
 def stores_padding(database: EngineState) -> bool:
-    """Whether a new column may have `Column.keeps_padding`. A start-up schema must always give the same tables."""
-    return database.features.has_level_4() and compiles_current_values() and not in_startup_schema()
+    """Whether a new column may have `Column.keeps_padding`."""
+    return database.features.has_level_4() and compiles_current_values()
 
 
 def keeping_padding(statement: CreateTable) -> CreateTable:

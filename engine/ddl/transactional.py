@@ -21,7 +21,6 @@ from exdbsql.schema.model.statements.ddl_statements import (
     DropTable,
 )
 from exdbsql.schema.structures.copies import replace
-from exdbsql.schema.versioning.overrides import in_startup_schema
 
 
 def execute_in_transaction(database: EngineState, transaction: Transaction, statement: DdlStatement) -> None:
@@ -43,7 +42,7 @@ def execute_in_transaction(database: EngineState, transaction: Transaction, stat
 
 def with_history(database: EngineState, statement: DdlStatement) -> DdlStatement:
     """Set `keeps_history` and `keeps_annotations`. Copy only on a change: a preview knows it by identity."""
-    keeps = database.features.has_level_4() and not in_startup_schema()
+    keeps = database.features.has_level_4()
     annotates = keeps and database.features.has_level_5() and compiles_current_values()
     is_same = (statement.keeps_history, statement.keeps_annotations) == (keeps, annotates)
     return statement if is_same else replace(statement, keeps_history=keeps, keeps_annotations=annotates)

@@ -7,7 +7,7 @@ from exdbsql.engine.database import Database
 from exdbsql.engine.durability.image import ALL
 from exdbsql.engine.txn.certifying.write_set import rows_by_key
 from exdbsql.engine.txn.commits import Changes
-from exdbsql.schema.model.objects.access import INITIAL_ACCESS, Access
+from exdbsql.schema.errors import Error
 from exdbsql.schema.model.objects.table import TableKind
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.codec import pack, unpack_tuples
@@ -20,12 +20,14 @@ class Seed:
     Attributes:
         tables: the packed keys and rows of each table that has rows.
         sequences: the next value of each sequence that was used or set.
-        access: roles and privileges, which a cluster commits with the rows.
+        refusal: the error of a start-up schema that cannot create a database. Its dictionary is empty.
+        reads_clock: the definitions may depend on the time at which the start-up schema ran.
     """
 
     tables: Mapping[str, bytes]
     sequences: Mapping[str, int]
-    access: Access = INITIAL_ACCESS
+    refusal: Error | None = None
+    reads_clock: bool = False
 
     @classmethod
     def of(cls, database: Database) -> Self | None:
@@ -66,6 +68,8 @@ class Seed:
         database.row_ids.follow(database.tables.values())
 
     def load(self, database: Database) -> None:
-        """Fill all tables and set the sequences of a new database that is in no cluster."""
+        """Fill all tables and set the sequences of a new database that is in no cluster. Raises the `refusal`."""
+        if self.refusal is not None:
+            raise self.refusal
         self.load_rows(database, ALL)
         database.sequences.replace(self.sequences_by_id(database))

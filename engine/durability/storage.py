@@ -16,7 +16,7 @@ from exdbsql.engine.durability.checkpoints import Checkpoints, Content
 from exdbsql.engine.durability.image import ALL, load
 from exdbsql.engine.durability.progress import LOADING, REPLAYING, RecoveryProgress
 from exdbsql.engine.durability.replay import Replay
-from exdbsql.engine.durability.schema_check import schema_mismatch
+from exdbsql.engine.durability.schema_check import original_text, schema_mismatch
 from exdbsql.engine.durability.seed import Seed
 from exdbsql.engine.durability.table_files import capture, close_disk, open_disk
 from exdbsql.engine.log.io_errors import io_error
@@ -106,7 +106,7 @@ class Storage:
             if storage._log.is_new:
                 storage._found(schema or new_dictionary(), seed)
             else:
-                storage._restore(schema)
+                storage._restore(schema, seed)
         except BaseException as problem:
             close_disk(storage.engine)
             storage._log.close_files()
@@ -119,7 +119,7 @@ class Storage:
     # ---- starting ----
 
     def _found(self, schema: Dictionary, seed: Seed | None) -> None:
-        self.schema = schema.to_sql()
+        self.schema = original_text(schema, seed)
         open_disk(self.engine, self._log, schema)
         if seed is not None:
             seed.load(self.engine)
@@ -128,10 +128,10 @@ class Storage:
         self._attach()
         self.write_checkpoint()
 
-    def _restore(self, schema: Dictionary | None) -> None:
+    def _restore(self, schema: Dictionary | None, seed: Seed | None) -> None:
         self.schema = recover(self.engine, self._log, self._checkpoints)
         if schema is not None:
-            mismatch = schema_mismatch(self.schema, self.engine.dictionary, schema, self._log.folder)
+            mismatch = schema_mismatch(self.schema, self.engine.dictionary, schema, seed, self._log.folder)
             if mismatch is not None:
                 raise mismatch
         self._attach()

@@ -24,7 +24,7 @@ from exdbsql.commands.definitions.ddl import execute_ddl
 from exdbsql.commands.definitions.ddl_notices import ddl_notices
 from exdbsql.commands.definitions.event_triggers import with_event_triggers
 from exdbsql.commands.definitions.materialized_views import materialize
-from exdbsql.commands.definitions.roles import has_effect, parse_access, skips_unknown_role
+from exdbsql.commands.definitions.roles import has_effect, parse_access
 from exdbsql.commands.definitions.truncate import truncate
 from exdbsql.commands.lock_table import lock_tables
 from exdbsql.commands.maintenance import maintain_tables
@@ -77,7 +77,6 @@ from exdbsql.schema.model.statements import ddl_statements as ddl
 from exdbsql.schema.model.statements.access_actions import ConfigureRole
 from exdbsql.schema.notices import Notice
 from exdbsql.schema.values.object_names import with_names
-from exdbsql.schema.versioning.overrides import in_startup_schema
 
 NO_TRANSACTION: Final = Notice("WARNING: there is no transaction in progress", states.NO_ACTIVE_SQL_TRANSACTION)
 _ROLLED_BACK: Final = Notice(
@@ -351,9 +350,9 @@ def _set(session: CommandSession, statement: SetVariable) -> Answer:
         _warn_of_no_block(session, "SET LOCAL")
         if name not in IDENTITY:
             session.settings.copy().set(name, statement.value)  # only checks the value
-        elif statement.value is not None and not in_startup_schema():
+        elif statement.value is not None:
             session.settings.check_identity(name, statement.value)
-    elif not skips_unknown_role(session, name, statement.value):
+    else:
         undone = statement.local or _is_undone(session, name)
         change = partial(session.settings.set, name, statement.value, local=statement.local, in_transaction=undone)
         if name in DECLARED:  # Its value may name an object.

@@ -1,8 +1,10 @@
 """Start-up schemas: a dump or an application's schema file becomes a dictionary with seed data.
 
 The script runs in a private in-memory database, so each statement means what it means in a session. The definitions
-and contents of that database are the result. Plain DDL is only parsed: it may use functions that the application
-registers after it has opened the database.
+and contents of that database are the result.
+
+Only a new database needs that result. An existing one may stem from a script that SQL now refuses, and the caller does
+not know yet which it will open. Such a script gives an empty dictionary with the error, which a new database raises.
 """
 
 import logging
@@ -18,31 +20,23 @@ from exdbsql.commands.syntax.control import parse_control
 from exdbsql.commands.syntax.copy_syntax import Copy
 from exdbsql.common.interface import IDLE
 from exdbsql.database.database import Database
-from exdbsql.engine.compat.rules import PUBLISHER_SPELLINGS, STARTUP_RULES, STARTUP_SPELLINGS
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.ddl.alterations import check_expressions, single_steps
-from exdbsql.engine.disk.binding import require_rocksdb
 from exdbsql.engine.durability.seed import Seed
 from exdbsql.engine.query import dictionary as public
-from exdbsql.engine.query.bound.literals import may_have_styled_dates, with_iso_dates
-from exdbsql.engine.query.definitions.time_zones import utc_warnings
 from exdbsql.engine.query.dictionary import new_dictionary
-from exdbsql.engine.txn.sequences import restarted_by
 from exdbsql.schema import sqlstate
-from exdbsql.schema.bound.new_texts import with_new_texts
-from exdbsql.schema.changes.check_zones import with_all_marks
 from exdbsql.schema.credentials.passwords import redact
-from exdbsql.schema.ddl.files import definitions_in, schema_text
+from exdbsql.schema.ddl.files import is_path, schema_text
 from exdbsql.schema.ddl.parser import is_ddl, parse_ddl
 from exdbsql.schema.errors import DataError, Error, NotSupportedError, ProgrammingError
-from exdbsql.schema.lexer.statements import Splitter, StatementText, first_keywords, split_statements
+from exdbsql.schema.lexer.statements import Splitter, StatementText, first_keywords
 from exdbsql.schema.lexer.tokens import TokenKind, scan, unfinished_error
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.objects.access import INITIAL_ACCESS
 from exdbsql.schema.model.objects.admissions import NO_CLUSTER, Admission
 from exdbsql.schema.model.objects.system_tables import LARGE_OBJECTS
 from exdbsql.schema.model.statements.ddl_statements import AccessChange
-from exdbsql.schema.versioning.overrides import Overrides, overriding, running_startup_schema
+from exdbsql.schema.values.input_clock import is_relative
+from exdbsql.schema.versioning.overrides import Overrides, fallbacks, overriding
 from exdbsql.session.session import Session
 
 log = logging.getLogger("exdbsql")
@@ -52,12 +46,11 @@ _IGNORED_COMMAND: Final = re.compile(
 )
 _CONNECT: Final = re.compile(r"\\(c|connect)\b")
 _DATABASE_STATEMENTS: Final = frozenset((verb, "DATABASE") for verb in ("CREATE", "DROP", "ALTER"))
-_PUBLICATION: Final = re.compile("publication", re.IGNORECASE)
-_SKIPPED: Final = {
-    "REPLICA IDENTITY": r"replica\s+identity\s+(full|nothing|using)",
-    "the INCLUDE of a key": r"\b(unique|distinct|key)\s*\([^()]*\)\s*include\b",
-    "COMMENT ON SCHEMA public": r'comment\s+on\s+schema\s+"?public\b',
-}
+_MISTAKE: Final = re.compile(
+    r"(?!42704 role|42P01 the sequence of an identity)"
+    r"(22012|22P0[24]|23505|25001|42601|4270[134]|42710|42804|42830|42883|42P0[17]|42P16) |0A000 .*start-up schema"
+)
+"""Matches the SQLSTATE and message of the errors that a former reading of a script cannot have avoided."""
 _COPY_LINE: Final = re.compile(r", line (\d+)")
 
 _END_OF_DATA: Final = re.compile(r"^\\\.[ \t]*\r?$", re.MULTILINE)
@@ -65,7 +58,7 @@ _END_OF_DATA: Final = re.compile(r"^\\\.[ \t]*\r?$", re.MULTILINE)
 
 @dataclass(frozen=True, slots=True)
 class SeededDictionary(public.Dictionary):
-    """The dictionary of a start-up schema that inserts rows or sets sequences."""
+    """The dictionary of a start-up schema whose definitions are not its whole result."""
 
     seed: Seed | None = field(default=None, compare=False, repr=False)
 
@@ -75,124 +68,83 @@ class SeededDictionary(public.Dictionary):
 
 
 def split_seed(dictionary: Dictionary) -> tuple[Dictionary, Seed | None]:
-    """The definitions of a new database, and the seed data if there is any.
-
-    A cluster begins with the `canonical` definitions, which lack the marks of checks. Its seed adds them.
-    """
-    seed = None
-    if isinstance(dictionary, SeededDictionary):
-        seed, dictionary = dictionary.seed, new_dictionary(**_definitions(dictionary))
-    marked = with_all_marks(dictionary)
-    for warning in utc_warnings(new_dictionary(), marked):
-        log.warning("start-up schema: %s", warning)
-    if dictionary.access != INITIAL_ACCESS or marked is not dictionary:
-        seed = replace(seed or Seed({}, {}), access=dictionary.access)
-    return marked, seed
+    """The definitions of a new database, and the seed data if there is any."""
+    if not isinstance(dictionary, SeededDictionary):
+        return dictionary, None
+    return new_dictionary(**_definitions(dictionary)), dictionary.seed
 
 
 def _definitions(dictionary: Dictionary) -> dict[str, Any]:
     return {part.name: getattr(dictionary, part.name) for part in fields(Dictionary) if part.init}
 
 
-def load_startup_schema(source: str | Path) -> Dictionary:
-    """Read a start-up schema from a file or a text. Errors carry the file, line and column."""
-    with schema_text(source) as text, hiding_passwords(), running_startup_schema(STARTUP_SPELLINGS):
-        if _PUBLICATION.search(text) and _creates_publication(text):
-            with running_startup_schema(PUBLISHER_SPELLINGS):
-                return _load(text, source, None)
-        for clause in (clause for clause, pattern in _SKIPPED.items() if re.search(pattern, text, re.IGNORECASE)):
-            log.warning("start-up schema: %s has no effect, because the schema creates no publication", clause)
-        # A schema that feature level 1 accepts must give the same definitions as in all earlier releases.
-        with suppress(Error):
-            return _load(text, source, STARTUP_RULES)
-        return _load(text, source, None)
+def load_startup_schema(source: str | Path, *, defers_all: bool = False) -> Dictionary:
+    """Read a start-up schema from a file or a text. Errors carry the file, line and column.
 
-
-def _creates_publication(text: str) -> bool:
-    reader = ScriptReader(text)
-    with suppress(Error):  # The run of the script reports it with its position.
-        for statement in iter(reader.next_statement, None):
-            if (words := first_keywords(statement.text)) == ("CREATE", "PUBLICATION"):
-                return True
-            if words[:1] == ("COPY",) and _reads_stdin(statement.text):
-                reader.copy_data()
-    return False
-
-
-def _load(text: str, source: str | Path, overrides: Overrides | None) -> Dictionary:
-    with overriding(overrides):
-        dictionary = _plain_definitions(text, source)
-    if dictionary is not None:
-        if any(table.storage == "disk" for table in dictionary.tables.values()):
-            require_rocksdb("storage = disk")
-        seed = _restarted_sequences(text)
-    else:
-        with Database(STARTUP_DATABASE, Engine(new_dictionary())) as database:
-            _Script(database.open_session(), text, overrides).run()
-            seed, dictionary = Seed.of(database.engine), _as_at_level_1(database.dictionary)
+    An error of a statement becomes `Seed.refusal`. It is raised at once if no earlier release can have accepted the
+    script, unless `defers_all` is set.
+    """
+    with schema_text(source) as text:
+        text = _with_uniform_lines(text) if is_path(source) else text
+    try:
+        dictionary, seed = _run(text)
+    except Error as error:
+        error.file = str(Path(source)) if is_path(source) else None
+        if not defers_all and _is_mistaken(text):
+            raise
+        log.warning("the start-up schema cannot create a database, so it needs an existing one: %s", error)
+        dictionary, seed = new_dictionary(), Seed({}, {}, refusal=error)
     return dictionary if seed is None else SeededDictionary(**_definitions(dictionary), seed=seed)
 
 
-def _as_at_level_1(dictionary: Dictionary) -> Dictionary:
-    """Drop the methods and options of the indexes if feature level 1 has everything else."""
-    indexes = dictionary.indexes
-    for name, index in dictionary.indexes.items():
-        if index.method != "btree" or index.options:
-            indexes = indexes.set(name, index.as_btree())
-    if indexes is not dictionary.indexes:
-        with suppress(Error), overriding(STARTUP_RULES):
-            check_expressions(new_dictionary(), new_dictionary().with_all(parse_ddl(dictionary.to_sql())))
-            return replace(dictionary, indexes=indexes)
-    return dictionary
+def _with_uniform_lines(text: str) -> str:
+    """The line endings of a file of plain DDL must not change its digest."""
+    statements = iter(ScriptReader(text).next_statement, None)
+    is_plain = "\r" in text and all(is_ddl(first_keywords(one.text)) for one in statements)
+    return re.sub(r"\r\n?", "\n", text) if is_plain else text
 
 
-def _plain_definitions(text: str, source: str | Path) -> Dictionary | None:
-    """The dictionary of a script that is plain DDL, or None if the script needs a session."""
-    starts = (first_keywords(one.text) for one in iter(ScriptReader(text).next_statement, None))
-    if all(is_ddl(words) and words[-1] not in ("DATABASE", "SCHEMA") for words in starts):
-        try:
-            return None if _has_styled_dates(text) else definitions_in(text, source, new_dictionary())
-        except Error as error:  # a session also accepts forms such as OWNER TO and CREATE TABLE AS
-            if error.sqlstate not in (sqlstate.SYNTAX_ERROR, sqlstate.FEATURE_NOT_SUPPORTED):
-                raise
-    return None
+def _run(text: str, *, is_quiet: bool = False) -> tuple[Dictionary, Seed | None]:
+    if not text:
+        return new_dictionary(), None
+    with hiding_passwords(), Database(STARTUP_DATABASE, Engine(new_dictionary())) as database:
+        database.statements.user_functions.may_come_later = True
+        script = _Script(database.open_session(), text, is_quiet=is_quiet)
+        script.run()
+        seed = Seed.of(database.engine)
+        return database.dictionary, replace(seed or Seed({}, {}), reads_clock=True) if script.reads_clock else seed
 
 
-def _has_styled_dates(ddl: str) -> bool:
-    """Whether a session would rewrite a date constant to ISO 8601, or report an error in a script that may have one."""
-    if not may_have_styled_dates(ddl):
-        return False
-    dictionary = new_dictionary()
-    try:
-        for text, _ in split_statements(ddl):
-            for statement in parse_ddl(text, dictionary.all_types):
-                if with_new_texts(statement, dictionary, with_iso_dates) != statement:
-                    return True
-                dictionary = dictionary.with_ddl(statement)
-    except Error:
-        return True
-    return False
+def _is_mistaken(text: str) -> bool:
+    """Whether earlier releases refused a script too. They only parsed plain DDL, and tried the rules of stored text.
 
-
-def _restarted_sequences(ddl: str) -> Seed | None:
-    """The effect of RESTART clauses, which is not part of a dictionary."""
-    if "restart" not in ddl.lower():
-        return None
-    dictionary = new_dictionary()
-    upcoming: dict[int, int] = {}
-    for statement in parse_ddl(ddl):
-        for step, made in single_steps(dictionary, statement):
-            upcoming |= restarted_by(step, made)
-            dictionary = made
-    sequences = {name: upcoming[one.id] for name, one in dictionary.sequences.items() if one.id in upcoming}
-    return Seed({}, sequences) if sequences else None
+    A doubt counts as no, which only delays the error.
+    """
+    former = Overrides({})  # Any overrides switch off the refusals that stored text is spared.
+    for rules in (former, *fallbacks()):
+        with overriding(rules):
+            with suppress(Error):
+                new_dictionary().with_all(parse_ddl(text))
+                return False
+            try:
+                _run(text, is_quiet=True)
+                return False
+            except Error as error:
+                if rules is former and not _MISTAKE.match(f"{error.sqlstate} {error.message}"):
+                    return False
+    return True
 
 
 class _Script:
-    """One run of a script, which stops at the first error. `overrides` apply to ALTER and DROP."""
+    """One run of a script, which stops at the first error.
 
-    def __init__(self, session: Session, text: str, overrides: Overrides | None) -> None:
-        self._overrides = overrides
+    Attributes:
+        reads_clock: its DDL has a constant such as ``'now'``, so another run may give other definitions.
+    """
+
+    def __init__(self, session: Session, text: str, *, is_quiet: bool) -> None:
+        self.reads_clock = False
+        self._is_quiet = is_quiet
         session.autocommit = True
         self._session = session
         self._text = text
@@ -204,19 +156,16 @@ class _Script:
             if self._session.transaction_state == IDLE:
                 transaction_start = statement.offset
             try:
-                alters = first_keywords(statement.text)[:1] in (("ALTER",), ("DROP",))
-                with overriding(self._overrides if alters else None):
-                    self._execute(statement.text)
+                self._execute(statement.text)
                 if self._session.engine.tables_by_id[LARGE_OBJECTS.id].count():
                     hint = "Load them after the start. The option --no-blobs of pg_dump omits them."
                     raise NotSupportedError("large objects in a start-up schema are not supported", hint=hint)
             except Error as error:
                 self._locate(error, statement)
                 raise
-            for notice in self._session.take_notices():
-                log.log(
-                    logging.WARNING if notice.startswith("WARNING") else logging.INFO, "start-up schema: %s", notice
-                )
+            for notice in () if self._is_quiet else self._session.take_notices():
+                level = logging.WARNING if notice.startswith("WARNING") else logging.INFO
+                log.log(level, "start-up schema: %s", notice)
         if self._session.transaction_state != IDLE:
             raise ProgrammingError(
                 "the schema ends without committing this transaction",
@@ -228,6 +177,8 @@ class _Script:
 
     def _execute(self, sql: str) -> None:
         words = first_keywords(sql)
+        if is_ddl(words) and not self.reads_clock:
+            self.reads_clock = any(one.kind is TokenKind.STRING and is_relative(one.value) for one in scan(sql))
         if _IGNORED_COMMAND.match(sql) or words == ("SET", "CLIENT_ENCODING"):  # the text is already decoded
             return
         if _CONNECT.match(sql) or words in _DATABASE_STATEMENTS:

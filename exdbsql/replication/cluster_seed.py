@@ -1,5 +1,8 @@
 """How a new cluster commits its seed data exactly once.
 
+A cluster begins with the `canonical` definitions, on which its nodes agree by their text. That text omits some results of
+a start-up schema, such as roles and the time zones of checks. They belong to the seed data, beside the rows.
+
 While the log has no command, a node with seed data does not become ready and proposes the data as one transaction.
 Several nodes may do so, each with its own values for now() and random(). The entry commits only as the first command of
 the log, so every later proposal fails certification.
@@ -19,26 +22,46 @@ from exdbsql.engine.txn.commits import DefinitionChange, PreparedCommit
 from exdbsql.replication import commit_ids
 from exdbsql.replication.state_machine import transaction_command
 from exdbsql.schema import sqlstate
-from exdbsql.schema.changes.check_zones import with_all_marks
 from exdbsql.schema.changes.sealing import admitted_to, with_sealed_verifiers
 from exdbsql.schema.errors import NotSupportedError, OperationalError
 from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.delta import delta_between
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.entries.parts import changed_entries, parts_of, with_entries
 from exdbsql.schema.model.objects.access import INITIAL_ACCESS
 from exdbsql.schema.model.objects.table import TableKind
 
 _TOKEN: Final = bytes(commit_ids.NAME_BYTES)
 
 
+def cluster_seed(seed: Seed | None, dictionary: Dictionary, base: Dictionary) -> "ClusterSeed | None":
+    """The seed data that turns `base`, the canonical form of `dictionary`, into the result of a start-up schema."""
+    seed, whole = seed or Seed({}, {}), _with_ids_of(base, dictionary)
+    is_needed = seed.tables or seed.sequences or delta_between(base, whole).writes
+    return ClusterSeed(seed, whole, base.digest()) if is_needed else None
+
+
+def _with_ids_of(base: Dictionary, dictionary: Dictionary) -> Dictionary:
+    """`base` with all entries of `dictionary`. Its tables and sequences keep their IDs."""
+    values = {
+        (part, key): replace(new, id=old.id) if part in ("tables", "sequences") else new
+        for part, key, old, new in changed_entries(parts_of(base), parts_of(dictionary))
+    }
+    return replace(base, **with_entries(base, values) | {"access": dictionary.access}).indexed()
+
+
 class ClusterSeed:
     """The seed data of one node.
+
+    Attributes:
+        data: the rows and the positions of sequences.
+        dictionary: the definitions after the seed, with the IDs of the canonical ones.
 
     Raises:
         NotSupportedError: the data has rows for a DISTRIBUTED table.
     """
 
-    def __init__(self, seed: Seed, dictionary: Dictionary) -> None:
+    def __init__(self, seed: Seed, dictionary: Dictionary, digest: str) -> None:
         for name in seed.tables:
             if dictionary.tables[name].kind is TableKind.DISTRIBUTED:
                 raise NotSupportedError(
@@ -46,12 +69,12 @@ class ClusterSeed:
                     detail="Each node would insert its own copy, and the copies would conflict in SCATTER and GATHER.",
                     hint="Insert the rows on one node after the cluster has started, and SCATTER them.",
                 )
-        self.data = seed
-        self._digest = dictionary.digest()
+        self.data, self.dictionary = seed, dictionary
+        self._digest = digest
         self._command: bytes | None = None
         self._cluster_id = 0
-        self._access = self._basic_access = level_3_access(seed.access)
-        self._has_warned = self._marks_checks = False
+        self._access = self._basic_access = level_3_access(dictionary.access)
+        self._has_warned = self._is_whole = False
 
     def pending_command(self, engine: Engine, cluster_id: int = 0) -> bytes | None:
         """The command that inserts the data, or None if `engine` is not at the start of a log with these definitions.
@@ -59,18 +82,20 @@ class ClusterSeed:
         Raises:
             OperationalError: the rows exceed the memory limit (53200) or the size of a transaction (54000).
         """
-        if self.data.access.admissions and cluster_id != self._cluster_id:
+        if self.dictionary.access.admissions and cluster_id != self._cluster_id:
             self._command, self._cluster_id = None, cluster_id
-        if (access := self.data.access if engine.features.has_level_4() else self._basic_access) != self._access:
+        if (access := self.dictionary.access if engine.features.has_level_4() else self._basic_access) != self._access:
             self._command, self._access = None, access
-        if (marks_checks := engine.features.has_level_5()) != self._marks_checks:
-            self._command, self._marks_checks = None, marks_checks
-        if engine.applied_position or (self.data == Seed({}, {}) and not marks_checks):
+        if (is_whole := engine.features.has_level_5()) != self._is_whole:
+            self._command, self._is_whole = None, is_whole
+        if engine.applied_position or (
+            not (is_whole or self.data.tables or self.data.sequences or access != INITIAL_ACCESS)
+        ):
             self._command = None
         elif self._command is None and engine.dictionary.digest() == self._digest:
             self._command = self._make_command(engine)
         # The level is known only once the node has a cluster.
-        if self._command and cluster_id and access != self.data.access and not self._has_warned:
+        if self._command and cluster_id and access != self.dictionary.access and not self._has_warned:
             self._has_warned = True
             logging.getLogger("exdbsql.cluster").warning(
                 "the start-up schema's grants on columns and uses of predefined roles are skipped: "
@@ -81,10 +106,8 @@ class ClusterSeed:
     def _make_command(self, engine: Engine) -> bytes:
         dictionary, access, sequences = engine.dictionary, self._access, self.data.sequences_by_id(engine)
         rows = write_set_of(self.data.changes(engine, {TableKind.REPLICATED}), 0)
-        made = (
-            dictionary if access == INITIAL_ACCESS else dictionary.changed(access=admitted_to(access, self._cluster_id))
-        )
-        made = with_all_marks(made) if self._marks_checks else made
+        made = _with_ids_of(dictionary, self.dictionary) if self._is_whole else dictionary
+        made = made.changed(access=admitted_to(access, self._cluster_id))
         tables = tuple(TableChange(new.id) for _, new in changed_tables(dictionary, made) if new)
         made = with_sealed_verifiers(dictionary.access, made, engine.keyring)
         made = replace(made, next_table_id=made.next_table_id + 1)  # aborts a seed that was proposed as text

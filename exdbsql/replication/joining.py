@@ -37,6 +37,16 @@ def packed_definitions(engine: Engine) -> bytes:
     return pack(dictionary_to_wire(replace(engine.dictionary, access=INITIAL_ACCESS)))
 
 
+def definitions_text(packed: bytes) -> str:
+    """The canonical DDL of the result of `packed_definitions`."""
+    return dictionary_from_wire(new_dictionary, unpack(packed)).to_sql()
+
+
+def is_from_earlier_release(engine: Engine) -> bool:
+    """Whether a node belongs to a cluster that was founded below feature level 6, and so has the alias ``postgres``."""
+    return "postgres" in engine.dictionary.aliases
+
+
 def join_cluster(replication: Replication, engine: Engine, cluster_id: int, wait: Wait, *, discard: bool) -> list[Path]:
     """Join the cluster with this ID, and return the files that hold the former replicated rows.
 

@@ -32,7 +32,6 @@ from exdbsql.common.shared_socket import OPEN_AGAIN, shared_file, unusable
 from exdbsql.database.database import Database
 from exdbsql.dbapi.async_connection import AsyncConnection
 from exdbsql.dbapi.connection import Connection
-from exdbsql.engine.durability.schema_check import with_startup_types
 from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, InterfaceError, InvalidParameterError, OperationalError, ProtocolError
@@ -293,8 +292,7 @@ def _check_same(dbname: str, session: RemoteSession, wanted: Wanted) -> None:
         raise InvalidParameterError(f"is_disk: the shared database {dbname} is {kind}")
     if wanted.dictionary.digest() == terms["schema"]:
         return
-    current = with_startup_types(session.dictionary(), wanted.dictionary)
-    lines = wanted.dictionary.difference(current, Sides("in this schema", "in the database"))
+    lines = wanted.dictionary.difference(session.dictionary(), Sides("in this schema", "in the database"))
     if lines:
         raise InvalidParameterError(
             f"dictionary: the shared database {dbname} has a different schema",

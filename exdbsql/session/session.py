@@ -37,7 +37,6 @@ from exdbsql.schema.values.array_bounds import Restriction
 from exdbsql.schema.values.date_style import DateStyle
 from exdbsql.schema.values.date_style import current as current_date_style
 from exdbsql.schema.values.object_names import Resolver
-from exdbsql.schema.versioning.overrides import in_startup_schema
 from exdbsql.session.commits import Committer
 from exdbsql.session.databases import (
     CLOSE_WAIT_S,
@@ -140,10 +139,8 @@ class Session:
         block = TransactionBlock(database.engine, self.settings, locks, in_cluster=in_cluster)
         self.block: TransactionBlock = block
         block.early = None if database.replication is None else database.replication.log.early
-        restriction = Restriction(
-            "feature level 5", database.engine.features.has_level_5, in_startup_schema(), self._notice_once
-        )
-        self.restriction = restriction if restriction.is_startup or not restriction.is_met() else None
+        restriction = Restriction("feature level 5", database.engine.features.has_level_5, self._notice_once)
+        self.restriction = None if restriction.is_met() else restriction
         guard = self._guard = ConcurrencyGuard(block, self.cancellation, self.restriction, in_cluster=in_cluster)
         self.consistency: Consistency = Consistency(database, block, guard)
         plans = SessionPlans(database, self.settings, block, guard, self.notice)

@@ -38,17 +38,6 @@ def with_marked_table(before: Dictionary, made: Dictionary, statement: ddl.DdlSt
     return made
 
 
-def with_all_marks(dictionary: Dictionary) -> Dictionary:
-    """The definitions of a start-up schema for a new database, all of whose checks are new."""
-    made = dictionary
-    for name in sorted(dictionary.types):
-        if isinstance(old := made.types[name], Domain) and (new := _marked_domain(made, old)) != old:
-            made = made.with_ddl(ddl.AlterDomain(old, new))
-    for name in dictionary.tables:
-        made = _marked_table(made, name, set())
-    return dictionary if made is dictionary else replace(made, version=dictionary.version).indexed()
-
-
 def _is_kept(before: Dictionary, statement: ddl.AlterTable, check: Check) -> bool:
     """Whether a statement neither replaces a check nor may make it read the zone for the first time."""
     for action in statement.actions:

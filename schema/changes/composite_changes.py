@@ -37,7 +37,6 @@ from exdbsql.schema.types.nested_types import (
     with_parts,
 )
 from exdbsql.schema.types.sql_types import TEXT, SqlType
-from exdbsql.schema.versioning.overrides import overridable
 
 
 def change_attributes(dictionary: Dictionary, old: SqlType, action: ddl.ChangeAttributes) -> Dictionary:
@@ -138,7 +137,6 @@ def _cascaded_fields(before: Dictionary, made: Dictionary, names: list[str]) -> 
             yield from ((name, is_user_defined(one.element or one)) for one in lost)
 
 
-@overridable
 def require_no_constructors(before: Dictionary, made: Dictionary, name: str) -> None:
     """Refuse to drop a field while a literal or a ROW lists the fields, because its values would move to others.
 

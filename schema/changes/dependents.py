@@ -67,7 +67,6 @@ def with_changes_followed(before: Dictionary, made: Dictionary, changes: Changes
     return made if after is made else replace(after, version=made.version)
 
 
-@overridable
 def bound_texts(
     texts: Mapping[Place, list[StoredText]], before: Dictionary, changes: Changes
 ) -> dict[Place, Definition]:
@@ -179,7 +178,6 @@ def reprinted(
     return made
 
 
-@overridable
 def printed_for(bound: Definition, changes: Changes, after: Dictionary, is_explicit: bool) -> tuple[Definition, str]:
     """The definition whose meaning the new text must have, and that text."""
     return bound, after.binder.printed(bound, changes, after, is_explicit)

@@ -21,7 +21,6 @@ from exdbsql.schema.model.objects.routines import INVALID_DEFINITION, Routine, R
 from exdbsql.schema.model.statements import ddl_statements as ddl
 from exdbsql.schema.model.text.stored_calls import calls_in
 from exdbsql.schema.structures.copies import replace
-from exdbsql.schema.versioning.overrides import overridable
 
 DUPLICATE_FUNCTION = "42723"
 
@@ -86,7 +85,6 @@ def create_routine(dictionary: Dictionary, statement: ddl.CreateRoutine) -> Dict
     return dictionary.changed(routines=dictionary.routines.set(routine.name, overloads), access=access)
 
 
-@overridable
 def with_former_calls(dictionary: Dictionary, routine: Routine) -> Routine:
     """A new routine whose own texts call the overloads that existed before it, if they can."""
 

@@ -22,7 +22,6 @@ from exdbsql.schema.syntax.reader import END
 from exdbsql.schema.types.domain_types import Domain, DomainCheck, base_and_domain
 from exdbsql.schema.types.type_names import is_built_in, read_declared_type
 from exdbsql.schema.types.utility_reader import UtilityReader
-from exdbsql.schema.versioning.overrides import in_startup_schema
 
 
 def read_create_domain(reader: UtilityReader) -> CreateDomain:
@@ -41,8 +40,6 @@ def read_create_domain(reader: UtilityReader) -> CreateDomain:
             domain = replace(domain, collation=read_collation(reader, base))
         else:
             domain = _with_constraint(reader, domain)
-    if in_startup_schema():  # It must give the domain that stored data has, even if it creates a publication.
-        domain = domain.without_code_point_collation()
     return CreateDomain(domain, sets_default)
 
 

@@ -1,4 +1,4 @@
-"""Builds a dictionary from a schema file or from DDL text. Errors give the file, line and column."""
+"""Reads the text of a schema file, and gives a dictionary its canonical form."""
 
 import os
 import re
@@ -8,24 +8,12 @@ from pathlib import Path
 from typing import Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.ddl.parser import located_ddl, parse_ddl
-from exdbsql.schema.errors import Error, NotSupportedError, OperationalError, ProgrammingError, invalid_table
+from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.errors import Error, NotSupportedError, OperationalError, ProgrammingError
 from exdbsql.schema.files.encodings import BYTE_ORDER_MARK, decode_file, python_encoding
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.statements.ddl_statements import (
-    CreateRoutine,
-    CreateSequence,
-    CreateTable,
-    CreateView,
-    DdlStatement,
-)
 
 _CLIENT_ENCODING: Final = re.compile(rb"(?i)\bSET\s+client_encoding\s*(?:=|TO)\s*'?([\w-]+)")
-
-
-def definitions_in(text: str, source: str | Path, empty: Dictionary) -> Dictionary:
-    """The dictionary of the DDL that `schema_text` gave. The line endings of a file do not affect the result."""
-    return _load_text(re.sub(r"\r\n?", "\n", text) if _is_path(source) else text, empty)
 
 
 def canonical(dictionary: Dictionary) -> Dictionary:
@@ -40,7 +28,7 @@ def canonical(dictionary: Dictionary) -> Dictionary:
 @contextmanager
 def schema_text(source: str | Path) -> Iterator[str]:
     """The text of `source`. If `source` is a path, errors raised in the block name the file."""
-    if not _is_path(source):
+    if not is_path(source):
         yield str(source).removeprefix(BYTE_ORDER_MARK)
         return
     try:
@@ -50,7 +38,8 @@ def schema_text(source: str | Path) -> Iterator[str]:
         raise
 
 
-def _is_path(source: str | Path) -> bool:
+def is_path(source: str | Path) -> bool:
+    """Whether a source names a file, as opposed to being SQL text."""
     if isinstance(source, Path):
         return True
     if "\n" in source:
@@ -85,31 +74,3 @@ def _decode(data: bytes) -> str:
         if encoding is None or encoding == "utf-8":
             raise
         return data.decode(encoding)
-
-
-def _is_temporary(stmt: DdlStatement) -> bool:
-    match stmt:
-        case CreateTable(table):
-            return table.is_temporary
-        case CreateView(view):
-            return view.is_temporary
-        case CreateRoutine(routine):
-            return routine.is_temporary
-        case CreateSequence():
-            return stmt.is_temporary
-    return False
-
-
-def _load_text(text: str, dictionary: Dictionary) -> Dictionary:
-    for stmt, offset in located_ddl(text):
-        try:
-            if _is_temporary(stmt):
-                raise invalid_table(
-                    "a schema cannot contain temporary tables, views or sequences, or routines in pg_temp"
-                )
-            dictionary = dictionary.with_ddl(stmt)
-        except Error as problem:
-            if problem.position is None:
-                problem.position, problem.statement = offset, text
-            raise
-    return dictionary

@@ -30,7 +30,6 @@ from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.tree import walk
 from exdbsql.schema.types.collations import built_in_collation
 from exdbsql.schema.types.type_names import user_array_element
-from exdbsql.schema.versioning.overrides import in_startup_schema, overridable
 
 __all__ = ["ResolvingReader", "is_contested", "resolved_ddl", "resolved_expression"]
 
@@ -71,7 +70,7 @@ def resolved_expression(text: str, names: Names) -> str:
 def _resolve_slice(reader: ResolvingReader, start: int, end: int, names: Names) -> None:
     text = reader.text[start:end]
     for reference in references_in(text):
-        if reference.suffix and not in_startup_schema() and (routine := named_routine(reference, names)):
+        if reference.suffix and (routine := named_routine(reference, names)):
             reader.replacements[start + reference.start, start + reference.end] = signature_constant(routine, names)
         else:
             reader.resolve(reference.shifted(start))
@@ -89,7 +88,6 @@ def _resolve_slice(reader: ResolvingReader, start: int, end: int, names: Names) 
             reader.resolve_entry("collations", parts, start + first, start + last)
 
 
-@overridable
 def is_contested(call: Call, names: Names) -> bool:
     """Whether several schemas of the path have a routine for a call."""
     if call.is_operator or call.parts != (bare_name(call.parts[0]),):

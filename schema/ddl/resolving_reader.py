@@ -34,7 +34,6 @@ from exdbsql.schema.sqlstate import (
 )
 from exdbsql.schema.types.type_names import invisible_type, names_folder_type, unreserved_folder
 from exdbsql.schema.types.utility_reader import UtilityReader
-from exdbsql.schema.versioning.overrides import in_startup_schema
 
 _CODE_KINDS: Final = ("function", "procedure", "routine", "aggregate", "operator", "trigger", "policy")
 _KINDS: Final = (
@@ -134,7 +133,7 @@ class ResolvingReader(UtilityReader):
         start, parts = self.start, self.dotted_name()
         stored = self.object_name(parts, start, self.end)
         has_table = self._creates or self._names.is_relation(self._subject)
-        if has_table and len(parts) > 1 and parts[-2] != split_name(self._subject)[1] and not in_startup_schema():
+        if has_table and len(parts) > 1 and parts[-2] != split_name(self._subject)[1]:
             with self.locating(start):
                 message = "the sequence of an identity column must be in the schema of its table"
                 raise ProgrammingError(message, sqlstate=UNDEFINED_TABLE)

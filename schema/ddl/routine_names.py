@@ -21,7 +21,6 @@ from exdbsql.schema.types.type_names import (
     stored_type_sql,
 )
 from exdbsql.schema.types.utility_reader import UtilityReader
-from exdbsql.schema.versioning.overrides import in_startup_schema
 
 WrittenName = tuple[tuple[str, ...], int, int]
 """The parts of a name, and its offsets."""
@@ -87,7 +86,7 @@ def with_support_functions(reader: UtilityReader, routine: Routine, written: Map
         parts, start, end = written[field]
         names[field] = support_function(reader, written[field], routine.arguments if routine.operation else None)
         qualifier = parts[-2] if len(parts) > 1 else None
-        if isinstance(reader, ResolvingReader) and qualifier != "pg_catalog" and not in_startup_schema():
+        if isinstance(reader, ResolvingReader) and qualifier != "pg_catalog":
             qualifier, function = reader.support_choice(parts, types, is_operator=routine.operation is not None)
             names[field] = function.name if function else names[field]
             reader.replacements[start, end] = f" {f'{qualifier}.' if qualifier else ''}{quote_name(names[field])} "

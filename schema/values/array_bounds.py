@@ -1,8 +1,8 @@
 """Decides whether a new array may have a lower bound other than 1.
 
 While another node may be unable to read such an array, a session sets `current`, and makes none. An operation that has a
-former result without bounds keeps it, with a warning. Any other fails with 0A000. A start-up schema also keeps the former
-results, because it runs before its cluster is known. Code without a session has no restriction.
+former result without bounds keeps it, with a warning. Any other fails with 0A000. Code without a session has no
+restriction.
 
 The routines of an index have none either, so their keys reach such a node only `without_bounds`.
 """
@@ -23,7 +23,6 @@ class Restriction(NamedTuple):
 
     requirement: str
     is_met: Callable[[], bool]
-    is_startup: bool
     notice: Callable[[str], None]
 
 
@@ -51,11 +50,10 @@ def require_allowed(*lower_bounds: int) -> None:
 def keeps_former_result(effect: str = "") -> bool:
     """Whether the former result applies. If so, warn of its `effect`."""
     restriction = current.get()
-    if restriction is None or (restriction.is_met() and not restriction.is_startup):
+    if restriction is None or restriction.is_met():
         return False
     if effect:
-        place = "in a start-up schema" if restriction.is_startup else f"below {restriction.requirement}"
-        restriction.notice(f"WARNING: the lower bound of an array stays 1 {place}, so {effect}")
+        restriction.notice(f"WARNING: the lower bound of an array stays 1 below {restriction.requirement}, so {effect}")
     return True
 
 

@@ -30,7 +30,6 @@ class Overrides:
 
 
 _active: Final[ContextVar[Overrides | None]] = ContextVar("overrides", default=None)
-_startup: Final[ContextVar[Overrides | None]] = ContextVar("startup_overrides", default=None)
 _fallback: Overrides | None = None
 
 active_overrides: Final = _active.get
@@ -41,10 +40,8 @@ def overridable(function: Callable[P, T]) -> Callable[P, T]:
 
     @wraps(function)
     def call(*arguments: P.args, **options: P.kwargs) -> T:
-        active, startup = _active.get(), _startup.get()
-        chosen = function if startup is None else startup.functions.get(call, function)
-        if active is not None:
-            chosen = active.functions.get(call, chosen)
+        active = _active.get()
+        chosen = function if active is None else active.functions.get(call, function)
         result: T = chosen(*arguments, **options)
         return result
 
@@ -72,25 +69,6 @@ def overriding(overrides: Overrides | None) -> Iterator[None]:
         yield
     finally:
         _active.reset(token)
-
-
-@contextmanager
-def running_startup_schema(overrides: Overrides) -> Iterator[None]:
-    """Activate the overrides of a start-up schema. Those of `overriding` take precedence.
-
-    Its definitions are compared with those of stored data and of other nodes. A correction of SQL must therefore neither
-    change nor refuse them.
-    """
-    token = _startup.set(overrides)
-    try:
-        yield
-    finally:
-        _startup.reset(token)
-
-
-def in_startup_schema() -> bool:
-    """Whether a start-up schema is running."""
-    return _startup.get() is not None
 
 
 def register_fallback(overrides: Overrides) -> None:

@@ -7,8 +7,6 @@ import pytest
 import released
 
 import exdbsql
-from exdbsql.database.startup_schema import load_startup_schema
-from exdbsql.schema.types.codec import unpack
 from exdbsql.schema.values.array import Array
 
 SCHEMA = """
@@ -114,11 +112,3 @@ def test_bounds_begin_with_the_activation(tmp_path):
             assert texts(con, "SELECT a::text FROM spread ORDER BY 1") == ["[0:0]={7}", "{7}"]
         program = "print(exdbsql.connect(sys.argv[1]).execute('SELECT DISTINCT a FROM t').fetchall() == [([7],)])"
         assert released.run(program, f"exdb://{cluster.address(2)}", commit=released.LEVEL_4_COMMIT) == "True\n"
-
-
-def test_a_startup_schema_keeps_the_rows_that_releases_made(caplog):
-    caplog.set_level("INFO")
-    schema = "CREATE TABLE t (a int[]); INSERT INTO t (a[2]) VALUES (5); INSERT INTO t VALUES ('[0:0]={1}')"
-    _, rows = unpack(load_startup_schema(schema).seed.tables["t"])
-    assert [row[0] for row in rows] == [Array([None, 5]), Array([1]).with_bounds(0)]
-    assert "the lower bound of an array stays 1" in caplog.text

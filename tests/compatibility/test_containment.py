@@ -8,7 +8,7 @@ from released import ROOT
 
 from exdbsql.engine.compat import allow_list
 from exdbsql.engine.compat.level_1.binding import WITHOUT_PARTITIONS
-from exdbsql.engine.compat.rules import LEVEL_0_RULES, STARTUP_SPELLINGS
+from exdbsql.engine.compat.rules import LEVEL_0_RULES
 from exdbsql.engine.query.functions.information_functions import SIGNATURES
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.functions.signatures import Function
@@ -51,9 +51,7 @@ def test_each_overridable_function_has_a_replacement_and_none_is_added():
     """DDL at the current level is logged as its result, so a new feature needs none."""
     marked = sum(len(re.findall(r"(?m)^ *@overridable$", text)) for text in SOURCES.values())
     replaced = [one for one in LEVEL_0_RULES.functions if _is_marked(one) and ".compat." not in one.__module__]
-    for_startup = set(filter(_is_marked, STARTUP_SPELLINGS.functions)).difference(replaced)
-    assert marked == len(replaced) + len(for_startup)
-    assert len(replaced) <= 69 and len(for_startup) <= 15
+    assert marked == len(replaced) <= 72
 
 
 def _is_marked(function):

@@ -1,14 +1,18 @@
-"""A start-up schema gives the definitions that a release has stored for it."""
+"""The directories and clusters of release 0.5.0 start with their schema files, which SQL now refuses or reads differently."""
+
+import shutil
+import subprocess
 
 import pytest
 import released
 
 import exdbsql
 from exdbsql import api
-from exdbsql.database.startup_schema import load_startup_schema
-from exdbsql.schema.ddl.files import canonical
+from exdbsql.database.startup_schema import load_startup_schema, split_seed
 
-pytestmark = pytest.mark.parametrize("commit", [released.LEVEL_3_COMMIT, released.LEVEL_4_COMMIT])
+from ..exdbsql.real_nodes import nodes
+
+COMMIT = released.LEVEL_5_COMMIT
 
 TYPES = (
     *("char(2)", "bpchar", "varchar(3)", "numeric(4, 1)", "numeric(4)", "timestamp(0)", "timestamptz(1)", "time(2)"),
@@ -112,43 +116,116 @@ UNNOTICED = """
 """
 
 
-def test_data_opens_with_a_schema_that_leaves_broken_views(tmp_path, monkeypatch, commit):
+TABLE = "CREATE TABLE notes (id int PRIMARY KEY); CREATE DOMAIN positive AS int CHECK (VALUE > 0);"
+DIFFERENT = f"{TABLE} CREATE TABLE copied AS SELECT 1::positive AS n;"
+REFUSED = f"{DIFFERENT} INSERT INTO copied VALUES (0); ALTER TABLE notes OWNER TO nobody;"
+LONG = "a_name_that_is_long_enough_to_be_cut_in_a_key"
+FILES = [
+    *(TABLE + one for one in (SCHEMA, MIGRATIONS, INDIRECT, STRINGS, CASCADES, UNNOTICED)),
+    DIFFERENT,
+    REFUSED,
+    f"{TABLE} CREATE VIEW v AS SELECT id ?? 7 AS n, missing FROM notes",
+    f"{TABLE} CREATE VIEW v AS SELECT a.id FROM notes a JOIN notes b",
+    f"{TABLE} INSERT INTO notes SELECT a.id FROM notes a JOIN notes b",
+    f"{TABLE} UPDATE notes SET id = 1, id = 2",
+    f"{TABLE} CREATE TABLE u AS SELECT 1 AS n LIMIT 1 UNION SELECT 2",
+    f"{TABLE} CREATE VIEW v AS SELECT 1 AS a; CREATE OR REPLACE VIEW v AS SELECT 'x' AS a; SELECT 1",
+    f"{TABLE} CREATE TABLE u (t timestamptz); CREATE INDEX ON u ((t::date)); SELECT 1",
+    f"{TABLE} CREATE TABLE {LONG} ({LONG} int UNIQUE, b int CHECK (b > 0)); SELECT 1",
+    f"{TABLE} SET ROLE nobody; GRANT SELECT ON notes TO nobody; SET log_statement = 'all'",
+    f"{TABLE} CREATE POLICY p ON notes TO nobody USING (true)",
+    f"CREATE DATABASE shop LOCALE 'de_DE.UTF-8'; {TABLE}",
+]
+
+
+def test_directories_keep_their_definitions(tmp_path, monkeypatch):
     code = """
 exdbsql.init_runtime(is_disk=True)
-database = exdbsql.open_database("old", exdbsql.load_dictionary(sys.argv[1]), is_disk=True, state_dir=sys.argv[2])
-con = database.connect()
-con.execute("INSERT INTO t VALUES (1, 2)")
-con.commit()
-database.close()
+for at, schema in enumerate(sys.argv[2:]):
+    folder = f"{sys.argv[1]}/{at}"
+    with exdbsql.open_database("old", exdbsql.load_dictionary(schema), is_disk=True, state_dir=folder) as database:
+        con = database.connect()
+        con.execute("INSERT INTO notes VALUES (1)")
+        con.commit()
+        print(database.dictionary.digest())
 """
-    released.run(code, UNNOTICED, tmp_path, commit=commit)
+    digests = released.run(code, tmp_path, *FILES, commit=COMMIT).split()
     monkeypatch.setattr(api, "_runtime", api._runtime)
     exdbsql.init_runtime(is_disk=True)
-    with exdbsql.open_database("old", exdbsql.load_dictionary(UNNOTICED), is_disk=True, state_dir=tmp_path) as database:
-        assert database.connect().execute("TABLE t").fetchall() == [(1, 2)]
+    for at, (schema, digest) in enumerate(zip(FILES, digests, strict=True)):
+        options = {"is_disk": True, "state_dir": tmp_path / str(at)}
+        with exdbsql.open_database("old", exdbsql.load_dictionary(schema), **options) as database:
+            assert database.connect().execute("TABLE notes").fetchall() == [(1,)], schema
+            assert database.dictionary.digest() == digest, schema
 
 
-def test_nodes_of_both_releases_start_with_one_version(commit):
-    """The script itself may count its versions differently, because a node starts from the canonical definitions."""
-    code = "exdbsql.init_runtime(); print(exdbsql.api.canonical(exdbsql.load_dictionary(sys.argv[1])).version)"
-    former = released.run(code, CASCADES, commit=commit)
-    assert canonical(load_startup_schema(CASCADES)).version == int(former)
+def test_the_files_have_their_properties():
+    assert load_startup_schema(DIFFERENT).tables["copied"].columns[0].domain is not None
+    assert split_seed(load_startup_schema(REFUSED))[1].refusal is not None
 
 
-def test_nodes_of_both_releases_give_equal_keys_the_same_oids(commit):
-    schema = "CREATE TABLE t (id int PRIMARY KEY); CREATE UNIQUE INDEX i ON t (id)"
-    code = "exdbsql.init_runtime(); made = exdbsql.api.canonical(exdbsql.load_dictionary(sys.argv[1]))"
-    former = released.run(f"{code}; print(made.oid_of.relation('i'))", schema, commit=commit)
-    loaded = load_startup_schema(schema)
-    assert canonical(loaded).oid_of.relation("i") == loaded.oid_of.relation("i") == int(former)
+def write(cluster, node):
+    """Write on a node, which must have the definitions of the release and all rows."""
+    with cluster.connect_consistent(node) as con:
+        con.execute("INSERT INTO copied VALUES (-1)")
+        return con.execute("SELECT count(*) FROM copied WHERE n = -1").fetchone()[0]
 
 
-@pytest.mark.parametrize(
-    "schema",
-    [SCHEMA, MIGRATIONS, INDIRECT, STRINGS, CASCADES, UNNOTICED],
-    ids=["types", "migrations", "indirect", "strings", "cascades", "unnoticed"],
-)
-def test_later_corrections_change_no_definition(schema, commit):
-    code = "exdbsql.init_runtime(); print(exdbsql.load_dictionary(sys.argv[1]).to_sql(), end='')"
-    former = released.run(code, schema, commit=commit)
-    assert load_startup_schema(schema).to_sql().split(",") == former.split(",")
+def restart(cluster, node, *, upgraded, is_emptied=False):
+    assert cluster.terminate(node) == 0, cluster.log(node)
+    for folder in cluster.folder.glob(f"**/node-{node}/") if is_emptied else ():
+        shutil.rmtree(folder)
+    cluster.upgraded = cluster.upgraded | {node} if upgraded else cluster.upgraded - {node}
+    cluster.start(node)
+    cluster.wait_ready(node)
+
+
+@pytest.mark.parametrize("is_disk", [False, True], ids=["memory", "disk"])
+@pytest.mark.parametrize("schema", [DIFFERENT, REFUSED], ids=["different", "refused"])
+def test_a_rolling_upgrade(tmp_path, schema, is_disk):
+    with released.running(tmp_path, schema, is_disk=is_disk, commit=COMMIT) as cluster:
+        steps = [(0, True), (1, True), (2, False), (2, True)]
+        for count, (node, upgraded) in enumerate(steps, 1):
+            restart(cluster, node, upgraded=upgraded, is_emptied=node == 1)
+            assert write(cluster, node) == count
+        with cluster.connect_consistent(0) as con:
+            con.execute("ALTER CLUSTER UPGRADE")
+        restart(cluster, 0, upgraded=True, is_emptied=True)
+        assert write(cluster, 0) == 5
+        if is_disk:
+            cluster.upgrade_together()
+            assert write(cluster, 1) == 6
+
+
+HUB = """
+import threading
+exdbsql.init_runtime(cluster=True)
+nodes = [exdbsql.ClusterNodeParams(sys.argv[2])]
+params = exdbsql.ClusterParams(0, "TCP", nodes)
+database = exdbsql.open_database("d", exdbsql.load_dictionary(sys.argv[1]), params, is_disk=False, state_dir=sys.argv[3])
+threading.Thread(target=database.connect().listen, daemon=True).start()
+con = database.connect()
+con.autocommit = True
+for sql in sys.argv[4:]:
+    con.execute(sql)
+print("ready", flush=True)
+sys.stdin.read()
+"""
+LATER = [
+    "INSERT INTO copied VALUES (-1)",
+    "CREATE TABLE checked (b bpchar, t timestamptz CHECK (t::date > '2020-01-01'))",
+    "CREATE AGGREGATE total(int) (SFUNC = pg_catalog.int4pl, STYPE = int)",
+]
+
+
+@pytest.mark.parametrize("schema", [DIFFERENT, REFUSED], ids=["different", "refused"])
+def test_a_site_which_no_node_dials(tmp_path, monkeypatch, schema):
+    monkeypatch.setattr(api, "_runtime", api._runtime)
+    exdbsql.init_runtime(cluster=True)
+    with nodes(tmp_path, (1, 0), schema, start=False, hub_only=True) as cluster:
+        command = [*released.python(HUB, COMMIT), schema, cluster.addresses[0], tmp_path / "hub", *LATER]
+        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as hub:
+            assert hub.stdout.readline() == "ready\n"
+            cluster.start(1)
+            cluster.ready(1)
+            assert cluster.connect(1).execute("SELECT min(n) FROM copied").fetchone() == (-1,)

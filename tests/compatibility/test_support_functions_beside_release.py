@@ -3,10 +3,6 @@
 import pytest
 import released
 
-import exdbsql
-from exdbsql.database.startup_schema import load_startup_schema
-from exdbsql.schema.bound.dump_script import DumpScript
-
 SCHEMA = """
 CREATE SCHEMA s;
 CREATE FUNCTION mod(int, int) RETURNS int RETURN 100;
@@ -44,12 +40,3 @@ def test_only_new_definitions_change_through_an_upgrade(tmp_path):
             assert warnings_of_definitions(con) == 0
             assert other.execute(QUERY).fetchone() == (2, 300, 100, 2)
         assert released.run(READ, cluster.url(0), commit=released.LEVEL_4_COMMIT) == "True\n"
-
-
-def test_a_dump_names_the_functions_that_earlier_definitions_call():
-    schema = load_startup_schema(f"{SCHEMA}{AGGREGATE};{OPERATOR}")
-    with exdbsql.connect() as con:
-        con.autocommit = True
-        for statement in DumpScript(schema, "").before_rows():
-            con.execute(statement)
-        assert con.execute(QUERY).fetchone() == RELEASED

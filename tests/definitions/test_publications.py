@@ -74,11 +74,7 @@ def test_a_row_filter_does_not_depend_on_a_time_zone(database):
     assert [passes((datetime(2020, 1, 1, hour, tzinfo=UTC),)) for hour in (19, 21)] == [False, True]
 
 
-def test_a_startup_schema_keeps_replica_identities_only_beside_a_publication(caplog):
-    invalid = "CREATE INDEX i ON leaf (v); ALTER TABLE leaf REPLICA IDENTITY USING INDEX i;"
-    for tables in (TABLES, "CREATE TABLE leaf (v text);", "CREATE TABLE leaf AS SELECT 1 AS v;"):
-        assert not load_startup_schema(tables + FULL + invalid).replica_identities
-    assert "REPLICA IDENTITY has no effect" in caplog.text
+def test_the_canonical_form_keeps_replica_identities_beside_a_publication():
     for rows in ("", "COPY root (k, v) FROM stdin;\n1\tit's\n\\.\n"):
         known = load_startup_schema(TABLES + FULL + rows + "CREATE /* all */ PUBLICATION p FOR ALL TABLES;")
         assert replica_identity(canonical(known), known.tables["leaf"]) == ("f", ("g", "v", "k"))

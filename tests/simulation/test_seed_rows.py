@@ -9,13 +9,14 @@ from exdbsim.runs import first_failure, run_seed
 from exdbsql.database.startup_schema import load_startup_schema, split_seed
 from exdbsql.engine.database import Database
 from exdbsql.engine.txn.altering.resolved_ddl import ResolvedDdl
-from exdbsql.replication.cluster_seed import ClusterSeed
+from exdbsql.replication.cluster_seed import cluster_seed
 
 
 def seed_command(number):
     """Seeds with different numbers share no key, like those with random keys."""
     dictionary, seed = split_seed(load_startup_schema(f"{SCHEMA} INSERT INTO ledger VALUES (-1, {number})"))
-    return ClusterSeed(seed, dictionary).pending_command(Database(dictionary_of(SCHEMA)))
+    base = dictionary_of(SCHEMA)
+    return cluster_seed(seed, dictionary, base).pending_command(Database(base))
 
 
 @pytest.fixture

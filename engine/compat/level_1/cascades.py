@@ -3,7 +3,6 @@
 from collections.abc import Callable, Collection, Iterator
 
 from exdbsql.engine.compat.level import LEVEL_1
-from exdbsql.engine.compat.startup_texts import edges_to_key
 from exdbsql.schema.bound.changes import changes_of
 from exdbsql.schema.bound.edges import Edge
 from exdbsql.schema.bound.refs import whole_of
@@ -28,7 +27,7 @@ from exdbsql.schema.structures.copies import replace
 @LEVEL_1.replaces(Uses.of)
 def _edges_to(current: Callable[..., Iterator[Edge]], uses: Uses, ref: Ref, gone: object = ()) -> Iterator[Edge]:
     yield from (one for one in current(uses, ref, gone) if _was_known(uses.dictionary, one))
-    yield from edges_to_key(uses.dictionary, ref)
+    yield from _edges_to_key(uses.dictionary, ref)
 
 
 def _was_known(dictionary: Dictionary, edge: Edge) -> bool:
@@ -88,8 +87,6 @@ def _drop_column(dictionary: Dictionary, table: str, name: str) -> Dictionary:
 def _without_uses_of_type(dictionary: Dictionary, name: str) -> Dictionary:
     dictionary, users = dictionary.changed(), dictionary.dependents(("type", name))
     for table in [dictionary.tables[key] for part, key in sorted(users) if part == "tables"]:
-        if table.is_in_partition_tree:  # Only a start-up schema has one.
-            continue
         for column in table.columns:
             if dictionary.table(table.name).has_column(column.name) and _is_of_type(column, name):
                 dictionary = _drop_column(dictionary, table.name, column.name)
@@ -145,3 +142,12 @@ def _without_defaults_from(dictionary: Dictionary, sequences: set[str]) -> Dicti
         )
         tables = tables if columns == tables[name].columns else tables.set(name, replace(tables[name], columns=columns))
     return dictionary if tables is dictionary.tables else dictionary.changed(tables=tables)
+
+
+def _edges_to_key(dictionary: Dictionary, ref: Ref) -> Iterator[Edge]:
+    """Up to release 0.3.0, a foreign key depended on every constraint on the referenced columns."""
+    if ref.kind == "relation" and (parent := dictionary.table_of_key(ref.name)):
+        columns = next(set(one.columns) for one in parent.unique_keys if one.name == ref.name)
+        for child, key in dictionary.referencing(parent.name):
+            if set(key.parent_columns) == columns:
+                yield Edge(Ref("constraint", child.name, key.name), ref)

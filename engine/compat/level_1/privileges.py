@@ -1,6 +1,6 @@
-"""The lenient rules for roles and privileges, under which logged DDL and earlier start-up schemas ran."""
+"""The lenient rules for roles and privileges, under which logged DDL ran."""
 
-from exdbsql.engine.compat.level import LEVEL_1, STARTUP, AnyFunction
+from exdbsql.engine.compat.level import LEVEL_1, AnyFunction
 from exdbsql.schema.changes.namespace_changes import closed_to_public
 from exdbsql.schema.changes.privilege_changes import PrivilegeChanges
 from exdbsql.schema.changes.role_changes import RoleChanges
@@ -8,7 +8,6 @@ from exdbsql.schema.model.objects.access import PUBLIC, Access, ObjectKey
 
 
 @LEVEL_1.replaces(RoleChanges.existing)
-@STARTUP.replaces(RoleChanges.existing)
 def _skips_unknown_roles(current: AnyFunction, changes: RoleChanges, names: tuple[str, ...], **options: bool) -> object:
     if changes.access.is_superuser(changes.user):
         names = tuple(name for name in names if name in changes.access.roles or name == PUBLIC)
@@ -16,7 +15,6 @@ def _skips_unknown_roles(current: AnyFunction, changes: RoleChanges, names: tupl
 
 
 @LEVEL_1.replaces(PrivilegeChanges.skip_unsupported)
-@STARTUP.replaces(PrivilegeChanges.skip_unsupported)
 def _skips_any_statement(*_: object) -> None:
     pass
 

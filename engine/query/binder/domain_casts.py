@@ -25,7 +25,6 @@ from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.collations import CODE_POINT_COLLATIONS
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.sql_types import CHAR, TEXT
-from exdbsql.schema.versioning.overrides import in_startup_schema
 
 
 def checked(dictionary: Dictionary, domain: Domain, value: Expr) -> Expr:
@@ -36,7 +35,7 @@ def checked(dictionary: Dictionary, domain: Domain, value: Expr) -> Expr:
 
 def with_clause_of(context: StatementContext, operand: syntax.Expression, domain: Domain, value: Expr) -> Expr:
     """Move the operand's COLLATE clause above its casts, as PostgreSQL does. Stored values keep the domain's collation."""
-    if domain.collation is None or context.computes_stored_values or in_startup_schema():
+    if domain.collation is None or context.computes_stored_values:
         return value
     while isinstance(operand, syntax.Cast) and (inner := context.bound.get(operand)):
         if inner.type == CHAR or not is_collatable(inner):

@@ -23,7 +23,6 @@ from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.nested_types import user_types, with_element
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.session_zone import in_utc
-from exdbsql.schema.versioning.overrides import overridable
 
 
 def constant_edits(bound: BoundDefinition, changes: Changes, after: Dictionary) -> Edits:
@@ -47,7 +46,6 @@ def constant_edits(bound: BoundDefinition, changes: Changes, after: Dictionary) 
     return edits | routine_name_edits(bound, changes, after)
 
 
-@overridable
 def routine_name_edits(bound: BoundDefinition, changes: Changes, after: Dictionary) -> Edits:
     """A regproc constant needs a signature once its name has several routines."""
     edits, names = {}, Names(after, SearchPath(database_of(bound.stored), ()))

@@ -36,7 +36,6 @@ from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.operators import OTHER
 from exdbsql.schema.syntax.spans import Span, operand_start, operator_site
-from exdbsql.schema.versioning.overrides import overridable
 
 _ATOMS: Final = (
     syntax.ColumnRef,
@@ -51,7 +50,7 @@ _CALL_ERRORS: Final = (sqlstate.FEATURE_NOT_SUPPORTED, sqlstate.AMBIGUOUS_FUNCTI
 
 
 def with_bound_definitions(
-    statement: DdlStatement, author: Author, copied: Container[tuple[str, str]] = (), *, keeps_strings: bool = False
+    statement: DdlStatement, author: Author, copied: Container[tuple[str, str]] = ()
 ) -> DdlStatement:
     """The statement with texts that mean in every session what they mean to their author.
 
@@ -62,13 +61,12 @@ def with_bound_definitions(
         statement: a result of `resolved_ddl`.
         author: its session.
         copied: the member's name and the text of those that come from stored definitions.
-        keeps_strings: dates and the names of objects stay as written.
     """
 
     def rewrite(new: StoredText, known: Dictionary) -> str:
         if (bare_name(new.member), new.text) in copied or not _may_depend_on(author.names, new):
             return new.text
-        return deeply(lambda: _printed(_bound(new, known, author), author.names, keeps_strings))
+        return deeply(lambda: _printed(_bound(new, known, author), author.names))
 
     return with_new_texts(statement, author.names.dictionary, rewrite)
 
@@ -91,14 +89,14 @@ def _bound(new: StoredText, known: Dictionary, author: Author) -> BoundDefinitio
     return BoundDefinition(new, known, Author(Names(known, author.names.path)))
 
 
-def _printed(bound: BoundDefinition, author: Names, keeps_strings: bool) -> str:
+def _printed(bound: BoundDefinition, author: Names) -> str:
     new = bound.stored
     if error := bound.error:
         error.position = error.statement = None
         if error.sqlstate in _CALL_ERRORS and author.dictionary.routines:
             raise error
     edits = _functions(bound, author)
-    edits |= {} if keeps_strings else date_edits(bound) | name_edits(bound, author)
+    edits |= date_edits(bound) | name_edits(bound, author)
     for node in bound.nodes:  # An outer node comes first, and so does its opening parenthesis.
         for span, text in (
             _operator(bound, node) if isinstance(node, syntax.Operation) else field_call_edits(bound, node)
@@ -122,7 +120,6 @@ def _functions(bound: BoundDefinition, author: Names) -> Edits:
     return reader.replacements
 
 
-@overridable
 def field_call_edits(bound: BoundDefinition, node: syntax.Node) -> Iterator[tuple[Span, str]]:
     """The edits that turn the call ``row.f`` into ``f(row)``."""
     if (routine := bound.log.field_calls.get(node.start)) is None:

@@ -30,7 +30,7 @@ from exdbsql.schema.syntax.parse import ParsedStatement
 from exdbsql.schema.syntax.tree import walk
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.session_zone import in_utc
-from exdbsql.schema.versioning.overrides import bind_stored, overridable
+from exdbsql.schema.versioning.overrides import bind_stored
 
 N = TypeVar("N", bound=syntax.Node)
 
@@ -87,7 +87,6 @@ class BoundDefinition:
         return {start - self.offset: routine for start, (routine, _) in self.log.calls.items()}
 
     @cached_property
-    @overridable
     def named_routines(self) -> dict[Reference, Routine]:
         """The routine of each regproc or regprocedure constant."""
         names = Names(self.dictionary, SearchPath(database_of(self.stored), (PUBLIC_SCHEMA,)))
@@ -183,7 +182,6 @@ class BoundDefinition:
         spelled = spelled_objects(self.stored, self.dictionary).values()
         return {*spelled, *map(routine_ref, routines), *self.resolved_objects()}
 
-    @overridable
     def resolved_objects(self) -> Iterator[Ref]:
         """The columns and keys that it uses, and the routines and types of its constants."""
         unread = set(map(id, self.unread_columns.values()))
@@ -219,7 +217,6 @@ class BoundDefinition:
         return [one for _, one in self.meaning(changes)] == [one for _, one in other.meaning(Changes())]
 
     @cached_property
-    @overridable
     def joined_rows(self) -> dict[syntax.Node, list[Referent]]:
         """The columns of each whole row of a join. They stay the same wherever `can_fix_columns` holds."""
         partial = {*self.columns, *self.stars, *(one.operand for one in self.all(syntax.Field))}
@@ -237,7 +234,6 @@ class BoundDefinition:
         joins = (one for one in self.all(syntax.Join) if one.alias and one.alias.name == alias)
         return [item for join in joins for item in joined_items(join)]
 
-    @overridable
     def meaning(self, changes: Changes) -> list[tuple[syntax.Node, object]]:
         """What each node means, with the names that the objects have after some changes."""
         log, numbers = self.log, {node: number for number, node in enumerate(self.all(syntax.FromItem))}

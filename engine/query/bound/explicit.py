@@ -19,7 +19,6 @@ from exdbsql.schema.model.text.references import Edits
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.spans import Span, operand_spans, operand_start, operator_site
 from exdbsql.schema.syntax.tree import find_all, walk
-from exdbsql.schema.versioning.overrides import overridable
 
 
 def explicit_text(bound: BoundDefinition, changes: Changes, after: Dictionary) -> str:
@@ -188,7 +187,6 @@ def _name_span(bound: BoundDefinition, call: syntax.Node) -> Span:
     return call.start, next(one.start for one in scan(bound.text, call.start) if one.is_symbol("("))
 
 
-@overridable
 def casts_select(call: syntax.Call | syntax.Operation, routine: Routine, dictionary: Dictionary) -> bool:
     """Whether arguments of a routine's declared types rule out its other overloads. A pseudo-type has no cast."""
     if isinstance(call, syntax.Operation):

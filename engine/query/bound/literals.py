@@ -35,7 +35,6 @@ from exdbsql.schema.types.sql_types import TEXT, TIME, TIMESTAMPTZ, SqlType, arr
 from exdbsql.schema.values import date_style
 from exdbsql.schema.values.array_text import parse_array
 from exdbsql.schema.values.input_clock import is_relative
-from exdbsql.schema.versioning.overrides import in_startup_schema, overridable
 
 _ELEMENT: Final = re.compile(r'[^\[\](){},"\\]+')
 _DATE_PART: Final = re.compile(r"\d|epoch|allballs|infinity", re.IGNORECASE)
@@ -61,14 +60,12 @@ def name_edits(bound: BoundDefinition, author: Names) -> Edits:
     }
 
 
-@overridable
 def marked_names(bound: BoundDefinition) -> set[int]:
     """The offsets of the strings whose syntax tells their type. `resolved_ddl` has resolved those that are names."""
     marked = {one.operand.start for one in bound.all(syntax.Cast)}
     return marked.union(arg.start for one in bound.all(syntax.Call) if one.name == "nextval" for arg in one.args)
 
 
-@overridable
 def date_edits(bound: BoundDefinition) -> Edits:
     """The ISO spelling of each string with dates that needs one. Raises DataError if the binder could not read one."""
     if bound.error and bound.error.sqlstate in (sqlstate.INVALID_DATETIME_FORMAT, sqlstate.DATETIME_FIELD_OVERFLOW):
@@ -83,9 +80,7 @@ def date_edits(bound: BoundDefinition) -> Edits:
 
 
 def _follows_clock(new: StoredText, text: str) -> bool:
-    """Whether a constant such as ``'now'`` stays as written. Each node reads a startup schema at another time."""
-    if in_startup_schema():
-        return is_relative(text) is not None
+    """Whether a constant such as ``'now'`` stays as written."""
     is_whole_default = isinstance(new.owner, Table | Domain) and new.text.strip("()") == quote_text(text)
     return stays_relative(text) is not None and not is_whole_default and new.place not in ("index", "generated")
 
@@ -118,11 +113,6 @@ def _iso_spelling(text: str, kind: SqlType, style: date_style.DateStyle) -> str 
         if found and kind.is_array:
             return texts.format(map_array(texts.parse(text), lambda one: found.get(one, one)))
     return found.get(text)
-
-
-def may_have_styled_dates(text: str) -> bool:
-    """Whether `date_edits` might change a date in this script."""
-    return any(one.kind is TokenKind.STRING and _may_be_date(one.value, date_style.current.get()) for one in scan(text))
 
 
 def _may_be_date(value: str, style: date_style.DateStyle) -> bool:

@@ -25,7 +25,6 @@ from exdbsql.schema.model.text.stored_calls import calls_in, function_table_end
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.spans import table_span
 from exdbsql.schema.syntax.tree import walk
-from exdbsql.schema.versioning.overrides import overridable
 
 
 def printed_text(bound: BoundDefinition, changes: Changes, after: Dictionary, hides_columns: bool) -> str:
@@ -134,7 +133,6 @@ class Printer:
                 if (first := bound.token(select.targets[0].value.start)).is_word("table"):  # It takes no alias.
                     self._edits[first.start, first.end] = "SELECT * FROM"
 
-    @overridable
     def keeps_alias(self, old: str, new: str) -> bool:
         """Whether a renamed relation needs its old name as an alias."""
         is_taken = new != old and any(one.alias == new for one in self._bound.log.sources.values())

@@ -28,10 +28,15 @@ EXTERNAL_ROUTINE_EXCEPTION: Final = "38000"
 
 @lazy_dataclass()
 class UserFunctions:
-    """The user-defined functions and aggregates of a database. Changes copy on write, so readers need no lock."""
+    """The user-defined functions and aggregates of a database. Changes copy on write, so readers need no lock.
+
+    Attributes:
+        may_come_later: a start-up schema is running, so the application has not registered its functions yet.
+    """
 
     functions: dict[str, tuple[Function, ...]] = field(default_factory=dict)
     aggregates: dict[str, UserAggregate] = field(default_factory=dict)
+    may_come_later: bool = False
 
     def add_function(
         self, name: str, arguments: Sequence[str], result: str, function: Callable[..., Any], *, strict: bool

@@ -6,14 +6,14 @@ The rules are those of PostgreSQL's manual, section 10.5. They differ from `comm
 from collections.abc import Sequence
 
 from exdbsql.engine.query.functions.conversions import first_string_type
-from exdbsql.engine.query.ir.expressions import Const, Expr, python_call
+from exdbsql.engine.query.ir.expressions import Expr, python_call
 from exdbsql.engine.query.library import array_values as arrays
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.labels import is_label, takes_labels
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BPCHAR, CHAR, TEXT, SqlType, array_of
-from exdbsql.schema.versioning.overrides import in_startup_schema, overridable
+from exdbsql.schema.versioning.overrides import overridable
 
 
 @overridable
@@ -37,14 +37,11 @@ def array_of_elements(context: StatementContext, node: syntax.Expression, elemen
     if target is None:
         unified, target = [operators.resolved(context, node, e, TEXT) for e in unified], TEXT
     kind = array_of(element_type(target, [one.type for one in elements]))
-    # A start-up schema must give the constant defaults that stored data has.
-    keeps_nulls = not target.is_array or (in_startup_schema() and all(isinstance(one, Const) for one in unified))
-    return python_call(
-        arrays.array_of if keeps_nulls else arrays.array_of_arrays, kind, False, "array", *unified, strict=False
-    )
+    build = arrays.array_of_arrays if target.is_array else arrays.array_of
+    return python_call(build, kind, False, "array", *unified, strict=False)
 
 
 def element_type(common: SqlType, types: list[SqlType | None]) -> SqlType:
     """The element type of an array constructor. It keeps the modifiers that all elements share."""
-    first = types[0] if len(set(types)) == 1 and not in_startup_schema() else None
+    first = types[0] if len(set(types)) == 1 else None
     return first if first is not None and first.unconstrained == common.unconstrained else common.unconstrained

@@ -53,7 +53,7 @@ from exdbsql.schema.types.sql_types import (
     TIME,
     SqlType,
 )
-from exdbsql.schema.versioning.overrides import in_startup_schema, overridable
+from exdbsql.schema.versioning.overrides import overridable
 
 COMPARISONS: Final = {"=": "==", "<>": "!=", "<": "<", "<=": "<=", ">": ">", ">=": ">="}
 """The comparison operators of SQL, and their names in `Compare`."""
@@ -297,7 +297,7 @@ def coerced(context: StatementContext, node: syntax.Node | None, expr: Expr, tar
     if expr.type is not None:
         return convert(as_parent_row(context.dictionary, expr, target), target)
     value = resolved(context, node, expr, target, STRICT)
-    if has_field_domains(target) and not (context.computes_stored_values or in_startup_schema()):
+    if has_field_domains(target) and not context.computes_stored_values:
         value = context.dictionary.binder.with_checked_fields(context.dictionary, value)
     return value
 

@@ -14,7 +14,6 @@ from typing import Final
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError, invalid_option
 from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
-from exdbsql.schema.versioning.overrides import in_startup_schema
 
 Check = Callable[[str, str], str]
 """Takes a setting's name and a value; returns the value as SHOW displays it, or raises 22023 or 0A000."""
@@ -134,8 +133,6 @@ def only(setting: Setting, *others: str, reason: str) -> Setting:
         assert setting.check is not None
         found = supported.get(setting.check(name, value).lower())
         if found is None:
-            if in_startup_schema():  # Earlier releases ignored some of these values.
-                return setting.default
             raise NotSupportedError(f'value "{value}" for parameter "{name}" is not supported', hint=reason)
         return found
 

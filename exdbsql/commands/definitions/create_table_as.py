@@ -30,7 +30,6 @@ from exdbsql.engine.txn.writes.rows import insert_rows
 from exdbsql.schema.changes.ownership import require_schema
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import IntegrityError, ProgrammingError, invalid_table
-from exdbsql.schema.extensions.manifests import listing
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import schema_of
 from exdbsql.schema.model.objects.domains import as_table
@@ -40,11 +39,9 @@ from exdbsql.schema.notices import Notice
 from exdbsql.schema.sqlstate import SYNTAX_ERROR
 from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.collations import collate_sql, is_collation
-from exdbsql.schema.types.nested_types import is_user_defined
 from exdbsql.schema.types.pseudo_types import is_pseudo
 from exdbsql.schema.types.sql_types import BPCHAR, TEXT, SqlType, array_of
 from exdbsql.schema.types.type_names import stored_type_sql
-from exdbsql.schema.versioning.overrides import in_startup_schema
 
 
 def create_table_as(session: CommandSession, transaction: Transaction, statement: CreateTableAs) -> int:
@@ -67,8 +64,6 @@ def create_table_as(session: CommandSession, transaction: Transaction, statement
         transaction.below.access.require(session.settings.current_user, schema, "CREATE")
     found = [one.type for one in query.statement.columns or ()]
     kept = found if statement.on_commit is not None else [storable_type(session, one) for one in found]
-    if in_startup_schema():
-        found, kept = ([_startup_type(one) for one in kinds] for kinds in (found, kept))
     stored = kept if stores_padding(session.engine) else list(map(_without_bpchar, kept))
     types = list(map(partial(column_type_sql, session), query.statement.columns or (), stored))
     parts = [f"{quote_name(name)} {text}" for name, text in zip(names, types, strict=True)]
@@ -99,12 +94,9 @@ def create_table_as(session: CommandSession, transaction: Transaction, statement
 
 
 def column_for(session: CommandSession, column: ResultColumn, stored: SqlType) -> Column:
-    """A new column for one of a query, with its domain and collation. `stored` is the type of its values.
-
-    A start-up schema must give the definitions of the releases, which have no domain and no built-in collation.
-    """
+    """A new column for one of a query, with its domain and collation. `stored` is the type of its values."""
     domain, collation = column.domain, column.collation if (stored.element or stored).is_text else None
-    if in_startup_schema() or not session.engine.features.has_level_4():
+    if not session.engine.features.has_level_4():
         domain, collation = None, None if collation and is_collation(collation) else collation
     named = domain and (domain.element or domain)
     if domain and named and session.dictionary.types.get(named.name) == named and domain.base.name == stored.name:
@@ -184,14 +176,6 @@ def _bound_query(session: CommandSession, statement: CreateTableAs) -> tuple[Pla
     except NeedsTypedPlan:
         query = query.typed_for(statement.parameters)
     return query, query.bind(statement.parameters)
-
-
-def _startup_type(kind: SqlType) -> SqlType:
-    """In a start-up schema, the arrays of built-in types lose their modifiers, and a bpchar column becomes text."""
-    if kind.name == BPCHAR.name and kind.length is None:
-        return BPCHAR
-    element = kind.element
-    return kind if element is None or is_user_defined(element) or listing("types", element.name) else kind.unconstrained
 
 
 def _without_bpchar(kind: SqlType) -> SqlType:

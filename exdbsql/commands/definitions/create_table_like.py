@@ -7,11 +7,9 @@ from exdbsql.commands.configuration.table_defaults import with_table_defaults
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.definitions.create_table_as import column_for
 from exdbsql.engine.query.bound.creation import with_bound_definitions
-from exdbsql.engine.query.bound.literals import with_iso_dates
 from exdbsql.engine.query.semantics.name_log import Author
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
-from exdbsql.schema.bound.new_texts import with_new_texts
 from exdbsql.schema.catalogs.declarations import stored_system_relation
 from exdbsql.schema.ddl.like import plain_statements
 from exdbsql.schema.ddl.parser import parse_ddl
@@ -23,7 +21,6 @@ from exdbsql.schema.model.objects.table import Column, Table, TableKind
 from exdbsql.schema.model.statements.ddl_statements import CreateTable, CreateTableLike
 from exdbsql.schema.types.catalog_types import CatalogType
 from exdbsql.schema.types.sql_types import SqlType
-from exdbsql.schema.versioning.overrides import in_startup_schema
 
 
 def create_table_like(session: CommandSession, statement: CreateTableLike) -> None:
@@ -45,9 +42,7 @@ def _source(session: CommandSession, name: str) -> Table:
     dictionary = session.dictionary
     if name in dictionary.views:
         columns = session.plan(f"SELECT * FROM {session.names.qualified(name)}").statement.columns or ()
-        made = (
-            Column(one.name, one.type) if in_startup_schema() else column_for(session, one, one.type) for one in columns
-        )
+        made = (column_for(session, one, one.type) for one in columns)
         return Table(0, name, TableKind.REPLICATED, tuple(made))
     if (system := stored_system_relation(name)) is not None:
         if system.is_restricted:
@@ -85,9 +80,7 @@ def _create(
             (made,) = parse_ddl(text, transaction.dictionary.all_types)
             if isinstance(made, CreateTable):
                 made = with_table_defaults(made, session.settings)
-                made = with_bound_definitions(made, Author(session.names), copied, keeps_strings=in_startup_schema())
-            if in_startup_schema():  # Release 0.3.0 also read the copied dates under the session's settings.
-                made = with_new_texts(made, transaction.dictionary, with_iso_dates)
+                made = with_bound_definitions(made, Author(session.names), copied)
             transaction.execute_ddl(replace(made, role=session.settings.current_user))
     except BaseException:
         transaction.rollback_to(mark)

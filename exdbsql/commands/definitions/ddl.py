@@ -57,14 +57,13 @@ from exdbsql.schema.model.statements.ddl_statements import (
     SetSchema,
 )
 from exdbsql.schema.types.collations import extensions_of
-from exdbsql.schema.versioning.overrides import in_startup_schema
 
 
 def execute_ddl(session: CommandSession, ddl: DdlText) -> None:
     """Run a DDL statement. In autocommit it is a transaction like any other."""
     before = session.dictionary
     _execute_any(session, ddl)
-    if (owner := _owner_of_expressions(ddl.statement)) and not in_startup_schema():
+    if owner := _owner_of_expressions(ddl.statement):
         for warning in utc_warnings(before, session.dictionary, owner):
             session.notice(f"WARNING: {warning}")
 

@@ -14,7 +14,6 @@ from exdbsql.engine.query.bound.creation import with_bound_definitions
 from exdbsql.engine.query.catalog.view_text import column_positions
 from exdbsql.engine.query.functions.conversions import is_padded, unpadded_rows
 from exdbsql.engine.query.functions.output_forms import with_names_of_oids
-from exdbsql.engine.query.prepared import ResultColumn
 from exdbsql.engine.query.semantics.name_log import Author
 from exdbsql.engine.txn.large.pending_rows import PendingRows
 from exdbsql.engine.txn.large.spilling import spill_table
@@ -36,9 +35,7 @@ from exdbsql.schema.model.statements.ddl_statements import CreateView
 from exdbsql.schema.model.text.queries import read_relations
 from exdbsql.schema.notices import Notice
 from exdbsql.schema.syntax.stored_forms import as_stored
-from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values import date_style
-from exdbsql.schema.versioning.overrides import in_startup_schema
 
 
 def materialize(session: CommandSession, statement: Materialize) -> tuple[str, int]:
@@ -81,7 +78,7 @@ def _definition(session: CommandSession, statement: Materialize, query: str) -> 
     if len(statement.columns) > len(columns):
         raise ProgrammingError("too many column names were specified", sqlstate=sqlstate.SYNTAX_ERROR)
     names = [*statement.columns, *(column.name for column in columns[len(statement.columns) :])]
-    types = (storable_type(session, _column_type(column)) for column in columns)
+    types = (storable_type(session, column.type) for column in columns)
     parts = ", ".join(
         f"{quote_name(name)} {column_type_sql(session, column, kind)}"
         for name, kind, column in zip(names, types, columns, strict=True)
@@ -91,15 +88,11 @@ def _definition(session: CommandSession, statement: Materialize, query: str) -> 
     style = date_style.current.get()
     # REFRESH reads the constants in its own zone, so they need an offset even in UTC.
     author = Author(session.names, session.database.statements.user_functions)
-    bind = partial(with_bound_definitions, made, author, keeps_strings=in_startup_schema())  # as in release 0.3.0
+    bind = partial(with_bound_definitions, made, author)
     made = replace(style, zone=style.zone or UTC).run(bind)
     assert isinstance(made, CreateView)
     name, storage = quote_name(session.names.new(statement.name)), storage_clause(statement.storage)
     return f"CREATE MATERIALIZED VIEW {name} ({parts}){storage} AS {made.view.query}"
-
-
-def _column_type(column: ResultColumn) -> SqlType:
-    return column.type.represented_as if in_startup_schema() and not column.type.names_objects else column.type
 
 
 def _execute(session: CommandSession, transaction: Transaction, text: str) -> None:

@@ -9,7 +9,6 @@ from datetime import UTC, datetime
 from typing import Final
 
 from exdbsql.cluster.features import LEVEL_3_DDL
-from exdbsql.commands.configuration.settings import IDENTITY
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.syntax.control import AccessText
 from exdbsql.engine.ddl.temporary import for_temporary, split_by_sort
@@ -32,7 +31,6 @@ from exdbsql.schema.notices import Notice
 from exdbsql.schema.sqlstate import INVALID_CATALOG_NAME, SYNTAX_ERROR
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.values.input_clock import at_time
-from exdbsql.schema.versioning.overrides import in_startup_schema
 
 STARTUP_DATABASE: Final = "schema"
 """The name of the database in which a start-up schema runs. The script may call it by any name."""
@@ -69,7 +67,7 @@ def parse_access(session: CommandSession, statement: AccessText) -> AccessChange
         parser = AccessParser(
             reader, session.settings.current_user, session.settings.session_user, session.names.path.database
         )
-        change = at_time(None if in_startup_schema() else datetime.now(UTC), parser.statement)  # for VALID UNTIL
+        change = at_time(datetime.now(UTC), parser.statement)  # for VALID UNTIL
         reader.expect_end()
     if session.database.replication is not None and not (
         session.engine.features.has_level_4() or _is_temporary(session, change)
@@ -90,8 +88,6 @@ def has_effect(session: CommandSession, change: AccessChange) -> bool:
         for name in (action.name,) if isinstance(action, SetOwner) else action.names or ():
             is_known = session.dictionary.has_database(name) or session.database.name in (name, STARTUP_DATABASE)
             if action.kind == "database" and not is_known:
-                if in_startup_schema():
-                    return False
                 raise ProgrammingError(f'database "{name}" does not exist', sqlstate=INVALID_CATALOG_NAME)
     is_mixed = bool(split_by_sort(change))
     is_temporary = _is_temporary(session, change)
@@ -118,11 +114,6 @@ def report_change(session: CommandSession, notices: list[str]) -> None:
 def _revokes(action: AccessAction) -> bool:
     change = action.change if isinstance(action, AlterDefaults) else action
     return isinstance(change, GrantPrivileges | GrantRoles) and change.revoke
-
-
-def skips_unknown_role(session: CommandSession, setting: str, name: str | None) -> bool:
-    """Whether SET names an unknown role in a start-up schema of an earlier release, which skipped it."""
-    return in_startup_schema() and setting in IDENTITY and name not in (None, "none", *session.dictionary.access.roles)
 
 
 def _notice(session: CommandSession, text: str) -> None:

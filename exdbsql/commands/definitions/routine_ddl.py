@@ -3,9 +3,11 @@
 Only the origin of a statement runs them.
 """
 
+import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
+from typing import Final
 
 from exdbsql.cluster.features import LEVEL_5_FORMS
 from exdbsql.commands.configuration.server_settings import server_settings
@@ -50,6 +52,9 @@ from exdbsql.schema.model.statements.ddl_statements import (
 )
 from exdbsql.schema.model.table_rules import index_expressions
 from exdbsql.schema.notices import Notice
+
+_UNKNOWN_NAME: Final = re.compile(r"function \w+ does not exist")
+"""The error for a name that no function has. One for other argument types lists those."""
 
 
 def with_session_settings(session: CommandSession, ddl: DdlText) -> DdlText:
@@ -127,7 +132,11 @@ def _check_routine(session: CommandSession, statement: CreateRoutine, text: str)
     if is_checked and routine.aggregation is None:
         path, own = session.names.path, dict(routine.settings).get("search_path")
         path = path if own is None else path._replace(schemas=split_identifiers(own, ","))
-        validate_routine(routine, Names(made, path), text)
+        try:
+            validate_routine(routine, Names(made, path), text)
+        except Error as error:
+            if not (session.database.statements.user_functions.may_come_later and _UNKNOWN_NAME.match(error.message)):
+                raise
 
 
 @contextmanager

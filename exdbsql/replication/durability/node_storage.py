@@ -32,7 +32,7 @@ from exdbsql.engine.ddl.definitions import adopt
 from exdbsql.engine.disk.errors import DiskError, is_damage
 from exdbsql.engine.durability.checkpoints import Checkpoints, Content
 from exdbsql.engine.durability.image import ALL, OWN
-from exdbsql.engine.durability.schema_check import schema_mismatch
+from exdbsql.engine.durability.schema_check import original_text, schema_mismatch
 from exdbsql.engine.durability.seed import Seed
 from exdbsql.engine.durability.table_files import capture, close_disk, open_disk
 from exdbsql.engine.log.io_errors import io_error
@@ -78,6 +78,7 @@ class NodeStorage:
     Attributes:
         engine: the database, with the definitions at the start of the log. The replica and `start` fill it.
         schema: the start-up schema from which the node was created, as SQL.
+        is_blank: the directory had no definitions, so the node begins with those of the given schema.
         is_starting: recovery is in progress.
         is_alone: the node is detached, so its replicated tables follow no log.
         has_detached_changes: those tables have changes that no attach has resolved.
@@ -125,7 +126,7 @@ class NodeStorage:
         )
         self.damage = recovery.damage
         self._log.on_gap = self.damage.note if may_repair else None
-        self._given_schema = schema
+        self._given_schema, self._seed = schema, seed
         self._is_schema_unchecked = False
         self.is_alone = self.has_detached_changes = self._is_replaced = False
         self._saved: Saved | None = None
@@ -144,7 +145,9 @@ class NodeStorage:
                 self._continue_log(saved)
             self.is_alone, self.has_detached_changes = recovery.is_alone, recovery.has_detached_changes
             begins = is_new or (reader is None and not self.has_log and recovery.discard_if_blank())
-            self.schema, self._base = (schema.to_sql(), schema) if begins else (recovery.schema, recovery.base)
+            self.is_blank = begins
+            self.schema = original_text(schema, seed) if begins else recovery.schema
+            self._base = schema if begins else recovery.base
             self._open_disk()
             if begins and seed is not None:
                 seed.load_rows(self.engine, OWN)
@@ -253,7 +256,9 @@ class NodeStorage:
         self.play_before(1 << 63)
         self._recovery.finish()
         self.engine.exchange.log.staged.clear()
-        mismatch = schema_mismatch(self.schema, self.engine.dictionary, self._given_schema, self._log.folder)
+        mismatch = schema_mismatch(
+            self.schema, self.engine.dictionary, self._given_schema, self._seed, self._log.folder
+        )
         if mismatch is not None:
             if detached or not (self.has_log or self.is_alone):
                 raise mismatch
@@ -282,7 +287,7 @@ class NodeStorage:
             return
         self._is_schema_unchecked = False
         current, given = self.engine.dictionary, self._given_schema
-        mismatch = schema_mismatch(self.schema, current, given, self._log.folder)
+        mismatch = schema_mismatch(self.schema, current, given, self._seed, self._log.folder)
         if mismatch is None:
             return
         if current.to_sql() == self._base.to_sql() or {*current.tables, *self._base.tables}.isdisjoint(given.tables):

@@ -38,7 +38,7 @@ class DdlStatement:
         keeps_history: whether it also records label renames and the order of unique keys there. Definitions that
             each node derives by itself have no history, so that all nodes agree on them.
         keeps_annotations: whether it stores `Check.uses_session_zone`, `Routine.qualifiers` and the domains of a
-            materialized view. It is false in a start-up schema, and while a node may not understand them.
+            materialized view. It is false while a node may not understand them.
         only: the name of the table has ONLY.
         is_step: it is part of a larger statement, which deals with the other tables of a partition tree.
     """

@@ -142,10 +142,3 @@ def test_errors_name_file_and_line(tmp_path, text, line, words):
         exdb.load_dictionary(path)
     assert str(caught.value).startswith(f"{path}:{line}:")
     assert words in str(caught.value)
-
-
-def test_derived_columns_keep_the_types_of_earlier_releases():
-    query = "SELECT max(c), max(c)::name AS n FROM t"
-    script = f"CREATE TABLE t (c char(2)); CREATE TABLE u AS {query}; CREATE MATERIALIZED VIEW v AS {query};"
-    tables = exdb.load_dictionary(script).tables
-    assert [str(kind) for name in "uv" for kind in tables[name].column_types] == ["text", "name", "bpchar", "text"]

@@ -40,7 +40,6 @@ from exdbsql.schema.types.sql_types import BOOLEAN, CHAR, INTEGER, JSONB, NUMERI
 from exdbsql.schema.types.type_names import stored_type_sql
 from exdbsql.schema.values.input_clock import is_relative
 from exdbsql.schema.values.session_zone import in_utc
-from exdbsql.schema.versioning.overrides import in_startup_schema
 
 _NEVER, _OR, _AND, _NOT, _OPERATOR, _SUM, _PRODUCT, _ATOM = range(8)
 """How tightly a printed expression binds. Only the pretty form omits parentheses."""
@@ -82,23 +81,18 @@ def _unprintable() -> NotSupportedError:
     return NotSupportedError("cannot print this expression")
 
 
-def _type_sql(kind: SqlType) -> str:
-    """A start-up schema must give the texts that stored data has."""
-    return str(kind) if in_startup_schema() else stored_type_sql(kind)
-
-
 def _constant(text: str, target: SqlType) -> str:
     """A string as a constant of a type. The type's length or precision does not change the text."""
     if is_relative(text) and has_dates(target):
-        return f"{quote_text(text)}::{_type_sql(target)}"
+        return f"{quote_text(text)}::{stored_type_sql(target)}"
     kind = target if target.name == "interval" else target.unconstrained
     value = in_utc(kind.parse, text)
     shown = kind.format(value)
     if kind == BOOLEAN:
         return str(value).lower()
     if (kind == INTEGER and value >= 0) or (kind == NUMERIC and re.fullmatch(r"\d+\.\d+", shown)):
-        return shown if kind == target else f"{shown}::{_type_sql(target)}"
-    return f"{quote_text(shown)}::{_type_sql(target)}"
+        return shown if kind == target else f"{shown}::{stored_type_sql(target)}"
+    return f"{quote_text(shown)}::{stored_type_sql(target)}"
 
 
 class _Printer:
@@ -224,7 +218,7 @@ class _Printer:
         if isinstance(node, syntax.String):
             return _Printed(_constant(node.value, target))
         if isinstance(node, syntax.Null):
-            return _Printed(f"NULL::{_type_sql(target)}")
+            return _Printed(f"NULL::{stored_type_sql(target)}")
         own = self._type(node)
         return (
             self.print(node) if own in (None, target) and not self._has_domain(node) else self._converted(node, target)
@@ -246,7 +240,7 @@ class _Printer:
         return False
 
     def _cast(self, inner: _Printed, target: SqlType) -> _Printed:
-        return _Printed(f"{self._operand(inner) if self._pretty else f'({inner.text})'}::{_type_sql(target)}")
+        return _Printed(f"{self._operand(inner) if self._pretty else f'({inner.text})'}::{stored_type_sql(target)}")
 
     def _written_cast(self, node: syntax.Cast) -> _Printed:
         operand, name = node.operand, system_type_name(node.type)
@@ -356,7 +350,7 @@ class _Printer:
 
     def _array(self, node: syntax.Array, target: SqlType) -> _Printed:
         if not node.elements:
-            return _Printed(f"ARRAY[]::{_type_sql(target)}")
+            return _Printed(f"ARRAY[]::{stored_type_sql(target)}")
         items = (
             self._array(one, target)
             if isinstance(one, syntax.Array)
@@ -404,7 +398,7 @@ class _Printer:
         if is_variadic:
             parts[-1] = f"VARIADIC {parts[-1]}"
         name = quote_name(routine.name)
-        if node.schema and not in_startup_schema():
+        if node.schema:
             name = f"{node.overload}.{name}" if node.overload else call_name(routine.name, self._names.dictionary)
         return _Printed(f"{name}({', '.join(parts)})")
 
@@ -450,7 +444,7 @@ class _Printer:
         if not node.is_sql_form:
             schema = function_schema(name, types, self._names) if is_built_in_function(name) else "pg_catalog."
             context, printed = self._binder.context, [new or old for new, old in zip(types, given, strict=True)]
-            if not (schema or in_startup_schema() or CallNames(context, context.names).finds(node, printed, None)):
+            if not (schema or CallNames(context, context.names).finds(node, printed, None)):
                 schema = "pg_catalog."
             return _Printed(f"{schema}{quote_name(name)}({', '.join(texts)})")
         if name == "extract" and isinstance(args[0], syntax.String) and args[0].value.isalpha():

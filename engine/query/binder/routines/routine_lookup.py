@@ -19,7 +19,6 @@ from exdbsql.schema.model.names.search_path import Names
 from exdbsql.schema.model.objects.routines import Argument, Routine
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import SqlType, array_of
-from exdbsql.schema.versioning.overrides import in_startup_schema
 
 
 def visible_routines(names: Names, schema: str | None, name: str) -> list[tuple[int, Routine]]:
@@ -111,7 +110,7 @@ def _built_in_candidates(context: StatementContext, names: Names, node: syntax.C
         if folder is not None and not names.reaches(folder, node.schema):
             continue
         own = rank if folder is None or folder.version is None else _extension_rank(names, folder, node.schema)
-        if _is_later_aggregate(name, types) and not in_startup_schema():
+        if _is_later_aggregate(name, types):
             own = len(searched) + 1
         if is_variadic and count >= len(types):
             yield Candidate(None, own, (*types, *types[-1:] * (count - len(types))), (), True)
