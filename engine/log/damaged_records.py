@@ -38,14 +38,14 @@ class Stretch(NamedTuple):
 
 def verify_file(path: Path, format_version: int, size: int, step_bytes: int) -> Generator[int, None, None]:
     """Check the first `size` bytes of a file in steps, each of which yields its bytes. Damage raises XX001."""
-    done = end = 0
+    done, end = 0, HEADER.size
     for record, end in read_records(path, format_version, open_uncached):
         if record is None or end >= size:
             break
         if end - done >= step_bytes:
             yield end - done
             done = end
-    if max(end, HEADER.size) < size:
+    if end < size:
         raise OperationalError(f"{path} is damaged at byte {end}", sqlstate=DATA_CORRUPTED)
 
 

@@ -1,18 +1,22 @@
 """The lock file of a data directory.
 
-Its first line is the ID of the process that has locked it. Its second line is a position up to which the log has been
-synced, so that a shortened log can be told from a torn write. Both lines only serve diagnostics. They are not synced,
-and failures to write them are ignored, because a database on a full disk must still open.
+Its first line is the ID of the process that has locked it. Each further line names a segment and a length up to which
+it has been synced, so that a shortened log can be told from a torn write. The newest segment comes first.
+
+A length is written only after its sync, and the file itself is never synced. After a power cut it may therefore claim
+too little, but never too much. Failures to write it are ignored, because a database on a full disk must still open.
 """
 
 import os
 import re
 import sys
+from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
 from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.files.file_offsets import write_at
 from exdbsql.schema.sqlstate import OBJECT_IN_USE
 
 if sys.platform == "win32":
@@ -23,6 +27,8 @@ else:
 LOCK_FILE: Final = "lock"
 OPEN_FLAGS: Final = os.O_RDWR | os.O_CREAT | getattr(os, "O_BINARY", 0)
 _OWNER_BYTES: Final = 20
+MOST_LENGTHS: Final = 14
+"""With so many segments, the file fits into one sector, which a disk writes completely or not at all."""
 
 
 def lock(folder: Path) -> int:
@@ -41,7 +47,7 @@ def lock(folder: Path) -> int:
             sqlstate=OBJECT_IN_USE,
             hint="Only one process can open a durable database. Use exdbsql serve to share it with other processes.",
         )
-    _write_line(descriptor, 0, str(os.getpid()).ljust(_OWNER_BYTES - 1))
+    _write(descriptor, 0, b"%-*d\n" % (_OWNER_BYTES - 1, os.getpid()))
     return descriptor
 
 
@@ -58,27 +64,30 @@ def owner(folder: Path) -> int | None:
     return int(found[0]) if found else None
 
 
-def write_synced_position(descriptor: int, segment: int, length: int) -> None:
-    """Record that the log is on disk up to this length of a segment."""
-    _write_line(descriptor, _OWNER_BYTES, f"{segment:012} {length:020}")
+def write_synced_lengths(descriptor: int, lengths: Mapping[int, int]) -> None:
+    """Record how much of some segments is on disk. They must include the newest one, and lines after theirs remain."""
+    newest = sorted(lengths.items(), reverse=True)
+    _write(descriptor, _OWNER_BYTES, b"".join([b"%012d %020d\n" % one for one in newest]))
 
 
-def read_synced_position(folder: Path) -> tuple[int, int]:
-    """The recorded segment and length, or zeros."""
-    found = re.fullmatch(rb"(\d{12}) (\d{20})\n", _read(folder)[_OWNER_BYTES:])
-    return (int(found[1]), int(found[2])) if found else (0, 0)
+def read_synced_lengths(folder: Path) -> dict[int, int]:
+    """The recorded length of each segment."""
+    data = _read(folder)
+    while data != (data := _read(folder)):  # A read can see half of a running database's write.
+        pass
+    lines = re.findall(rb"(\d{12}) (\d{20})\n", data[_OWNER_BYTES:])
+    return dict(sorted((int(segment), int(length)) for segment, length in lines))
 
 
 def _read(folder: Path) -> bytes:
     with suppress(OSError), (folder / LOCK_FILE).open("rb", buffering=0) as file:
-        return file.read(100)
+        return file.read(512)
     return b""
 
 
-def _write_line(descriptor: int, offset: int, line: str) -> None:
+def _write(descriptor: int, offset: int, data: bytes) -> None:
     with suppress(OSError):
-        os.lseek(descriptor, offset, os.SEEK_SET)
-        os.write(descriptor, f"{line}\n".encode())
+        write_at(descriptor, data, offset)
 
 
 def _try_lock(descriptor: int) -> bool:

@@ -3,7 +3,7 @@
 A sync of overwritten bytes is cheaper than one of appended bytes, because the file system has no new length or blocks
 to record. ``fallocate`` does not have this effect. Padding is not zero, because lost data often reads as zeros.
 
-A disk that drops the last synced writes leaves padding, as it would leave a shorter file. Only the synced position in
+A disk that drops the last synced writes leaves padding, as it would leave a shorter file. Only the synced length in
 the lock file can reveal either.
 """
 

@@ -52,7 +52,10 @@ def format_of(path: Path, open_file: Opener) -> int:
 
 
 def read_records(path: Path, wanted: int, open_file: Opener) -> Iterator[tuple[bytes | None, int]]:
-    """Yield the records of a file with their ends. Damage gives None and its start, twice if it may hide several."""
+    """Yield the records of a file with their ends. Damage gives None and its start, twice if it may hide several.
+
+    Damage to the header starts at 0.
+    """
     try:
         with open_file(path) as file:
             head = file.read(HEADER.size)
@@ -62,14 +65,13 @@ def read_records(path: Path, wanted: int, open_file: Opener) -> Iterator[tuple[b
                 yield None, 0
                 return
             magic, format_version = HEADER.unpack(head)
-            if magic != MAGIC or format_version != wanted:
+            if magic != MAGIC:
+                yield None, 0
+            elif format_version != wanted:
                 raise OperationalError(
-                    f"{path}: not an exdbsql file of format {wanted}"
-                    + (f"; found format {format_version}" if magic == MAGIC else ""),
+                    f"{path}: not an exdbsql file of format {wanted}; found format {format_version}",
                     sqlstate=states.DATA_CORRUPTED,
-                    hint="Open it with the exdbsql version and in the mode (cluster node or standalone) that wrote it."
-                    if magic == MAGIC
-                    else None,
+                    hint="Open it with the exdbsql version and in the mode (cluster node or standalone) that wrote it.",
                 )
             place, size = HEADER.size, os.fstat(file.fileno()).st_size
             while frame := file.read(PREFIX_BYTES):

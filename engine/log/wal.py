@@ -28,6 +28,9 @@ Rules:
    It first drops the cached pages of the last segment, because an earlier sync of them may have failed.
 6. The last segment may end in padding, which later records overwrite. Padding anywhere else falls under rule 2. Recovery
    cuts off all that follows the last record and syncs, so no part of a discarded write can follow a new record.
+7. After each sync, the lock file notes the length of the segment (:mod:`exdbsql.engine.log.lock_file`). A segment that
+   ends earlier has lost synced records, which is corruption. A log that is opened with such a gap leaves a hole before
+   its next record, so that each later recovery finds the gap again.
 
 :mod:`exdbsql.engine.log.records` frames the records, and :mod:`exdbsql.engine.log.redo` defines their contents.
 """
@@ -138,6 +141,7 @@ class WriteAheadLog:
         self._synced = 0
         self._file = -1
         self._length = self._padded_length = 0
+        self._synced_lengths: dict[int, int] = {}
         self._has_remains = self._has_gap = False
         self._syncing = new_lock()
         self._failure: OperationalError | None = None
@@ -171,7 +175,7 @@ class WriteAheadLog:
     @property
     def is_new(self) -> bool:
         """Whether the directory holds no database. An initialization without a complete checkpoint does not count."""
-        if self._numbers(_CHECKPOINT):
+        if self._numbers(_CHECKPOINT) or lock_file.read_synced_lengths(self.folder):
             return False
         return all(self._path(n, _SEGMENT).stat().st_size <= HEADER.size for n in self._numbers(_SEGMENT))
 
@@ -192,7 +196,7 @@ class WriteAheadLog:
         """
         numbers = self._numbers(_CHECKPOINT)
         if not numbers:
-            raise self._damaged(self.folder, "log segments exist, but there is no checkpoint")
+            raise self._damaged(self.folder, "a database was stored here, but there is no checkpoint")
         self._number = self._number_read = self._number_read or numbers[-1]
         path = self._path(self._number, _CHECKPOINT)
         self.checkpoint_size = path.stat().st_size
@@ -200,7 +204,7 @@ class WriteAheadLog:
         is_inventory = found == _WITH_TABLE_FILES.get(self.format_version)
         for record, end in read_records(path, found if is_inventory else self.format_version, self._sectors.open):
             if record is None:
-                yield self._gap(path, end, is_needed=is_inventory)
+                yield self._gap(path, self._corruption(path, end), is_needed=is_inventory or not end)
             elif is_inventory:
                 self.table_files, is_inventory = (path.with_suffix(_TABLES), record), False
             else:
@@ -208,28 +212,31 @@ class WriteAheadLog:
 
     def _read_segments(self) -> Generator[bytes, None, int]:
         """Yield the records after the checkpoint, and return the number of the last segment."""
-        synced = max(lock_file.read_synced_position(self.folder), (self._number, HEADER.size))
-        newest = max([self._number, *self._numbers(_SEGMENT)])
+        synced = self._synced_lengths = lock_file.read_synced_lengths(self.folder)
+        synced.setdefault(self._number, HEADER.size)  # The segment precedes its checkpoint.
+        newest = max([*synced, *self._numbers(_SEGMENT)])
         for number in range(self._number, newest + 1):
-            path, end = self._path(number, _SEGMENT), HEADER.size
-            if not path.exists():
-                raise self._damaged(path, "log segment is missing")
-            self._format_of(path)
-            for record, end in read_records(path, self.format_version, self._sectors.open):
-                if record is not None:
-                    yield record
-                elif (
-                    number < newest or (self.on_gap and end and (number, end) < synced) or not self._is_torn(path, end)
-                ):
-                    self._has_gap = True
-                    yield self._gap(path, end)
-                else:
-                    self._on_tail(path, end)
-                    break
-        if (newest, end) < synced:
-            reached = f"byte {synced[1]} of {self._path(synced[0], _SEGMENT).name}"
-            self._on_lost_end(path, f"the readable log ends at byte {end}, but it was synced up to {reached}")
+            if (path := self._path(number, _SEGMENT)).exists():
+                yield from self._read_segment(path, synced.get(number, 0), is_last=number == newest)
+            else:
+                yield self._gap(path, "log segment is missing")
         return newest
+
+    def _read_segment(self, path: Path, synced: int, *, is_last: bool) -> Iterator[bytes]:
+        self._format_of(path)
+        record: bytes | None = b""
+        end = HEADER.size
+        for record, end in read_records(path, self.format_version, self._sectors.open):
+            if record is not None:
+                yield record
+            elif not (is_last and self._is_torn(path, end)):
+                yield self._gap(path, self._corruption(path, end))
+            elif end < synced:
+                yield self._gap(path, _lost_end(end, synced))
+            else:
+                return self._on_tail(path, end)
+        if record is not None and end < synced:
+            yield self._gap(path, _lost_end(end, synced))
 
     def _format_of(self, path: Path) -> int:
         found = format_of(path, self._sectors.open)
@@ -238,6 +245,8 @@ class WriteAheadLog:
         return found
 
     def _is_torn(self, path: Path, place: int) -> bool:
+        if not place and path.stat().st_size > HEADER.size:  # Records follow only a synced header.
+            return False
         return not (was_synced(path, place, self._sectors.open) or self._sectors.cause(path, place))
 
     def stored_files(self) -> list[tuple[Path, int, int]]:
@@ -251,10 +260,17 @@ class WriteAheadLog:
             (self._path(self._number, _SEGMENT), self.format_version, self._length),
         ]
 
-    def _gap(self, path: Path, place: int, *, is_needed: bool = False) -> bytes:
-        error = self._damaged(path, self._sectors.cause(path, place) or f"the record at byte {place} is corrupt")
-        if self.on_gap is None or is_needed or not place:
+    def _corruption(self, path: Path, place: int) -> str:
+        what = f"the record at byte {place} is corrupt"
+        return self._sectors.cause(path, place) or (
+            what if place else f"the header is corrupt, or this is not an exdbsql file of format {self.format_version}"
+        )
+
+    def _gap(self, path: Path, what: str, *, is_needed: bool = False) -> bytes:
+        error = self._damaged(path, what)
+        if self.on_gap is None or is_needed:
             raise error
+        self._has_gap |= path.suffix == _SEGMENT
         self.on_gap(path, error.message)
         return GAP
 
@@ -267,7 +283,8 @@ class WriteAheadLog:
         way = (
             'Restore the folder from a copy, or save the readable rows with "exdbsql salvage".'
             if self.format_version == FORMAT
-            else "Start the node with an empty folder, not with an older copy: it receives the rows from the other nodes."
+            else "Start the node with an empty folder, not with an older copy: it receives the rows from the other nodes. "
+            'If no other node has them, first save the readable ones with "exdbsql salvage".'
         )
         return OperationalError(f"{path}: {what}", sqlstate=states.DATA_CORRUPTED, hint=f"Nothing was changed. {way}")
 
@@ -288,10 +305,10 @@ class WriteAheadLog:
         drop_cached(self._path(max(numbers, default=0), _SEGMENT))
         newest = yield from self._read_segments()
         self._continue(newest)
+        synced = self._synced_lengths.get(newest, 0)
         try:
-            if self._has_gap and any(self._sectors.cause(self._path(number, _SEGMENT)) for number in numbers):
-                # A sector can become readable again. Later records must still follow a gap, and lie in another page.
-                self._length += STEP_BYTES
+            if self._has_gap and (self._length < max(synced, HEADER.size + 1) or self._has_bad_sector(numbers)):
+                self._length = max(self._length, synced) + STEP_BYTES  # rule 7
                 self._truncate(self._length)
             _sync_file(self._file)  # rule 5
             sync_folder(self.folder)
@@ -300,11 +317,16 @@ class WriteAheadLog:
             raise io_error(self.folder, problem) from problem
         self._note_synced()
 
-    def _note_synced(self) -> None:
-        lock_file.write_synced_position(self._lock, self._number, self._length)
+    def _has_bad_sector(self, numbers: list[int]) -> bool:
+        """A sector can become readable again. Later records must still follow a gap, and lie in another page."""
+        return any(self._sectors.cause(self._path(number, _SEGMENT)) for number in numbers)
 
-    def _on_lost_end(self, path: Path, what: str) -> None:
-        log.error("%s: %s; committed transactions may have been lost", path, what)
+    def _note_synced(self) -> None:
+        """Note the lengths of all segments, which are on disk. A directory without a checkpoint must stay new."""
+        if self.checkpoint_size:
+            lengths = self._synced_lengths | {self._number: self._length}
+            self._synced_lengths = dict(sorted(lengths.items())[-lock_file.MOST_LENGTHS :])
+            lock_file.write_synced_lengths(self._lock, self._synced_lengths)
 
     def _on_tail(self, path: Path, length: int) -> None:
         """Drop the padding, and what a crash has left unfinished. Nobody was told that it had succeeded."""
@@ -453,7 +475,7 @@ class WriteAheadLog:
 
     def _sync(self) -> None:
         """The caller has `_syncing`."""
-        reached = self.end
+        length, reached = self._length, self.end
         kept = self._length - (reached - self._synced)
         try:
             _sync_file(self._file)
@@ -461,6 +483,8 @@ class WriteAheadLog:
             failure = self._fail(problem)
             self._take_back(max(kept, HEADER.size))
             raise failure from problem
+        if self.checkpoint_size:
+            lock_file.write_synced_lengths(self._lock, {self._number: length})
         self._synced = reached
         self.counters.syncs += 1
 
@@ -520,6 +544,7 @@ class WriteAheadLog:
             self._refuse_where_over()
             self._trim()
             self._sync()
+            self._note_synced()
             if not self._is_unused():
                 former = self._file
                 self._continue(self._number + 1)
@@ -572,7 +597,8 @@ class WriteAheadLog:
 
     def forget_before(self, number: int) -> None:
         """Delete the files that a completed checkpoint supersedes."""
-        self.size = sum(self._path(n, _SEGMENT).stat().st_size for n in range(number, self._number)) + self._length
+        earlier = (self._path(n, _SEGMENT) for n in self._numbers(_SEGMENT) if number <= n < self._number)
+        self.size = sum(path.stat().st_size for path in earlier) + self._length
         self.checkpoint_size = self._path(number, _CHECKPOINT).stat().st_size
         for suffix in (_SEGMENT, _CHECKPOINT, _CHECKPOINT + _UNFINISHED):
             for former in self._numbers(suffix):
@@ -619,7 +645,7 @@ class LogReader(WriteAheadLog):
         return self._counted(super().checkpoint())
 
     def records(self) -> Iterator[bytes]:
-        """After `checkpoint`: the later records. A log that has lost its synced end also counts as damaged."""
+        """After `checkpoint`: the later records."""
         return self._counted(self._read_segments())
 
     def _counted(self, records: Iterator[bytes]) -> Iterator[bytes]:
@@ -630,9 +656,6 @@ class LogReader(WriteAheadLog):
 
     def _acquire(self) -> None:
         """Leave the log closed, so that it refuses writes."""
-
-    def _on_lost_end(self, path: Path, what: str) -> None:
-        raise self._damaged(path, what)
 
     def _on_tail(self, path: Path, length: int) -> None:
         if not length or (unpadded_size(path) > length and not was_completed(path, length, self._sectors.open)):
@@ -777,6 +800,12 @@ def is_left(folder: Path) -> bool:
     except (OverflowError, OSError):
         pass  # it belongs to another user
     return False
+
+
+def _lost_end(end: int, synced: int) -> str:
+    return (
+        f"committed transactions are lost: the readable log ends at byte {end}, but it was synced up to byte {synced}"
+    )
 
 
 def _unusable(folder: Path, problem: OSError) -> OperationalError:

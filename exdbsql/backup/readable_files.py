@@ -17,7 +17,7 @@ from exdbsql.engine.disk.readable import Gap, around_gaps, readable
 from exdbsql.engine.disk.rocks import BEYOND_KEYS, Rocks
 from exdbsql.engine.disk.saved_files import TABLE_FILE, Files, Inventory, restore_files
 from exdbsql.engine.log.damaged_records import stretches
-from exdbsql.engine.log.lock_file import read_synced_position
+from exdbsql.engine.log.lock_file import read_synced_lengths
 from exdbsql.engine.log.padding import unpadded_size
 from exdbsql.engine.mvcc.dots.dot_space import DOT_KEYS, keyed_dots
 from exdbsql.engine.mvcc.encoding.layouts import Layouts
@@ -60,8 +60,8 @@ class ReadableFiles:
     def log(self) -> Iterator[bytes | None]:
         """Yield the records after the checkpoint, and None where some are lost."""
         folder, first = self._checkpoint.parent, int(self._checkpoint.stem)
-        synced_segment, synced_bytes = read_synced_position(folder)
-        last = max([first, synced_segment, *(int(one.stem) for one in folder.glob("*.wal") if one.stem.isdigit())])
+        synced = read_synced_lengths(folder)
+        last = max([first, *synced, *(int(one.stem) for one in folder.glob("*.wal") if one.stem.isdigit())])
         effect = "; any commits there are lost, so rows may be missing, outdated or not deleted"
         for number in range(first, last + 1):
             if not (path := folder / f"{number:012}.wal").exists():
@@ -69,8 +69,8 @@ class ReadableFiles:
                 yield None
                 continue
             size = yield from self._records(path, effect, is_last=number == last)
-            if number == synced_segment and size < synced_bytes:
-                self._losses.append(f"{path}: bytes {size} to {synced_bytes} are missing{effect}")
+            if size < synced.get(number, 0):
+                self._losses.append(f"{path}: bytes {size} to {synced[number]} are missing{effect}")
                 yield None
 
     def image(self, engine: Engine) -> Iterator[bytes]:

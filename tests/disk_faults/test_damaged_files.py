@@ -6,6 +6,8 @@ import pytest
 from crash_workload import DICTIONARY
 
 import exdbsql
+from crash_images import copy_at_one_moment
+from exdbsql.backup.salvage import salvage
 from exdbsql.engine.log.records import framed
 from exdbsql.replication.durability.node_storage import NodeStorage
 from exdbsql.schema.types.codec import pack
@@ -27,14 +29,28 @@ def assert_damaged(use, *arguments):
     assert caught.value.sqlstate == "XX001"
 
 
-def test_every_cut_and_changed_byte_of_a_closed_log(tmp_path, segment, caplog):
+def test_every_cut_and_changed_byte_of_a_closed_log(tmp_path, segment):
     data = segment.read_bytes()
     for at in range(len(data)):
         for damaged in (data[:at], data[:at] + bytes([data[at] ^ 1]) + data[at + 1 :]):
             segment.write_bytes(damaged)
             assert_damaged(exdbsql.verify, tmp_path)
-    exdbsql.connect(tmp_path).close()
-    assert "committed transactions may have been lost" in caplog.text
+            assert_damaged(exdbsql.connect, tmp_path)
+            assert segment.read_bytes() == damaged
+
+
+def test_a_log_that_is_shortened_after_a_crash_needs_a_salvage(tmp_path):
+    with closing(exdbsql.connect(tmp_path / "live")) as con:
+        con.autocommit = True
+        con.execute("CREATE TABLE a AS SELECT 1 AS id")
+        before = max((tmp_path / "live").glob("*.wal")).read_bytes()
+        con.execute("INSERT INTO a VALUES (2)")
+        folder = copy_at_one_moment(tmp_path / "live", tmp_path / "crashed")
+    max(folder.glob("*.wal")).write_bytes(before)
+    with pytest.raises(exdbsql.OperationalError, match=r"(?s)committed transactions are lost.*exdbsql salvage"):
+        exdbsql.connect(folder)
+    saved = salvage(folder, tmp_path / "saved")
+    assert saved.backup.rows == 1 and "are missing" in saved.losses[0]
 
 
 @pytest.mark.parametrize(

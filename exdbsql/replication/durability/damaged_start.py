@@ -7,6 +7,7 @@ is exact unless a skipped entry has altered their tables or has an unknown effec
 The node begins no transaction until the snapshot has confirmed this. In any doubt it stops, and keeps its files.
 """
 
+import logging
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
@@ -32,10 +33,12 @@ from exdbsql.schema.model.objects.table import REPLICATED
 from exdbsql.schema.sqlstate import DATA_CORRUPTED
 from exdbsql.schema.types.codec import pack, unpack
 
+log = logging.getLogger("exdbsql.cluster")
+
 _SAVED: Final = (pack("saved"), pack("saved dots"))
 _ROWS: Final = pack("rows")
 _HINT: Final = (
-    "Keep the folder, which has the node's LOCAL and DISTRIBUTED rows. "
+    'Keep the folder, from which "exdbsql salvage" may save the node\'s LOCAL and DISTRIBUTED rows. '
     "Start the node with an empty folder, not with an older copy: it receives the rows from the other nodes."
 )
 
@@ -132,6 +135,14 @@ class DamagedStart:
         return True
 
     # The log
+
+    def start_empty(self, *, is_blank: bool) -> None:
+        """Handle the loss of all entries. A node of which nothing else is left recovers like an emptied one (R6)."""
+        if not is_blank:
+            raise self.refusal("it has no readable log")
+        log.error("the node's log is lost, with any commits to node-local tables; it recovers from the other nodes")
+        self._engine.disk.damaged_files.forget(self._paths)
+        self._paths, self.reason = set(), ""
 
     def check_after_gap(self, record: Sequence[Any]) -> None:
         """Refuse a node-local record that depends on a lost one."""

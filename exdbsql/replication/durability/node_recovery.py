@@ -119,8 +119,7 @@ class NodeRecovery:
             saved = None
         if saved is None or not (saved.entries or saved.snapshot):
             self._log.on_gap = None
-            if self.damage.reason:
-                raise self.damage.refusal("it has no readable log")
+            saved = None if self.damage.reason else saved
         if saved is None:
             return None
         self.first_index = 1 if saved.snapshot is None else saved.snapshot.log_index + 1

@@ -145,6 +145,8 @@ class NodeStorage:
                 self._continue_log(saved)
             self.is_alone, self.has_detached_changes = recovery.is_alone, recovery.has_detached_changes
             begins = is_new or (reader is None and not self.has_log and recovery.discard_if_blank())
+            if self.damage.reason and not self.has_log:
+                self.damage.start_empty(is_blank=begins)
             self.is_blank = begins
             self.schema = original_text(schema, seed) if begins else recovery.schema
             self._base = schema if begins else recovery.base

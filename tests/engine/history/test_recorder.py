@@ -255,7 +255,7 @@ def test_a_missing_commit_is_a_gap(recorded, monkeypatch, tmp_path, fault):
         recorded.storage.write_checkpoint()
         recorded.crash(lambda folder: shutil.copytree(older / "history", folder / "history", dirs_exist_ok=True))
     elif fault == "older log":
-        recorded.crash(lambda folder: [shutil.copy(path, folder) for path in older.glob("*.wal")])
+        recorded.crash(lambda folder: [shutil.copy(path, folder) for path in (*older.glob("*.wal"), older / "lock")])
     assert recorded.engine.table("t").count() == (fault != "older log")
     start = recorded.mark()
     recorded.run("INSERT INTO t VALUES (2)")

@@ -30,3 +30,33 @@ def test_only_the_damaged_record_is_skipped(tmp_path, suffix, number, offset, ga
         found = {"checkpoint": list(log.checkpoint()), "wal": list(log.records())}
     assert found[suffix] == [*RECORDS[:number], *[GAP] * gaps, *RECORDS[number + 1 :]]
     assert list(reported) == [path] and path.read_bytes() == data
+
+
+@pytest.mark.parametrize(
+    ("damage", "kept"),
+    [
+        (lambda path, data: path.write_bytes(data[: -len(framed(RECORDS[-1]))]), 3),
+        (lambda path, data: path.write_bytes(data[:-1]), 3),
+        (lambda path, data: path.write_bytes(data[:5]), 0),
+        (lambda path, data: path.write_bytes(bytes(len(data))), 0),
+        (lambda path, data: path.unlink(), 0),
+    ],
+    ids=["between records", "in a record", "in the header", "zeroed", "missing"],
+)
+def test_a_lost_end_remains_a_gap_before_later_records(tmp_path, damage, kept):
+    with closing(WriteAheadLog(tmp_path)) as log:
+        log.begin_first_segment()
+        log.begin_segment().finish()
+        for record in RECORDS:
+            log.append(record)
+    (path,) = tmp_path.glob("*.wal")
+    damage(path, path.read_bytes())
+    for starts in range(3):
+        with closing(WriteAheadLog(tmp_path)) as log:
+            log.on_gap = lambda path, sentence: None
+            list(log.checkpoint())
+            found = list(log.records())
+            log.append(b"later")
+        assert found[: kept + 1] == [*RECORDS[:kept], GAP]
+        assert list(filter(None, found[kept:])) == [b"later"] * starts
+        (tmp_path / "lock").unlink()

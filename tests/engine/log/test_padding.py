@@ -114,8 +114,8 @@ def test_a_lost_record_before_a_later_commit_is_damage(log, byte):
 
 
 @pytest.mark.parametrize("size", [SECTOR, STEP_BYTES - START])
-def test_a_zeroed_end_is_reported(log, size, caplog):
-    commit(log, sector(b"a"))
+def test_a_zeroed_unsynced_end_is_reported(log, size, caplog):
+    log.append(sector(b"a"))
     reader = LogReader(copy := crashed(log.folder, [(0, bytes(size))]))
     assert read(reader) == recover(copy) == []
     assert reader.warnings and f"the last {size} bytes" in caplog.text

@@ -88,6 +88,7 @@ def test_what_was_appended_comes_back(folder: Path) -> None:
 @pytest.mark.sampled
 @pytest.mark.parametrize("are_synced", [False, True])
 def test_a_torn_end_is_cut_off_wherever_it_is_torn(folder: Path, are_synced: bool) -> None:
+    """A power cut can lose what the lock file says about the last syncs."""
     log = new(folder)
     lengths = [segment(folder).stat().st_size]
     for record in RECORDS:
@@ -96,8 +97,9 @@ def test_a_torn_end_is_cut_off_wherever_it_is_torn(folder: Path, are_synced: boo
             log.sync()
         lengths.append(segment(folder).stat().st_size)
     whole = crashed(folder)
-    for length in range(lengths[-1]):
+    for length in range(HEADER.size, lengths[-1]):
         path = segment(whole)
+        (whole / "lock").unlink()
         shutil.copy(segment(folder), path)
         os.truncate(path, length)
         there = sum(end <= length for end in lengths[1:])
@@ -105,6 +107,39 @@ def test_a_torn_end_is_cut_off_wherever_it_is_torn(folder: Path, are_synced: boo
         assert path.stat().st_size == lengths[there]
         assert read(whole)[1] == RECORDS[:there], "a second start finds the same"
     log.close()
+
+
+@pytest.mark.parametrize("has_next_segment", [False, True])
+def test_a_log_that_lacks_synced_records_is_refused_and_changes_nothing(folder: Path, has_next_segment: bool) -> None:
+    log = new(folder)
+    for record in RECORDS:
+        log.append(record)
+        log.sync()
+    intact, name = segment(folder).read_bytes(), segment(folder).name
+    if has_next_segment:
+        log.begin_segment()
+        log.append(b"later")
+        log.sync()
+    path = (copy := crashed(folder)) / name
+    for length in range(len(intact)):
+        for damaged in (intact[:length], intact[:length].ljust(len(intact), b"\0")):
+            path.write_bytes(damaged)
+            with pytest.raises(OperationalError, match=name) as caught:
+                read(copy)
+            assert (caught.value.sqlstate, path.read_bytes()) == ("XX001", damaged)
+            assert "salvage" in caught.value.hint or 8 <= length < HEADER.size
+    log.close()
+
+
+@pytest.mark.parametrize("lost", [["3.wal"], ["2.checkpoint"], ["2.checkpoint", "2.wal", "3.wal"]])
+def test_missing_files_are_refused(folder: Path, lost: list[str]) -> None:
+    log = new(folder)
+    log.begin_segment().abandon()
+    log.close()
+    for name in lost:
+        (folder / f"00000000000{name}").unlink()
+    with pytest.raises(OperationalError, match="is missing|no checkpoint"):
+        read(folder)
 
 
 def test_a_record_that_was_only_half_written_before_others_is_a_torn_end(folder: Path) -> None:
@@ -443,7 +478,7 @@ def test_a_failed_start_unlocks_the_folder(folder: Path) -> None:
 @pytest.mark.parametrize("is_ours", [True, False])
 def test_only_a_file_of_another_format_suggests_another_version(folder: Path, is_ours: bool) -> None:
     new(folder).close()
-    segment(folder).write_bytes(HEADER.pack(MAGIC if is_ours else b"foreign", 99))
+    segment(folder).write_bytes(HEADER.pack(MAGIC if is_ours else b"foreign", 99) + framed(b"record"))
     with pytest.raises(OperationalError, match="not an exdbsql file") as caught:
         read(folder)
     assert ("version" in (caught.value.hint or "")) is is_ours

@@ -98,7 +98,7 @@ def test_an_interrupted_restore_never_opens(backup, tmp_path):
         ("checkpoint", lambda data: flipped(data, len(data) - 1), "is corrupt"),
         ("checkpoint", lambda data: data.removesuffix(framed(pack(["end", 0]))), "checkpoint is incomplete"),
         ("checkpoint", lambda data: data[:12], "checkpoint is incomplete"),
-        ("checkpoint", lambda data: b"", "byte 0 is corrupt"),
+        ("checkpoint", lambda data: b"", "the header is corrupt"),
         ("checkpoint", None, "no checkpoint"),
     ],
 )

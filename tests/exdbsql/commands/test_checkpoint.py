@@ -43,6 +43,7 @@ def stalled(con, monkeypatch):
 def rows_in_checkpoint(tmp_path):
     (segment,) = (copy := crashed(tmp_path / "db")).glob("*.wal")
     segment.write_bytes(segment.read_bytes()[:12])  # the header
+    (copy / "lock").unlink()  # It knows the length.
     with closing(exdbsql.connect(copy)) as con:
         return sorted(n for (n,) in con.execute("TABLE kept"))
 

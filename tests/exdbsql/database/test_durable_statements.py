@@ -264,6 +264,7 @@ class Life:
         ends = self.ends.get(path.name) or [(0, state_of(self.database))]
         length = random.randint(min(ends[0][0], self.storage._log._length), self.storage._log._length)
         os.truncate(path, length)
+        (copy / "lock").unlink()  # It knows of later syncs.
         expected = [state for end, state in ends if end <= length]
         database = opened(copy)
         try:

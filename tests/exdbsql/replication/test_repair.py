@@ -7,9 +7,11 @@ from hashlib import sha256
 import pytest
 
 import exdbsql
+from exdbsql.backup.salvage import salvage
 from exdbsql.engine.disk import ticker
 from exdbsql.engine.disk.errors import damaged
 from exdbsql.engine.durability import checkpoint_schedules
+from exdbsql.engine.log.padding import unpadded_size
 from exdbsql.engine.mvcc.damaged_stores import uses_damaged_file
 from exdbsql.engine.placement import settings
 from waiting import eventually
@@ -226,6 +228,53 @@ def test_a_node_without_peers_keeps_its_files_and_waits(cluster, caplog, damage)
         cluster.made.start(node_id)
     cluster.assert_repaired(caplog)
     assert cluster.run("SELECT sum(n) FROM l") == 1
+
+
+def lose_log(folder, kept):
+    """Keep this part of the last segment, or delete it."""
+    path = max(folder.glob("*.wal"))
+    if kept is None:
+        path.unlink()
+    else:
+        path.write_bytes(path.read_bytes()[: int(unpadded_size(path) * kept)])
+
+
+@pytest.mark.parametrize("kept", [0.5, 0, None])
+def test_a_member_recovers_its_lost_log_from_the_others(cluster, caplog, kept):
+    for key in range(1, 11):
+        cluster.run(f"UPDATE m SET n = 1 WHERE id = {key}")
+    cluster.stop()
+    lose_log(cluster.folder, kept)
+    cluster.start()
+    cluster.assert_repaired(caplog)
+    assert [cluster.run(f"SELECT count(*) + sum(n) - {ROWS} FROM {table}") for table in "mlx"] == [10, 0, 0]
+    assert list(cluster.folder.parent.glob("discarded-damaged-rows-*.sql"))
+
+
+@pytest.mark.parametrize("kept", [0, None])
+def test_a_member_recovers_without_any_saved_entry(tmp_path, kept):
+    with nodes(tmp_path, (1, 1, 1), is_disk=True) as made:
+        made.connect(0).execute("INSERT INTO t VALUES (1)")
+        made.crash(2)
+        lose_log(tmp_path / "2/node-2", kept)
+        for _ in range(2):
+            assert not made.start(2).engine.disk.damage
+            made.ready()
+            assert made.connect(2).execute("SELECT id FROM t").fetchall() == [(1,)]
+            made.crash(2)
+        assert not made.errors
+
+
+def test_the_only_voter_needs_a_salvage_of_its_shortened_log(tmp_path):
+    with nodes(tmp_path, (1,), is_disk=True) as made:
+        for key in range(50):
+            made.connect(0).execute("INSERT INTO t VALUES (?)", [key])
+        made.crash(0)
+        lose_log(tmp_path / "0/node-0", 0.8)
+        with pytest.raises(exdbsql.OperationalError, match=r"(?s)are lost.*exdbsql salvage"):
+            made.start(0)
+    saved = salvage(tmp_path / "0", tmp_path / "saved")
+    assert 0 < saved.backup.rows < 50 and "lacks all later commits" in saved.losses[0]
 
 
 def test_local_rows_behind_their_skipped_ddl_need_an_operator(cluster):

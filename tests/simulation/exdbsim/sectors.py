@@ -1,4 +1,4 @@
-"""A world whose damaged nodes read their saves from a real log, in which a sector fails and may recover."""
+"""A world whose damaged nodes read their saves from a real log, in which a sector fails or the end is lost."""
 
 import errno
 import os
@@ -14,6 +14,7 @@ from exdbsim.repairs import Repairs
 from exdbsql.cluster.core.phases import NORMAL
 from exdbsql.cluster.replica.disk import replay
 from exdbsql.engine.log import wal
+from exdbsql.engine.log.records import read_records
 from exdbsql.schema.files import bad_sectors
 from exdbsql.schema.files.bad_sectors import SECTOR_BYTES
 
@@ -43,8 +44,12 @@ class LogFiles:
         self.log.begin_segment().finish()
         self.write()
         self.acknowledged, self.saves_before, self.recoveries = disk.last_index, self.written, 0
-        size = self.log.stored_files()[-1][2]
-        self.bad_byte = rng.choice((size - 1, rng.randrange(SECTOR_BYTES, size)))
+        self.bad_byte = -1
+        self.damage(*self.log.stored_files()[-1][::2])
+
+    def damage(self, path, size):
+        self.bad_byte = self.rng.choice((size - 1, self.rng.randrange(SECTOR_BYTES, size)))
+        path.with_name("lock").unlink()  # A power cut can lose the synced length.
 
     def write(self):
         for number in range(self.written, len(self.saves)):
@@ -75,8 +80,18 @@ class LogFiles:
         return saved and saved._replace(has_lost_saves=wal.GAP in records)
 
 
+class ShortenedLogFiles(LogFiles):
+    """The log loses its end after a crash, often just its last record. All sectors are readable."""
+
+    def damage(self, path, size):
+        ends = [end for _, end in read_records(path, wal.FORMAT, lambda path: path.open("rb"))]
+        os.truncate(path, self.rng.choice((ends[-2], self.rng.choice(ends[:-1]), self.rng.randrange(size))))
+
+
 class Sectors(Repairs):
     """Each damaged log has a bad sector, often its last one."""
+
+    files = LogFiles
 
     def run(self):
         self.logs = []
@@ -92,7 +107,7 @@ class Sectors(Repairs):
         disk = node.disk
         if "read" in vars(disk) or len(disk._records) <= 2:
             return
-        files = LogFiles(Path(self.cleanup.enter_context(TemporaryDirectory())), disk, self.rng)
+        files = self.files(Path(self.cleanup.enter_context(TemporaryDirectory())), disk, self.rng)
         self.cleanup.callback(files.close)
         if (saved := files.read()) and (saved.entries or saved.snapshot):
             self.say(f"{node.id} cannot read byte {files.bad_byte} of its log")
@@ -109,3 +124,9 @@ class Sectors(Repairs):
         super().turn(node)
         if self.faults and "read" in vars(node.disk) and len(node.disk._records) > saves and self.rng.random() < 0.5:
             self.at(0, lambda: (self.crash(node), self.start(node)))
+
+
+class ShortenedLogs(Sectors):
+    """Each damaged log has lost synced saves at its end."""
+
+    files = ShortenedLogFiles
