@@ -114,7 +114,7 @@ def _measure_backup(setup: Setup, folder: Path, sql: str, rows: int) -> list[str
     with ThreadPoolExecutor() as pool:
         writer = pool.submit(commit_until, stop, lambda: con.execute(sql, [random.randrange(rows)]))
         try:
-            _, duration = timed(lambda: reader.backup(folder / "backup", all_nodes=True))
+            _, duration = timed(lambda: reader.backup(folder / "backup"))
         finally:
             stop.set()
     commits, longest = writer.result()

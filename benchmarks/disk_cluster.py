@@ -77,7 +77,7 @@ def steps(nodes: Nodes, folder: Path, options: argparse.Namespace) -> Iterator[s
     gathered = equal_digests(nodes, ("reading",), range(2))
     yield f"COPY and GATHER of {options.megabytes // 3:,} MiB"
     program, backup = [sys.executable, "-m", "exdbsql"], folder / "all.backup"
-    run_together([[*program, "backup", "--all-nodes", native_url(urls[0]), backup]])
+    run_together([[*program, "backup", native_url(urls[0]), backup]])
     yield "Backup"
     for node in NODES:
         nodes.kill(node)

@@ -89,8 +89,12 @@ class StoreContract:
             con.autocommit = True
             con.execute("CREATE TABLE t AS SELECT 47")
             assert con.backup(place) == exdbsql.verify(place).backup
-            for _ in range(2):
-                info = con.backup(place, recipients=recipients)
+            with exdbsql.connect() as other, fails("55000", "backup of another database"):
+                other.backup(place)
+            con.backup(place, recipients=recipients)
+            with fails("55000", "its database is unknown"):
+                con.backup(place, recipients=recipients)
+            info = con.backup(place, recipients=recipients, replace=True)
             with fails("55000", "exists and is encrypted"):
                 con.backup(place)
             with fails("55000", "exists and is not a backup"):

@@ -48,6 +48,8 @@ _END: Final = -3
 _HEADER: Final = Struct(">16sI")
 _FRAME: Final = Struct(">iQ")
 _COMPRESSION: Final = 1
+_FIELDS_OF_VERSION_5: Final = ("missing_nodes", "database_id")
+_INFO_BYTES: Final = 1 << 20
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,20 +61,33 @@ class Manifest:
     dictionary: Dictionary
     sequences: list[tuple[int, int]]
 
-    def to_bytes(self) -> bytes:
+    def to_bytes(self, version: int = VERSION) -> bytes:
         """The content of the first frame."""
-        return pack([info_to_bytes(self.info), self.schema, dictionary_to_wire(self.dictionary), self.sequences])
+        info = info_to_bytes(self.info, version)
+        return pack([info, self.schema, dictionary_to_wire(self.dictionary), self.sequences])
 
 
-def info_to_bytes(info: BackupInfo) -> bytes:
-    """Encode the description of a backup."""
-    return bytes(msgpack.packb({**asdict(info), "created_at": info.created_at.isoformat()}))
+def info_to_bytes(info: BackupInfo, version: int = VERSION) -> bytes:
+    """Encode the description of a backup, with the fields that a format has."""
+    fields = {name: value for name, value in asdict(info).items() if version >= 5 or name not in _FIELDS_OF_VERSION_5}
+    return bytes(msgpack.packb({**fields, "created_at": info.created_at.isoformat()}))
 
 
 def info_from_bytes(data: bytes) -> BackupInfo:
     """Decode the description of a backup."""
     fields = msgpack.unpackb(data, use_list=False)
     return BackupInfo(**{**fields, "created_at": datetime.fromisoformat(fields["created_at"])})
+
+
+def info_in(start: bytes) -> BackupInfo | None:
+    """The description in the first block of a backup, or None if it cannot be read."""
+    reader = msgpack.Unpacker()
+    try:
+        reader.feed(zlib.decompressobj().decompress(start[_HEADER.size + _FRAME.size :], _INFO_BYTES))
+        reader.read_array_header()
+        return info_from_bytes(reader.unpack())
+    except (zlib.error, msgpack.UnpackException, KeyError, TypeError, ValueError):
+        return None
 
 
 def encode(records: Iterable[tuple[int, bytes]], version: int = VERSION) -> Iterator[bytes]:

@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, BinaryIO
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import InvalidParameterError, OperationalError
+from exdbsql.schema.errors import InvalidParameterError, NoQuorumError, OperationalError
 
 if TYPE_CHECKING:
     from exdbsql.backup.stores import ObjectStore
@@ -33,6 +33,8 @@ class BackupInfo:
         node_id: the node that wrote the backup. A standalone database counts as node 0.
         nodes: the nodes whose LOCAL and DISTRIBUTED rows it contains.
         is_current: false if the node had no quorum or was detached, and so may have lacked recent commits.
+        missing_nodes: the members whose LOCAL and DISTRIBUTED rows it lacks, other than confined sites.
+        database_id: the ID of a standalone database, or else 0.
     """
 
     database: str
@@ -43,6 +45,13 @@ class BackupInfo:
     node_id: int
     nodes: tuple[int, ...]
     is_current: bool
+    missing_nodes: tuple[int, ...] = ()
+    database_id: int = 0
+
+    @property
+    def source_id(self) -> int:
+        """The ID of the cluster or of the standalone database, or 0 if the backup does not record it."""
+        return self.cluster_id or self.database_id
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,6 +127,16 @@ class ArchiveStatus:
     failures: int = 0
     is_failing: bool = False
     last_error: str | None = None
+
+
+def stale_error(node_id: int, reason: str, *, lacks_nodes: bool) -> NoQuorumError:
+    """The error for a node that cannot tell whether it has all commits."""
+    flags, keywords = (" --one-node", ", all_nodes=False") if lacks_nodes else ("", "")
+    return NoQuorumError(
+        f"node {node_id} may lack recent commits: {reason}",
+        hint="Connect to a node with a quorum. To save what this node has, "
+        f"give --allow-stale{flags}, or allow_stale=True{keywords} in Python.",
+    )
 
 
 def canceled() -> OperationalError:

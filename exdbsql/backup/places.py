@@ -1,6 +1,6 @@
 """Reads and writes the bytes of one backup at a path, at a URL or in an open file."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack, contextmanager
 from io import TextIOBase
 from itertools import chain
@@ -12,7 +12,7 @@ from exdbsql.backup.files import as_path, atomic_file, blocks, file_errors, writ
 from exdbsql.backup.information import Place
 from exdbsql.backup.stores import ObjectStore, is_url, open_store, spooled
 from exdbsql.schema.errors import InvalidParameterError, OperationalError
-from exdbsql.schema.sqlstate import OBJECT_NOT_IN_PREREQUISITE_STATE, UNDEFINED_FILE
+from exdbsql.schema.sqlstate import UNDEFINED_FILE
 
 
 def name_of(place: Place) -> Path | str:
@@ -26,28 +26,19 @@ def name_of(place: Place) -> Path | str:
     return as_path(place)
 
 
-def save(place: Place, chunks: Iterable[bytes], keys: Keys, magic: bytes) -> None:
-    """Write the chunks. They replace only data that begins with `magic`, or that is encrypted as they will be."""
+def save(place: Place, chunks: Iterable[bytes], keys: Keys, check_replaced: Callable[[bytes], None]) -> None:
+    """Write the chunks. `check_replaced` gets the first block of what they would replace, and may raise an error."""
     name = name_of(place)
-
-    def refuse_other(start: bytes) -> None:
-        if not magic.startswith(start[: len(magic)]) and not (keys.recipients and start.startswith(AGE_MAGIC)):
-            raise OperationalError(
-                f"{name} exists and is {'encrypted' if start.startswith(AGE_MAGIC) else 'not a backup'}",
-                sqlstate=OBJECT_NOT_IN_PREREQUISITE_STATE,
-                hint="Choose another name, or remove the file.",
-            )
-
     if isinstance(name, Path):
         with atomic_file(name) as write:
             if name.exists():
                 with name.open("rb") as old:
-                    refuse_other(next(blocks(old), b""))
+                    check_replaced(next(blocks(old), b""))
             keys.encrypt(chunks, write)
     elif isinstance(place, str):
         store, key = _object(place, keys)
         try:
-            refuse_other(next(store.stream(key), b""))
+            check_replaced(next(store.stream(key), b""))
         except OperationalError as error:
             if error.sqlstate != UNDEFINED_FILE:
                 raise

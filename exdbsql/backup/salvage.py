@@ -30,7 +30,7 @@ from exdbsql.replication.durability.node_storage import NodeStorage
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.files.faults import DAMAGE, classify
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.sqlstate import UNDEFINED_FILE
+from exdbsql.schema.sqlstate import DATA_CORRUPTED, UNDEFINED_FILE
 
 
 class Salvaged(NamedTuple):
@@ -49,6 +49,20 @@ class _Stopped(BaseException):
     """Ends a replay between two records. An `Exception` would count as the failure of a record."""
 
 
+class _ReaderUpToDamage(LogReader):
+    """Ends the log of a node at its first loss, because the entries behind it depend on the lost ones."""
+
+    loss = ""
+
+    def records(self) -> Iterator[bytes]:
+        try:
+            yield from super().records()
+        except OperationalError as error:
+            if error.sqlstate != DATA_CORRUPTED:
+                raise
+            self.loss = f"{error.message}; the backup lacks all later commits"
+
+
 class _Cursor:
     """Follows a replay, and stops it once `limit` records are applied. `done` is None before the first record."""
 
@@ -63,35 +77,37 @@ class _Cursor:
             raise _Stopped
 
 
-def salvage(path: PathName, file: PathName, progress: Progress | None = None) -> Salvaged:
+def salvage(path: PathName, file: PathName, progress: Progress | None = None, *, replace: bool = False) -> Salvaged:
     """Write a backup of a data directory or a node's state directory, up to the first record that fails.
 
     Raises:
-        OperationalError: there is no database (58P01), the definitions or a node's files are damaged (XX001), or a
+        OperationalError: there is no database (58P01), the definitions or a node's checkpoint are damaged (XX001), or a
             file is unreadable (58030).
     """
     with file_errors(path := as_path(path)):
         folder, cursor, failure = _data_directory(path), _Cursor(), None
         while True:
-            with _opened(folder, cursor) as (engine, schema, error):
+            with _opened(reader := _ReaderUpToDamage(folder), cursor) as (engine, schema, error):
                 if error is None:
                     engine.name = path.resolve().name
                     omitted = 0 if failure is None or cursor.done is None else cursor.total - cursor.done
-                    losses = []
+                    losses = [reader.loss] if reader.loss else []
                     if isinstance(engine, MendedEngine) and (losses := engine.losses):
                         engine.mend()
-                    return Salvaged(back_up(engine, schema, file, progress), failure, omitted, losses)
+                    return Salvaged(back_up(engine, schema, file, progress, replace=replace), failure, omitted, losses)
             # A full or failing disk says nothing about the record.
             if failure is not None or cursor.done is None or classify(error) not in (None, *DAMAGE):
                 raise error
             cursor, failure = _Cursor(cursor.done), error.message
 
 
-def back_up(engine: Engine, schema: Dictionary | str, file: PathName, progress: Progress | None = None) -> BackupInfo:
-    """Write a backup of an engine without asking its cluster."""
+def back_up(
+    engine: Engine, schema: Dictionary | str, file: PathName, progress: Progress | None = None, *, replace: bool = False
+) -> BackupInfo:
+    """Write a backup of an engine without asking its cluster. It may lack rows, so it counts as another database."""
     source = BackupSource(engine, None)
     source.schema = schema
-    return write_backup(partial(source.step, None), file, False, progress)
+    return write_backup(partial(source.step, None), file, progress, replace=replace)
 
 
 def _data_directory(path: Path) -> Path:
@@ -116,11 +132,11 @@ def _replay(engine: MendedEngine, files: ReadableFiles, checkpoint: Path, cursor
 
 
 @contextmanager
-def _opened(folder: Path, cursor: _Cursor) -> Iterator[tuple[Engine, str, OperationalError | None]]:
+def _opened(reader: LogReader, cursor: _Cursor) -> Iterator[tuple[Engine, str, OperationalError | None]]:
     """Recover a directory. Yield the engine, its start-up schema and the error that has ended the replay."""
-    reader, storage, schema, error = LogReader(folder), None, "", None
+    storage, schema, error = None, "", None
     if reader.format_version == NODE_FORMAT:
-        storage = NodeStorage(folder, node_id_of(reader), new_dictionary(), reader=reader, settings=SMALL)
+        storage = NodeStorage(reader.folder, node_id_of(reader), new_dictionary(), reader=reader, settings=SMALL)
     engine = MendedEngine() if storage is None else storage.engine
     try:
         try:

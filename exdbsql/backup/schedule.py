@@ -1,12 +1,14 @@
 """Writes backups at a fixed interval in a background thread, and deletes old ones.
 
-A file name ends with a *generation*, which changes when the database may have started empty. The last backup of each
-earlier generation is kept, so backups of an empty database cannot displace the ones that are needed to restore it.
+A file name ends with a *generation*, which is the ID of the cluster or standalone database. Only backups of the present
+generation are deleted, so those of a database that has started empty cannot displace the ones that would restore it.
+
+If the cluster cannot give a complete backup, the node stores what it has. Such a *partial* backup has another suffix,
+and does not count when complete ones are deleted.
 """
 
 import logging
 import re
-import secrets
 import time
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
@@ -19,12 +21,16 @@ from exdbsql.backup.information import ScheduleStatus, canceled
 from exdbsql.backup.source import BackupSource
 from exdbsql.backup.writer import write_backup
 from exdbsql.common.schedule import Schedule
-from exdbsql.schema.errors import Error
+from exdbsql.schema.errors import ClusterError, Error
 from exdbsql.schema.files.disk_sync import make_folder, sync_folder
 
 log = logging.getLogger("exdbsql.backup")
 
 _TIME: Final = "%Y%m%dT%H%M%S.%fZ"
+_COMPLETE: Final = ".backup"
+_PARTIAL: Final = ".partial-backup"
+_JITTER_S: Final = 0.05
+"""Two runs can appear closer than the interval, because the timer does not use the wall clock."""
 
 
 class _Stored(NamedTuple):
@@ -32,14 +38,17 @@ class _Stored(NamedTuple):
     generation: str
     path: Path
 
+    @property
+    def is_partial(self) -> bool:
+        return self.path.suffix == _PARTIAL
+
 
 class BackupSchedule(Schedule):
     """The scheduled backups of one node. It touches only files whose names it could have chosen.
 
     Args:
         name: the start of the file names.
-        keep: the number of backups to retain.
-        is_durable: whether the database survives a restart.
+        keep: the number of complete backups to retain.
 
     Raises:
         OperationalError: the directory cannot be created or read.
@@ -54,16 +63,16 @@ class BackupSchedule(Schedule):
         interval_s: float,
         keep: int,
         all_nodes: bool,
-        is_durable: bool,
     ) -> None:
         super().__init__("backup", interval_s)
         self._source, self._folder, self._name = source, folder, re.sub(r"[^\w-]", "_", name)
         self._keep, self._all_nodes = keep, all_nodes
-        self._generation = 0 if is_durable else secrets.randbits(64)
         with file_errors(folder):
             make_folder(folder)
             stored = self._stored()
-        self._set(ScheduleStatus(stored[-1].time, str(stored[-1].path)) if stored else ScheduleStatus())
+        newest = {one.is_partial: one for one in stored}
+        self._partial_at = newest[True].time if True in newest else 0.0
+        self._set(ScheduleStatus(newest[False].time, str(newest[False].path)) if False in newest else ScheduleStatus())
 
     def pause_s(self) -> float:
         """A backup is due one interval after the newest file, and at once if the clock was set back before it."""
@@ -72,13 +81,14 @@ class BackupSchedule(Schedule):
 
     def run_once(self) -> bool:
         """Write a backup and apply the retention. Return whether both succeeded."""
+        began = time.time()
         try:
-            with file_errors(self._folder):
-                path = self._write()
-                self._delete_old(path)
+            path = self._store(is_partial=False)
         except Exception as error:  # noqa: BLE001 - no failure may end the schedule
+            reason = _reason(error)
+            if isinstance(error, ClusterError) and not 0 <= began - self._partial_at < self.interval_s - _JITTER_S:
+                reason += self._store_partial(began)
             if not self.stopped.is_set():
-                reason = error.message if isinstance(error, Error) else repr(error)
                 log.error("scheduled backup failed: %s", reason)
                 failures = self._status.failures + 1
                 self._set(replace(self._status, last_failure=time.time(), last_error=reason, failures=failures))
@@ -88,23 +98,37 @@ class BackupSchedule(Schedule):
         self._set(replace(self._status, last_success=time.time(), last_file=str(path), successes=successes))
         return True
 
+    def _store_partial(self, began: float) -> str:
+        """Return the outcome, as an addition to the report of the failure."""
+        try:
+            path = self._store(is_partial=True)
+        except Exception as error:  # noqa: BLE001 - no failure may end the schedule
+            return f"; a partial backup failed too: {_reason(error)}"
+        self._partial_at = began
+        return f"; wrote the partial backup {path}"
+
+    def _store(self, *, is_partial: bool) -> Path:
+        with file_errors(self._folder):
+            path = self._write(is_partial=is_partial)
+            self._delete_old(path)
+        return path
+
     def _set(self, status: ScheduleStatus) -> None:
         self._status = self._source.schedule = status
 
-    def _write(self) -> Path:
+    def _write(self, *, is_partial: bool) -> Path:
         make_folder(self._folder)
         for leftover in self._folder.glob(f"{self._name}{UNFINISHED}*"):
             leftover.unlink()
         unnamed = self._folder / f"{self._name}{UNFINISHED}"
-        info = write_backup(partial(self._source.step, self), unnamed, self._all_nodes, self._check_stop)
-        generation = info.cluster_id or self._generation
+        step, all_nodes = partial(self._source.step, self), self._all_nodes and not is_partial
+        info = write_backup(step, unnamed, self._check_stop, all_nodes=all_nodes, allow_stale=is_partial)
+        suffix = _PARTIAL if is_partial or not info.is_current else _COMPLETE  # A detached node is not current.
         made = info.created_at
-        while (path := self._folder / f"{self._name}-{made:{_TIME}}-{generation:016x}.backup").exists():
+        while (path := self._folder / f"{self._name}-{made:{_TIME}}-{info.source_id:016x}{suffix}").exists():
             made += timedelta(microseconds=1)  # A clock can repeat a time.
         unnamed.replace(path)
         sync_folder(self._folder)
-        if not info.is_current:
-            log.warning("backup %s may lack recent commits, because the node has no quorum", path)
         return path
 
     def _check_stop(self, done: int, total: int) -> None:
@@ -115,14 +139,21 @@ class BackupSchedule(Schedule):
         """The backups in the directory, oldest first. Those with future times precede a step of the clock."""
         stored, now = [], time.time()
         for path in self._folder.iterdir():
-            if found := re.fullmatch(rf"{self._name}-(\d{{8}}T\d{{6}}\.\d{{6}}Z)-([0-9a-f]{{16}})\.backup", path.name):
+            found = re.fullmatch(rf"{self._name}-(\d{{8}}T\d{{6}}\.\d{{6}}Z)-([0-9a-f]{{16}})", path.stem)
+            if found and path.suffix in (_COMPLETE, _PARTIAL):
                 made = datetime.strptime(found[1], _TIME).replace(tzinfo=UTC)
                 stored.append(_Stored(made.timestamp(), found[2], path))
         return sorted(stored, key=lambda one: (one.time <= now, one))
 
     def _delete_old(self, newest: Path) -> None:
         stored = sorted(self._stored(), key=lambda one: one.path == newest)  # the clock may have been set back
-        last_of = {one.generation: one for one in stored}
-        for one in stored[: -self._keep]:
-            if one is not last_of[one.generation]:
-                one.path.unlink(missing_ok=True)
+        own = [one for one in stored if one.generation == stored[-1].generation]
+        complete = [one for one in own if not one.is_partial]
+        for one in (*complete[: -self._keep], *(one for one in own[: -self._keep] if one.is_partial)):
+            one.path.unlink(missing_ok=True)
+
+
+def _reason(error: Exception) -> str:
+    if not isinstance(error, Error):
+        return repr(error)
+    return f"{error.message} ({error.hint})" if error.hint else error.message

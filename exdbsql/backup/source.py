@@ -8,8 +8,11 @@ from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import ExitStack, closing, suppress
 from dataclasses import replace
 from datetime import UTC, datetime
+from functools import cached_property
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
+from exdbsql.backup.database_id import database_id
 from exdbsql.backup.file_format import (
     EARLIER_VERSIONS,
     MANIFEST,
@@ -20,7 +23,7 @@ from exdbsql.backup.file_format import (
     encode,
     info_to_bytes,
 )
-from exdbsql.backup.information import ArchiveStatus, BackupInfo, ScheduleStatus, canceled
+from exdbsql.backup.information import ArchiveStatus, BackupInfo, ScheduleStatus, canceled, stale_error
 from exdbsql.cluster.features import SUPPORTED_LEVEL
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.image import OWN, image
@@ -42,6 +45,10 @@ PIECE_BYTES: Final = 60 * 1024
 """A reply with this much data fits into the smallest `max_frame_size`."""
 PEER_TIMEOUT_S: Final = 60.0
 CATCH_UP_S: Final = 10.0
+_ONE_NODE: Final = (
+    "To save only this node's LOCAL and DISTRIBUTED rows, give --one-node, or set all_nodes to false in Python or in "
+    "[backup]."
+)
 
 
 class BackupSource:
@@ -55,7 +62,9 @@ class BackupSource:
         archive_figures: the columns of ``pg_stat_archiver``.
     """
 
-    def __init__(self, engine: Engine, replication: Replication | None) -> None:
+    def __init__(self, engine: Engine, replication: Replication | None, folder: Path | None = None) -> None:
+        """`folder` is the data directory of a durable standalone database."""
+        self._folder = folder
         self.schema: Dictionary | str = engine.dictionary
         self.schedule: ScheduleStatus | None = None
         self.archive_status: Callable[[], ArchiveStatus | None] = lambda: None
@@ -68,17 +77,20 @@ class BackupSource:
     def step(self, session: object, step: str) -> Any:
         """Serve a request of :func:`exdbsql.backup.writer.write_backup`.
 
-        "begin" and "begin all" return the encoded BackupInfo. "read" returns a piece of the file and the number of rows
-        so far, or None at the end. "end" releases the snapshot.
+        "begin all|one current|stale" returns the encoded BackupInfo. "read" returns a piece of the file and the number of
+        rows so far, or None at the end. "end" releases the snapshot.
         """
-        if step == "end":
-            return self.end(session)
-        if step in ("begin", "begin all"):
-            if session in self._streams:
+        match step.split():
+            case ["end"]:
+                return self.end(session)
+            case ["begin", *_] if session in self._streams:
                 raise BusyError("this connection is already running a backup")
-            self._streams[session] = self._stream(all_nodes=step == "begin all")
-        elif step != "read":
-            raise ProtocolError(f"unknown backup step {step!r}")
+            case ["begin", "all" | "one" as nodes, "current" | "stale" as age]:
+                self._streams[session] = self._stream(VERSION, all_nodes=nodes == "all", allow_stale=age == "stale")
+            case ["begin"] | ["begin", "all"]:  # from a client of 0.5.0
+                self._streams[session] = self._stream(EARLIER_VERSIONS[5], all_nodes=True, allow_stale=False)
+            case words if words != ["read"]:
+                raise ProtocolError(f"unknown backup step {step!r}")
         stream = self._streams.get(session)
         if stream is None:
             raise canceled()
@@ -97,30 +109,34 @@ class BackupSource:
         Verifiers stay sealed, because later DDL applies only to the exact definitions.
         """
         snapshot = _Snapshot(self._engine, stack, is_marked=True)
-        manifest = replace(self._capture(snapshot, all_nodes=False), dictionary=snapshot.dictionary)
+        manifest = replace(self._capture(snapshot, all_nodes=False, allow_stale=True), dictionary=snapshot.dictionary)
         version = max(self._version(), EARLIER_VERSIONS[4])  # A detached node can archive below that level.
-        return snapshot.mark, manifest.info.created_at, encode(snapshot.records(manifest), version)
+        return snapshot.mark, manifest.info.created_at, encode(snapshot.records(manifest, version), version)
 
     def _version(self) -> int:
         """The format that all releases of the cluster's feature level can read."""
         level = SUPPORTED_LEVEL if self._replication is None else self._replication.node.feature_level
         return EARLIER_VERSIONS.get(level, VERSION)
 
-    def _capture(self, snapshot: _Snapshot, *, all_nodes: bool) -> Manifest:
+    @cached_property
+    def _database_id(self) -> int:
+        return database_id(self._folder)
+
+    def _capture(self, snapshot: _Snapshot, *, all_nodes: bool, allow_stale: bool) -> Manifest:
         if self._replication is None:
+            snapshot.database_id = self._database_id
             snapshot.capture()
-        elif all_nodes:
-            snapshot.capture_all_nodes(self._replication)
         else:
-            snapshot.capture_node(self._replication)
+            snapshot.capture_in_cluster(self._replication, all_nodes=all_nodes, allow_stale=allow_stale)
         return snapshot.manifest(self.schema if isinstance(self.schema, str) else self.schema.to_sql())
 
-    def _stream(self, *, all_nodes: bool) -> Generator[Any, None, None]:
+    def _stream(self, client_version: int, *, all_nodes: bool, allow_stale: bool) -> Generator[Any, None, None]:
         with ExitStack() as stack:
             snapshot = _Snapshot(self._engine, stack)
-            manifest = self._capture(snapshot, all_nodes=all_nodes)
-            yield info_to_bytes(manifest.info)
-            for piece in _in_pieces(encode(snapshot.records(manifest), self._version())):
+            manifest = self._capture(snapshot, all_nodes=all_nodes, allow_stale=allow_stale)
+            yield info_to_bytes(manifest.info, client_version)
+            version = self._version()
+            for piece in _in_pieces(encode(snapshot.records(manifest, version), version)):
                 yield [piece, snapshot.rows_read]
 
 
@@ -128,7 +144,7 @@ class _Snapshot:
     """The contents of one backup. Closing `stack` releases them on all nodes."""
 
     def __init__(self, engine: Engine, stack: ExitStack, *, is_marked: bool = False) -> None:
-        self.rows_read = 0
+        self.rows_read = self.database_id = 0
         self._is_marked = is_marked
         self._engine = engine
         self._stack = stack
@@ -136,46 +152,63 @@ class _Snapshot:
         self._sections: dict[int, Iterable[bytes]] = {}
         self._cluster_id = 0
         self._is_current = True
+        self._peers: list[int] = []
 
     def capture(self) -> None:
-        engine = self._engine
-        with engine.commit_lock:
-            for section, kinds in ((REPLICATED, {TableKind.REPLICATED}), (engine.node_id, OWN)):
-                self._sections[section] = self._stack.enter_context(closing(image(engine, kinds)))
-            self._rows = sum(store.count() for store in engine.stores() if store.definition is not SLOTS)
-            self.dictionary, self._position = engine.dictionary, engine.applied_position
-            if self._is_marked:
-                self.mark = engine.history.mark()
-            self._sequences = sorted(copy_of(engine.sequences.upcoming).items())
-            self._time = datetime.fromtimestamp(engine.clock_us() / 1e6, UTC)
+        with self._engine.commit_lock:
+            self._capture_locked()
 
-    def capture_node(self, replication: Replication) -> None:
-        """Catch up if possible. The rows of a node without a quorum are still worth saving."""
-        node = replication.node
+    def _capture_locked(self) -> None:
+        engine = self._engine
+        for section, kinds in ((REPLICATED, {TableKind.REPLICATED}), (engine.node_id, OWN)):
+            self._sections[section] = self._stack.enter_context(closing(image(engine, kinds)))
+        self._rows = sum(store.count() for store in engine.stores() if store.definition is not SLOTS)
+        self.dictionary, self._position = engine.dictionary, engine.applied_position
+        if self._is_marked:
+            self.mark = engine.history.mark()
+        self._sequences = sorted(copy_of(engine.sequences.upcoming).items())
+        self._time = datetime.fromtimestamp(engine.clock_us() / 1e6, UTC)
+
+    def capture_in_cluster(self, replication: Replication, *, all_nodes: bool, allow_stale: bool) -> None:
+        """Other nodes take part only if they can have rows of their own. A detached node has no other nodes."""
+        node, engine = replication.node, self._engine
         node.refuse_in_callback("backup()")
         replication.wait_ready()
-        self._is_current = False
+        stale = "it is detached" if replication.is_detached else _catch_up(replication, waits=not allow_stale)
+        self._is_current, self._cluster_id = not stale, node.cluster_state().cluster_id
         if not replication.is_detached:
-            with suppress(ClusterError):
-                node.require_quorum()
-                node.read_mark(CATCH_UP_S)
-                self._is_current = True
-        self._cluster_id = node.cluster_state().cluster_id
+            omitted = {node.node_id, *engine.dictionary.access.admissions}
+            self._peers = [one.node_id for one in node.quorum_report().members if one.node_id not in omitted]
+            if stale and not allow_stale:
+                raise stale_error(
+                    node.node_id, stale, lacks_nodes=all_nodes and bool(self._with_own_rows(engine.dictionary))
+                )
         self._await_exchanges(node, [])
-        self.capture()
+        with engine.commit_lock:  # No node-local table can be created between the test and the snapshot.
+            if not (all_nodes and self._with_own_rows(engine.dictionary)):
+                self._capture_locked()
+                return
+        try:
+            self._capture_all_nodes(replication, self._peers)
+        except ClusterError as error:
+            raise type(error)(
+                error.message,
+                sqlstate=error.sqlstate,
+                hint=f"{error.hint or 'Retry when every member is ready.'} {_ONE_NODE}",
+                retryable=error.retryable,
+            ) from error
+        self._is_current = True
 
-    def capture_all_nodes(self, replication: Replication) -> None:
+    def _with_own_rows(self, dictionary: Dictionary) -> list[int]:
+        """The other members, if there is a node-local table."""
+        return self._peers if any(table.kind in OWN for table in dictionary.tables.values()) else []
+
+    def _capture_all_nodes(self, replication: Replication, peers: list[int]) -> None:
         """See :mod:`exdbsql.replication.peers.backup_marks`."""
         node, token = replication.node, secrets.token_bytes(16)
-        node.refuse_in_callback("backup()")
-        if replication.is_detached:
-            raise ClusterError("a detached node cannot back up all nodes")
-        node.refuse_if_confined("back up all nodes")
-        if node.status().unlinked:
+        if replication.confined or node.status().unlinked:
             raise ClusterError("a hub_only node cannot back up all nodes", hint="Take this backup on a voter.")
         replication.require_quorum()
-        omitted = {node.node_id, *self._engine.dictionary.access.admissions}
-        peers = [member.node_id for member in node.quorum_report().members if member.node_id not in omitted]
         for peer in peers:
             self._stack.callback(node.send_to_peer, peer, ["end", token])
             _ask(node, peer, "expect", token)
@@ -188,7 +221,6 @@ class _Snapshot:
         if node.node_id not in self._sections:
             raise missed_mark()
         node.wait_applied_everywhere(PEER_TIMEOUT_S)
-        self._cluster_id = node.cluster_state().cluster_id
         for peer in peers:
             self._rows += _ask(node, peer, "count", token)
             self._sections[peer] = _peer_chunks(node, peer, token)
@@ -204,11 +236,14 @@ class _Snapshot:
     def manifest(self, schema: str) -> Manifest:
         engine, nodes = self._engine, tuple(sorted(self._sections.keys() - {REPLICATED}))
         place = self._cluster_id, self._position, engine.node_id
-        info = BackupInfo(engine.name, self._time, self._rows, *place, nodes, self._is_current)
+        missing = tuple(one for one in self._with_own_rows(self.dictionary) if one not in nodes)
+        info = BackupInfo(
+            engine.name, self._time, self._rows, *place, nodes, self._is_current, missing, self.database_id
+        )
         return Manifest(info, schema, for_backup(self.dictionary, engine.keyring), self._sequences)
 
-    def records(self, manifest: Manifest) -> Iterator[tuple[int, bytes]]:
-        yield MANIFEST, manifest.to_bytes()
+    def records(self, manifest: Manifest, version: int) -> Iterator[tuple[int, bytes]]:
+        yield MANIFEST, manifest.to_bytes(version)
         for section, chunks in reversed(self._sections.items()):  # the other nodes are released first
             for chunk in chunks:
                 kind, rows = chunk_summary(chunk)
@@ -221,12 +256,23 @@ class _Snapshot:
             raise InternalError(f"the backup read {self.rows_read} rows, but its snapshot has {self._rows}")
 
 
+def _catch_up(replication: Replication, *, waits: bool) -> str:
+    """Apply all commits that have returned, or return why that is impossible. `waits` covers the node's start."""
+    try:
+        if waits:
+            replication.wait_member()
+        replication.node.require_quorum()
+        replication.node.read_mark(CATCH_UP_S)
+    except ClusterError as error:
+        return error.message
+    return ""
+
+
 def _ask(node: Any, peer: int, step: str, token: bytes) -> Any:
     request = node.send_to_peer(peer, [step, token])
     result = request.result if request.wait(PEER_TIMEOUT_S) else ClusterError(f"node {peer} does not answer")
     if isinstance(result, Error):
-        hint = "Retry when every member is ready, or back up only this node."
-        raise ClusterError(f"cannot back up all nodes: {result.message}", hint=hint) from result
+        raise ClusterError(f"cannot back up all nodes: {result.message}") from result
     return result
 
 

@@ -203,7 +203,7 @@ class BackupSection(_ScheduleSection):
     directory: LocalPath = Field(min_length=1)
     interval: Duration = "1d"
     keep: int = Field(default=7, ge=1)
-    all_nodes: bool = False
+    all_nodes: bool = True
 
 
 class ArchiveSection(_Section):

@@ -324,7 +324,6 @@ def _schedules(config: NodeConfig, database: Database) -> Iterator[Schedule]:
         interval_s=section.interval_s,
         keep=section.keep,
         all_nodes=section.all_nodes,
-        is_durable=config.database.is_disk,
     )
 
 

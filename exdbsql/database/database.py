@@ -107,7 +107,7 @@ class Database:
         self.replication = replication
         self.storage = storage
         self.group_commit = GroupCommit(cast("Storage", storage)) if storage and not replication else None
-        self.backups = BackupSource(engine, replication)
+        self.backups = BackupSource(engine, replication, storage.folder if storage and not replication else None)
         self._archiver: Archiver | None = None
         self.system_keeper = SystemKeeper(engine, replication)
         if self.group_commit is not None:

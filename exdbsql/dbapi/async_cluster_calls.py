@@ -120,7 +120,9 @@ class AsyncClusterCalls(ABC):
         self,
         path: Place,
         *,
-        all_nodes: bool = False,
+        all_nodes: bool = True,
+        allow_stale: bool = False,
+        replace: bool = False,
         progress: Progress | None = None,
         recipients: str | Sequence[str] = (),
     ) -> BackupInfo:
@@ -135,7 +137,14 @@ class AsyncClusterCalls(ABC):
 
         try:
             return await self._call(
-                lambda: self._connection.backup(path, all_nodes=all_nodes, progress=report, recipients=recipients)
+                lambda: self._connection.backup(
+                    path,
+                    all_nodes=all_nodes,
+                    allow_stale=allow_stale,
+                    replace=replace,
+                    progress=report,
+                    recipients=recipients,
+                )
             )
         finally:
             abandoned.set()

@@ -219,7 +219,9 @@ class Connection:
         self,
         path: Place,
         *,
-        all_nodes: bool = False,
+        all_nodes: bool = True,
+        allow_stale: bool = False,
+        replace: bool = False,
         progress: Progress | None = None,
         recipients: str | Sequence[str] = (),
     ) -> BackupInfo:
@@ -228,15 +230,18 @@ class Connection:
         The backup has its own snapshot and does not affect the open transaction.
 
         Args:
-            path: a path, a URL or an open file. An earlier backup there is replaced once the new one is complete.
+            path: a path, a URL or an open file. An earlier backup of the same cluster or standalone database is
+                replaced once the new one is complete.
             all_nodes: include the LOCAL and DISTRIBUTED rows of every member, not only of the connected node.
+            allow_stale: accept a node without a quorum, which may lack recent commits.
+            replace: also replace a backup of another cluster or database, or an encrypted one.
             progress: receives the number of rows written and the total.
             recipients: the age public keys for which the backup is encrypted.
 
         Raises:
-            OperationalError: the file cannot be written (53100, 58030) or is not a backup (55000), or `cancel` was
-                called (57014).
-            ClusterError: `all_nodes` is set, and a member is not reachable.
+            OperationalError: the file cannot be written (53100, 58030) or must not be replaced (55000), or `cancel`
+                was called (57014).
+            ClusterError: the node has no quorum (57P03), or a member with node-local tables is not reachable.
         """
         cancellations = self._cancellations
 
@@ -248,7 +253,10 @@ class Connection:
 
         from exdbsql.backup.writer import write_backup  # loads the engine
 
-        return write_backup(self.session.cluster.backup, path, all_nodes, report, recipients)
+        step = self.session.cluster.backup
+        return write_backup(
+            step, path, report, recipients, all_nodes=all_nodes, allow_stale=allow_stale, replace=replace
+        )
 
     def run_transaction(
         self,

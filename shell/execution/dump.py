@@ -32,7 +32,9 @@ def write_dump(connection: Connection, write: Callable[[bytes], object], progres
     name, _ = connection.target_description
     with tempfile.TemporaryDirectory(prefix="exdbsql-dump-") as folder:
         path = Path(folder) / "backup"
-        info = connection.backup(path, progress=lambda done, total: progress(done, total and 2 * total))
+        info = connection.backup(
+            path, all_nodes=False, allow_stale=True, progress=lambda done, total: progress(done, total and 2 * total)
+        )
         with open_backup(path, lambda done, total: progress(info.rows + done, 2 * info.rows)) as backup:
             dictionary = backup.manifest.dictionary
             database = name if dictionary.has_database(name) else ""

@@ -26,19 +26,28 @@ T = TypeVar("T")
 _SAME_NODES = "copy the list `nodes` from the newest node's configuration to the others"
 
 identity_option = click.option("--identity", metavar="FILE", type=LocalPath(), help="Decrypt with this age key file.")
+replace_option = click.option("--replace", is_flag=True, help="Overwrite FILE although it has another database.")
 timeline_option = click.option("--timeline", metavar="ID", help="Choose among the databases of an archive.")
 
 
 @click.command(cls=ConnectingCommand)
 @click.argument("target")
 @click.argument("file", type=BackupPlace("stdout", dir_okay=False))
-@click.option("--all-nodes", is_flag=True, help="Include the LOCAL and DISTRIBUTED rows of every member.")
+@click.option(
+    "--all-nodes/--one-node",
+    default=True,
+    help="Take the LOCAL and DISTRIBUTED rows of every member (the default), or only those of TARGET.",
+)
+@click.option("--allow-stale", is_flag=True, help="Accept a node without a quorum, which may lack recent commits.")
+@replace_option
 @click.option("--recipient", multiple=True, metavar="KEY", help="Encrypt for this age public key; repeatable.")
-def backup(target: str, file: "Place", all_nodes: bool, recipient: tuple[str, ...]) -> None:
+def backup(
+    target: str, file: "Place", all_nodes: bool, allow_stale: bool, replace: bool, recipient: tuple[str, ...]
+) -> None:
     """Write a backup of the running or closed database TARGET to FILE.
 
     TARGET is as for the shell. FILE is a path, a URL such as s3://BUCKET/NAME, or - for standard output. An earlier
-    backup there is replaced once the new one is complete.
+    backup of the same cluster or database is replaced once the new one is complete.
     """
     import exdbsql
     from exdbsql.backup.places import name_of
@@ -47,7 +56,14 @@ def backup(target: str, file: "Place", all_nodes: bool, recipient: tuple[str, ..
     with or_exit(lambda: exdbsql.connect(place), code=2) as connection:
         info = run_with_progress(
             "backup",
-            lambda progress: connection.backup(file, all_nodes=all_nodes, progress=progress, recipients=recipient),
+            lambda progress: connection.backup(
+                file,
+                all_nodes=all_nodes,
+                allow_stale=allow_stale,
+                replace=replace,
+                progress=progress,
+                recipients=recipient,
+            ),
         )
     click.echo(f"wrote {name_of(file)}: {_describe(info)}", err=not isinstance(file, str | Path))
 
@@ -227,7 +243,8 @@ def verify(path: "Place", digests: bool, no_replay: bool, identity: Path | None)
 @click.command()
 @click.argument("folder", metavar="DIR", type=LocalPath(file_okay=False))
 @click.argument("file", type=LocalPath(dir_okay=False))
-def salvage(folder: Path, file: Path) -> None:
+@replace_option
+def salvage(folder: Path, file: Path, replace: bool) -> None:
     """Write a backup of a data directory that is damaged or does not open to FILE.
 
     The backup ends before the first log record that cannot be applied. Of a standalone database with damaged files,
@@ -235,7 +252,9 @@ def salvage(folder: Path, file: Path) -> None:
     """
     from exdbsql.backup.salvage import salvage
 
-    info, failure, omitted, losses = run_with_progress("salvage", lambda progress: salvage(folder, file, progress))
+    info, failure, omitted, losses = run_with_progress(
+        "salvage", lambda progress: salvage(folder, file, progress, replace=replace)
+    )
     for loss in losses:
         warn(loss)
     if failure is not None:
@@ -263,6 +282,9 @@ def run_with_progress(label: str, work: "Callable[[Progress], T]", unit: str = "
 def _describe(info: "BackupInfo") -> str:
     if not info.is_current:
         warn(f"node {info.node_id} had no quorum, so the backup may lack recent commits")
+    if info.missing_nodes:
+        nodes = f"node{'s' * (len(info.missing_nodes) > 1)} {', '.join(map(str, info.missing_nodes))}"
+        warn(f"the backup is partial: it lacks the LOCAL and DISTRIBUTED rows of {nodes}")
     text = f"{info.rows:,} row{'s' * (info.rows != 1)} of {info.database} at {info.created_at:%Y-%m-%d %H:%M:%S} UTC"
     if info.cluster_id:
         text += f", from node{'s' * (len(info.nodes) > 1)} {', '.join(map(str, info.nodes))}"

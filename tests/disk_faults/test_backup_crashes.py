@@ -36,7 +36,7 @@ def overwrite(disk):
 
 
 def schedule(disk):
-    options = {"interval_s": 1, "keep": 1, "all_nodes": False, "is_durable": True}
+    options = {"interval_s": 1, "keep": 1, "all_nodes": False}
     for number, (database, _) in enumerate(versions(2), 1):
         with suppress(exdbsql.OperationalError):
             if BackupSchedule(database.backups, disk.root / "saved", "db", **options).run_once():

@@ -106,13 +106,13 @@ def test_a_destroyed_cluster_returns_to_the_snapshot(tmp_path, is_disk):
 
 def test_scheduled_backups_restore_separate_machines(cluster_folder):
     with (cluster_folder / "node1.toml").open("a") as file:
-        file.write('[backup]\ndirectory = "saved"\ninterval = "1s"\nkeep = 1\nall_nodes = true\n')
+        file.write('[backup]\ndirectory = "saved"\ninterval = "1s"\nkeep = 1\n')
     with running(cluster_folder, popen=forked.Popen) as cluster, cluster.connect(2) as con:
         con.execute("INSERT INTO scratch VALUES (2)")
         seen = set(cluster_folder.glob("saved/*.backup"))
         wanted = len(seen) + 2
         eventually(lambda: seen.update(cluster_folder.glob("saved/*.backup")) or len(seen) >= wanted)
-    (path,) = cluster_folder.glob("saved/*")
+    (path,) = cluster_folder.glob("saved/*.backup")
     for node in NODES:
         shutil.rmtree(cluster_folder / f"state{node}")
         command = f"exdbsql restore {path} -c node{node}.toml"

@@ -5,14 +5,17 @@ import contextlib
 import errno
 import os
 import stat
+from pathlib import Path
 
 import pytest
+from click.testing import CliRunner
 
 import exdbsql
 from exdbsql import api
 from exdbsql.backup import source
 from exdbsql.engine.durability import image
 from exdbsql.schema.dictionary_wire import dictionary_to_wire
+from exdbsql.shell.cli import main
 from waiting import eventually
 
 EVERYTHING = [
@@ -177,6 +180,27 @@ def test_unsuitable_paths(tmp_path):
                 con.backup(name)
     assert sorted(os.listdir(tmp_path)) == ["notes", "pipe"]
     assert (tmp_path / "notes").read_text() == "mine"
+
+
+def test_a_backup_replaces_only_one_of_the_same_database(tmp_path):
+    def back_up(folder, *words):
+        exdbsql.connect(tmp_path / folder / "db").close()
+        return CliRunner().invoke(main, ["backup", str(tmp_path / folder / "db"), str(path), *words])
+
+    (path := tmp_path / "b").touch()
+    assert back_up("first").exit_code == back_up("first").exit_code == 0
+    for content, problem in (
+        (path.read_bytes(), "is a backup of another database"),
+        (path.read_bytes()[:40], "is damaged"),
+        (Path(__file__).with_name("format1.backup").read_bytes(), "does not record which database"),
+    ):
+        path.write_bytes(content)
+        refused = back_up("second")
+        assert (refused.exit_code, path.read_bytes()) == (1, content)
+        assert problem in refused.output and "--replace" in refused.output
+        assert back_up("second", "--replace").exit_code == back_up("second").exit_code == 0
+    path.write_text("mine")
+    assert "is not a backup" in back_up("second", "--replace").output
 
 
 def test_async_backup_and_its_cancellation(con, database, tmp_path):

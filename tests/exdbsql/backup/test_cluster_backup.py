@@ -141,15 +141,50 @@ def test_lost_nodes(tmp_path):
                 con.backup(path, all_nodes=True, progress=progress)
             assert path.read_bytes() == good
             eventually(lambda: is_released(cluster))
-        eventually(lambda: con.backup(path).is_current)
+        with pytest.raises(exdbsql.ClusterError, match="--one-node"):
+            con.backup(path)
+        eventually(lambda: con.backup(path, all_nodes=False, allow_stale=True, replace=True).is_current)
+        assert con.backup(path, all_nodes=False).missing_nodes == exdbsql.verify(path).backup.missing_nodes == (1, 2)
         cluster.crash(1)
         eventually(lambda: not cluster.node(0).quorum_report().has_quorum)
-        info = con.backup(path)
+        for options, advice in (
+            ({}, "--allow-stale --one-node"),
+            ({"all_nodes": False}, "--allow-stale,"),
+            ({"allow_stale": True}, "--one-node"),
+        ):
+            with pytest.raises(exdbsql.NoQuorumError, match=advice):
+                con.backup(tmp_path / "stale", **options)
+        info = con.backup(tmp_path / "stale", all_nodes=False, allow_stale=True)
         assert (info.rows, info.nodes, info.is_current) == (1, (0,), False)
         con.detach()
-        assert con.backup(path).rows == 1
-        with pytest.raises(exdbsql.ClusterError, match="detached"):
-            con.backup(path, all_nodes=True)
+        assert con.backup(tmp_path / "stale").rows == 1
+        with pytest.raises(exdbsql.OperationalError, match="may have commits that node 0 lacks"):
+            con.backup(path)
+
+
+@pytest.mark.slow
+def test_other_nodes_are_needed_only_for_node_local_tables(tmp_path):
+    with nodes(tmp_path, THREE, "CREATE TABLE r (k int)") as cluster:
+        con = cluster.connect(0)
+        con.execute("CREATE TEMPORARY TABLE scratch (k int)")
+        for count in range(1, 6):
+            cluster.connect(1).execute("INSERT INTO r VALUES (1)")
+            info = con.backup(tmp_path / "b")
+            assert (info.rows, info.nodes, info.missing_nodes) == (count, (0,), ())
+        cluster.connect(1).execute("CREATE DISTRIBUTED TABLE d (k int PRIMARY KEY)")
+        assert con.backup(tmp_path / "b").nodes == (0, 1, 2)
+
+
+def test_a_backup_of_another_cluster_is_replaced_only_when_asked(tmp_path):
+    with nodes(tmp_path / "old", (1,)) as old:
+        old.connect(0).backup(path := tmp_path / "b")
+    good = path.read_bytes()
+    with nodes(tmp_path / "new", (1,)) as new:
+        with pytest.raises(exdbsql.OperationalError, match=r"(?s)another cluster.*--replace"):
+            new.connect(0).backup(path)
+        assert path.read_bytes() == good
+        eventually(lambda: is_released(new))
+        assert new.connect(0).backup(path, replace=True) == exdbsql.verify(path).backup
 
 
 @pytest.mark.slow

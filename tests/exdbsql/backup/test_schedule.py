@@ -12,11 +12,11 @@ from exdbsql.common.schedule import running
 from exdbsql.daemon.config import check_config
 from waiting import eventually
 
+from ..real_nodes import nodes
 
-def schedule(database, folder, name="my/db", is_durable=True):
-    return BackupSchedule(
-        database.backups, folder, name, interval_s=0.01, keep=2, all_nodes=False, is_durable=is_durable
-    )
+
+def schedule(database, folder, name="my/db", interval_s=0.01):
+    return BackupSchedule(database.backups, folder, name, interval_s=interval_s, keep=2, all_nodes=True)
 
 
 def run(database, scheduled, times):
@@ -33,9 +33,46 @@ def test_retention_deletes_only_old_backups_of_this_node(database, tmp_path):
     assert exdbsql.verify(database.backups.schedule.last_file).checked == [tmp_path / written[-1]]
 
 
-def test_the_last_backup_before_a_restart_in_memory_is_kept(database, tmp_path):
-    before, after = (run(database, schedule(database, tmp_path, is_durable=False), 3) for _ in range(2))
-    assert set(os.listdir(tmp_path)) == {before[-1], *after[1:]}
+def test_the_backups_of_another_database_are_kept(database, tmp_path):
+    before = run(database, schedule(database, tmp_path), 3)
+    with exdbsql.connect() as con:
+        after = run(con.session._database, schedule(con.session._database, tmp_path), 3)
+    assert set(os.listdir(tmp_path)) == {*before[1:], *after[1:]}
+
+
+def test_a_directory_keeps_its_generation_until_it_is_emptied(tmp_path):
+    written = []
+    for is_emptied in (False, True, False):
+        with exdbsql.connect(tmp_path / "db") as con:
+            written += run(con.session._database, schedule(con.session._database, tmp_path / "saved"), 2)
+        if is_emptied:
+            shutil.rmtree(tmp_path / "db")
+    assert set(os.listdir(tmp_path / "saved")) == set(written[2:])
+
+
+@pytest.mark.slow
+def test_partial_backups_are_marked_and_displace_no_complete_one(tmp_path):
+    def stored(suffix):
+        return sorted(path.name for path in folder.glob(f"*{suffix}"))
+
+    folder = tmp_path / "saved"
+    with nodes(tmp_path, (1, 1, 1)) as cluster:
+        database = cluster.databases[0]
+        complete = run(database, schedule(database, folder), 2)
+        cluster.crash(2)
+        for _ in ("retries", "after a restart"):
+            assert run(database, schedule(database, folder, interval_s=3600), 2) == [False, False]
+            (first,) = stored(".partial-backup")
+        status = database.backups.schedule
+        assert (status.failures, Path(status.last_file).name) == (2, complete[-1])
+        assert "node 2 is not reachable" in status.last_error
+        assert exdbsql.verify(folder / first).backup.missing_nodes == (1, 2)
+        cluster.crash(1)
+        eventually(lambda: not cluster.node(0).quorum_report().has_quorum)
+        assert run(database, schedule(database, folder), 3) == [False] * 3
+        assert "wrote the partial backup" in database.backups.schedule.last_error
+        assert stored(".backup") == complete
+        assert [exdbsql.verify(folder / one).backup.is_current for one in stored(".partial-backup")] == [False, False]
 
 
 def test_a_repeated_time_replaces_no_backup(database, tmp_path, monkeypatch):

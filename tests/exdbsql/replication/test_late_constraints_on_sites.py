@@ -41,7 +41,7 @@ def test_older_rows_outlast_restarts_and_backups(tmp_path, storage):
             chain.restart(1)
         chain.made.ready(1)
         with chain.connect(1) as con:
-            con.backup(tmp_path / "backup")
+            con.backup(tmp_path / "backup", all_nodes=False)
 
         chain.run(1, "SCATTER p, v TO 0")
         assert [state for _, state in chain.run(0, QUARANTINE)] == ["23502", "23505", "23514", "23503"]

@@ -55,7 +55,7 @@ class Chain:
 
     def back_up(self, node):
         with self.made.connect(node) as con:
-            con.backup(self.made.folder / "backup")
+            con.backup(self.made.folder / "backup", all_nodes=False)
 
     def wipe(self, node):
         self.made.crash(node)
