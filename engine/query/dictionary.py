@@ -11,7 +11,7 @@ from exdbsql.schema.model.names.search_path import STORED_PATH, Names
 from exdbsql.schema.model.script import dictionary_sql
 from exdbsql.schema.model.statements.ddl_statements import DdlStatement
 from exdbsql.schema.types.sql_types import SqlType
-from exdbsql.schema.versioning.overrides import active_overrides
+from exdbsql.schema.versioning.overrides import active_overrides, former_rules
 
 
 class Dictionary(model.Dictionary):
@@ -39,7 +39,8 @@ class Dictionary(model.Dictionary):
         return Names(self, STORED_PATH).types
 
     def to_sql(self) -> str:
-        return "\n\n".join(dictionary_sql(self))
+        with former_rules():  # The text omits the default names of all versions that compare its digest.
+            return "\n\n".join(dictionary_sql(self))
 
 
 new_dictionary: Final[type[model.Dictionary]] = Dictionary

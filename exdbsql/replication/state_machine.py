@@ -74,7 +74,7 @@ from exdbsql.replication.large.stages import (
 from exdbsql.replication.peers.backup_marks import MARK, BackupMarks
 from exdbsql.replication.ranges.grants import SEQUENCE_RANGES
 from exdbsql.schema.credentials.passwords import contains_verifier
-from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.ddl.files import from_sql
 from exdbsql.schema.errors import Error, ProtocolError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.printing.difference import Sides
@@ -540,7 +540,7 @@ class ReplicatedStateMachine:
         """What differs between this dictionary and another node's text, a line each."""
         may_found = not self._engine.applied_position  # Founders that differ would wait for a snapshot forever.
         try:
-            theirs = with_room(partial(_dictionary_of, other))
+            theirs = with_room(partial(from_sql, new_dictionary(), other))
             return self._engine.dictionary.difference(theirs, sides, all_clauses=may_found)
         except Error as error:
             return [f"the other node's dictionary cannot be read: {error.message}"]
@@ -646,7 +646,3 @@ def _read_messages(messages: list[Any]) -> tuple[tuple[str, str], ...]:
 def closing_command(name: commit_ids.BoundCommitId, over: Iterable[commit_ids.Issuer]) -> bytes:
     """Encode the command that closes a commit ID. See :meth:`CommitRegistry.close` for `over`."""
     return codec.pack([CLOSE, name.name, name.node_id, name.incarnation, [[*issuer] for issuer in over]])
-
-
-def _dictionary_of(text: str) -> Dictionary:
-    return new_dictionary().with_all(parse_ddl(text))

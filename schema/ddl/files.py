@@ -12,6 +12,7 @@ from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error, NotSupportedError, OperationalError, ProgrammingError
 from exdbsql.schema.files.encodings import BYTE_ORDER_MARK, decode_file, python_encoding
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.versioning.overrides import former_rules
 
 _CLIENT_ENCODING: Final = re.compile(rb"(?i)\bSET\s+client_encoding\s*(?:=|TO)\s*'?([\w-]+)")
 
@@ -22,7 +23,13 @@ def canonical(dictionary: Dictionary) -> Dictionary:
     Nodes that found a cluster compare their dictionaries by that text alone, so their schema files may have the same
     statements in another order. IDs must not depend on that order (R2, deterministic certification).
     """
-    return dictionary.new().with_all(parse_ddl(dictionary.to_sql()))
+    return from_sql(dictionary.new(), dictionary.to_sql())
+
+
+def from_sql(empty: Dictionary, text: str) -> Dictionary:
+    """The inverse of `Dictionary.to_sql`."""
+    with former_rules():
+        return empty.with_all(parse_ddl(text))
 
 
 @contextmanager

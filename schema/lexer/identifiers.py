@@ -13,7 +13,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.stored_names import SEPARATOR, bare_name, schema_of, sibling_name, split_name
 from exdbsql.schema.memory.caches import text_cache
-from exdbsql.schema.versioning.overrides import overridable
+from exdbsql.schema.versioning.overrides import has_current_rules, overridable
 
 MAX_NAME_BYTES: Final = 63
 
@@ -139,10 +139,10 @@ def combined_name(table: str, columns: Iterable[str], suffix: str, taken: Contai
     Names that would be too long lose characters at the end of their longer part (PostgreSQL's makeObjectName).
     """
     parts = [bare_name(table), "_".join(columns)]
-    number = 0
+    number, fitted = 0, _fitted if has_current_rules() else _fitted_formerly
     while True:
         ending = f"{suffix}{number or ''}"
-        name = "_".join(part for part in (*_fitted(parts, MAX_NAME_BYTES - len(ending) - 1), ending) if part)
+        name = "_".join(part for part in (*fitted(parts, MAX_NAME_BYTES - len(ending) - 1), ending) if part)
         name = sibling_name(table, name)
         if name not in taken:
             return name
@@ -150,6 +150,14 @@ def combined_name(table: str, columns: Iterable[str], suffix: str, taken: Contai
 
 
 def _fitted(parts: list[str], room: int) -> list[str]:
+    first, second = (part.encode("utf-8", "surrogatepass") for part in parts)
+    room -= bool(second)
+    kept = min(len(second), max(room // 2, room - len(first)))
+    return [first[: room - kept].decode("utf-8", "ignore"), second[:kept].decode("utf-8", "ignore")]
+
+
+def _fitted_formerly(parts: list[str], room: int) -> list[str]:
+    """The names that logged DDL and `Dictionary.to_sql` leave unsaid."""
     fitted = list(parts)
     while sum(len(part.encode("utf-8", "surrogatepass")) for part in fitted) + len(fitted) - 1 > room:
         longer = max(range(len(fitted)), key=lambda i: len(fitted[i]))

@@ -6,7 +6,7 @@ that generated code calls. A cache of their results needs `active_overrides()` i
 """
 
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, suppress
 from contextvars import ContextVar
 from functools import cache, wraps
 from types import FunctionType
@@ -51,6 +51,16 @@ def overridable(function: Callable[P, T]) -> Callable[P, T]:
 def has_current_rules() -> bool:
     """Whether no overrides are active. Overrides, even empty ones, also accept all DDL that earlier versions did."""
     return _active.get() is None
+
+
+@cache
+def _without_replacements(fallback: Overrides | None) -> Overrides:
+    return Overrides({}, fallback)
+
+
+def former_rules() -> AbstractContextManager[None]:
+    """Make `has_current_rules` false, and replace no further function."""
+    return overriding(_active.get() or _without_replacements(_fallback))
 
 
 def with_overrides(scope: dict[str, Any]) -> dict[str, Any]:

@@ -14,7 +14,7 @@ from collections.abc import Sequence
 
 from exdbsql.engine.query.codegen import change_steps as steps
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
-from exdbsql.engine.query.codegen.row_checks import partition_check, row_checks, write_checks
+from exdbsql.engine.query.codegen.row_checks import domain_checks, partition_check, row_checks, write_checks
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.codegen.sequence_calls import uses_sequences
 from exdbsql.engine.query.codegen.target_rows import TargetRows
@@ -326,8 +326,10 @@ class ChangeCompiler:
     def _accepting(self, event: str, nullable: Sequence[bool], assigned: frozenset[int] | None = None) -> list[str]:
         """The BEFORE triggers, which may skip the row or change any of its columns, and then its checks."""
         lines, has_triggers = [], steps.has_before_triggers(self.change, event)
+        if event != "DELETE" and (has_triggers or self.change.row.is_view):
+            lines = domain_checks(self.rows.streams, self.change.row, nullable, assigned, event)
         if (call := self._before_row(event, has_triggers=has_triggers)) is not None:
-            lines = [f"row = {call}"]
+            lines += [f"row = {call}"]
             if has_triggers and is_volatile(as_tuple(self.change)):  # A trigger may have left locks in the queue.
                 lines += ["if txn.takes_locks:", "    txn.locker.before_volatile()"]
             lines += ["if row is None:", "    continue"]

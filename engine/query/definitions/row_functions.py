@@ -28,8 +28,9 @@ from exdbsql.engine.query.definitions.expression_checks import check_is_volatile
 from exdbsql.engine.query.ir.statements import CheckedRow
 from exdbsql.engine.query.semantics import operators
 from exdbsql.schema.lexer.identifiers import quote_name
-from exdbsql.schema.model.objects.domains import expanded
+from exdbsql.schema.model.objects.domains import expanded, required_domains
 from exdbsql.schema.model.objects.table import Check, Table
+from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.session_zone import in_utc
 
@@ -46,13 +47,13 @@ def row_functions(table: Table, catalog: Catalog) -> RowFunctions:
 
 def accepted_function(table: Table, catalog: Catalog, only: Sequence[Check] | None = None) -> Callable[..., Row]:
     """`RowFunctions.accepted` alone. `only` chooses among the checks of the expanded table."""
-    table = expanded(table)
+    required, table = required_domains(table), expanded(table)
+    table = table if only is None else replace(table, checks=tuple(only))
     module = Module(catalog)
     rows = RowsCompiler(module)
     frame = Frame(module, module.root.lines, {ROW_REL: "row"})
-    chosen = table.checks if only is None else only
-    checks = tuple((check.name, bound_check(catalog.dictionary, table, check)) for check in chosen)
-    checked = CheckedRow(table, ROW_REL, checks, generated_columns(table, catalog.dictionary, ROW_REL))
+    checks = tuple((check.name, bound_check(catalog.dictionary, table, check)) for check in table.checks)
+    checked = CheckedRow(table, ROW_REL, checks, generated_columns(table, catalog.dictionary, ROW_REL), required)
     frame.lines += row_checks(rows.streams, checked, event="UPDATE")
     return compile_function(module, (*_OF_ROW, "old=None"), "row")
 

@@ -71,15 +71,17 @@ class WriteCheck:
 class CheckedRow:
     """The constraints that each new row of a table is tested against, over relation `row_rel`.
 
-    `checks`: for a partitioned table, also those of its partitions. They are analysed, but each leaf compiles its own.
+    `checks`: those of `table`, and then those of its partitions. The latter are analysed, but each leaf compiles its own.
     `generated`: the positions of generated columns, and what they are computed by.
     `firing`: None unless the change may fire triggers.
+    `required`: the positions and the domains of the columns whose domains forbid NULL.
     """
 
     table: Table
     row_rel: int
     checks: tuple[tuple[str, Expr], ...]
     generated: tuple[tuple[int, Expr], ...] = ()
+    required: tuple[tuple[int, str], ...] = ()
     firing: Firing | None = None
     write_checks: tuple[WriteCheck, ...] = ()
 

@@ -10,7 +10,12 @@ from exdbsql.schema.values.session_zone import in_utc
 
 ZONED_TEST: Final = "zoned_test"
 """The name of a call whose compiled condition reads the zone, whatever the types of its arguments."""
-_CARRYING: Final = ("row", "domain", "field", "subscript", "cardinality", "array_length", "num_nulls", "num_nonnulls")
+_TIMETZ: Final = "time with time zone"
+_CARRYING: Final = frozenset(
+    ["row", "record", "domain", "field", "subscript", "slice", "IS NULL", "IS NOT NULL", "num_nulls", "num_nonnulls"]
+    + ["cardinality", "trim_array", "width_bucket", "timestamptz_send"]
+    + [f"array_{one}" for one in ("length", "lower", "upper", "dims", "ndims", "fill", "position", "positions")]
+)
 
 
 def _reads_zone(call: Call) -> bool:
@@ -48,20 +53,31 @@ def depends_on_zone(value: Expr) -> bool:
     return any(isinstance(part, Call) and _reads_zone(part) for part in walk(value))
 
 
-def converts_zone(value: Expr) -> bool:
-    """Like `depends_on_zone`, without the calls that only compare or carry a timestamptz, or print an interval."""
-    return any(isinstance(part, Call) and _converts_zone(part) for part in walk(value))
+def converts_zone(value: Expr, *, trusts_routines: bool = False) -> bool:
+    """Like `depends_on_zone`, without the calls that only compare or carry a timestamptz, or print an interval.
+
+    With `trusts_routines`, an IMMUTABLE routine counts as independent of the zone.
+    """
+    return any(isinstance(part, Call) and _converts_zone(part, trusts_routines) for part in walk(value))
 
 
-def _converts_zone(call: Call) -> bool:
-    if call.routine is not None or call.name == ZONED_TEST:
-        return _reads_zone(call)
+def _converts_zone(call: Call, trusts_routines: bool) -> bool:
+    if call.routine is not None:
+        return _reads_zone(call) and not (trusts_routines and call.routine.routine.volatility == "immutable")
+    if call.name == ZONED_TEST:
+        return True
     match call:
         case Call(name="to_timestamp", args=(_,)) | Call(name="extract" | "date_part", args=(Const(value="epoch"), _)):
             return False
     names = {(t.subtype or t).name for part in (call, *call.args) if part.type for t in part.type.scalar_types}
+    if _TIMETZ in names and call.name in ("+", "cast") and not (call.name == "cast" and TIMESTAMPTZ.name in names):
+        return _has_timetz(call) and not any(map(_has_timetz, call.args))  # It gets the offset of the session.
     only_carries = call.name in _CARRYING or names <= {TIMESTAMPTZ.name, "boolean"}
     return TIMESTAMPTZ.name in names and not only_carries and _reads_zone(call)
+
+
+def _has_timetz(value: Expr) -> bool:
+    return value.type is not None and any(one.name == _TIMETZ for one in value.type.scalar_types)
 
 
 def evaluated_in_utc(value: Expr) -> Expr:

@@ -5,9 +5,13 @@ them as rules of the table (`expanded`).
 """
 
 from collections.abc import Iterator
-from typing import Final
+from dataclasses import field
+from typing import Final, NoReturn
 
+from exdbsql.schema import sqlstate
+from exdbsql.schema.errors import IntegrityError
 from exdbsql.schema.lexer.identifiers import quote_name
+from exdbsql.schema.lexer.stored_names import split_name
 from exdbsql.schema.lexer.tokens import scan
 from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.model.objects.table import Check, Column, Table, TableKind
@@ -43,10 +47,30 @@ class InheritedCheck(Check):
     Attributes:
         collation: that domain's `base_collation`.
         plain_expression: `expression` without the COLLATE clauses that hide a nondeterministic collation.
+        domain: the name that its error reports.
     """
 
     collation: str | None = None
     plain_expression: str = ""
+    domain: str = field(default="", compare=False)
+
+
+def domain_violation(domain: str, constraint: str | None = None) -> NoReturn:
+    """Raise the error for a check of a domain, or else for its NOT NULL."""
+    domain = domain.removesuffix("[]")
+    if constraint is None:
+        error = IntegrityError(f"domain {domain} does not allow null values", sqlstate=sqlstate.NOT_NULL_VIOLATION)
+    else:
+        message = f'value for domain {domain} violates check constraint "{constraint}"'
+        error = IntegrityError(message, sqlstate=sqlstate.CHECK_VIOLATION, constraint=constraint)
+    _, error.schema, error.datatype = split_name(domain)
+    raise error
+
+
+def required_domains(table: Table) -> tuple[tuple[int, str], ...]:
+    """The position and the domain of each column whose domain forbids NULL."""
+    columns = table.columns if table.query is None else ()
+    return tuple((at, one.domain.name) for at, one in enumerate(columns) if one.domain and one.domain.forbids_null)
 
 
 def expanded(table: Table) -> Table:
@@ -71,7 +95,8 @@ def has_zoned_domains(kind: SqlType) -> bool:
 
 def _field_check(column: Column) -> Check:
     uses_zone = has_zoned_domains(column.type)
-    return Check(FIELD_CHECK, f"{FIELD_CHECK}({quote_name(column.name)})", uses_session_zone=uses_zone)
+    text = f"{FIELD_CHECK}({quote_name(column.name)})"
+    return InheritedCheck(FIELD_CHECK, text, uses_session_zone=uses_zone, plain_expression=text)
 
 
 def _checks(domain: Domain, column: Column) -> Iterator[InheritedCheck]:
@@ -83,10 +108,10 @@ def _checks(domain: Domain, column: Column) -> Iterator[InheritedCheck]:
             for check in _checks(element, column):
                 plain = f"{call}, {check.plain_expression})"
                 yield replace(check, expression=f"{call}, {check.expression})", plain_expression=plain)
-        for name, text, is_valid, uses_zone in one.checks:
+        for name, text, is_valid, uses_zone in sorted(one.checks):
             plain = _over_column(text, VALUE, column.name)
             condition = plain if column.key_rule is None else _condition(text, column)
-            yield InheritedCheck(name, condition, is_valid, uses_zone, one.base_collation, plain)
+            yield InheritedCheck(name, condition, is_valid, uses_zone, one.base_collation, plain, domain.name)
 
 
 def _condition(text: str, column: Column) -> str:

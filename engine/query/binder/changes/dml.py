@@ -52,7 +52,7 @@ from exdbsql.engine.txn.routine_host import RoutineHost
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
-from exdbsql.schema.model.objects.domains import expanded
+from exdbsql.schema.model.objects.domains import expanded, required_domains
 from exdbsql.schema.model.objects.table import Table, View
 from exdbsql.schema.model.partitioning.partition_tree import subtree_of
 from exdbsql.schema.syntax import nodes as syntax
@@ -324,13 +324,13 @@ def _merge_events(node: syntax.Change) -> list[str]:
 
 
 def _checked_row(context: StatementContext, table: Table) -> CheckedRow:
-    table, rel = expanded(table), context.new_rel()
+    required, table, rel = required_domains(table), expanded(table), context.new_rel()
     checks = [(c.name, bound_check(context.dictionary, table, c, rel)) for c in table.checks]
     known = {check.expression for check in table.checks}
     for partition in subtree_of(context.dictionary, table)[1:]:
         own = (check for check in partition.checks if check.expression not in known)
         checks += [(c.name, bound_check(context.dictionary, partition, c, context.new_rel())) for c in own]
-    return CheckedRow(table, rel, tuple(checks), generated_columns(table, context.dictionary, rel))
+    return CheckedRow(table, rel, tuple(checks), generated_columns(table, context.dictionary, rel), required)
 
 
 def _current_of(

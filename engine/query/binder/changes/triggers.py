@@ -31,7 +31,8 @@ def view_as_table(dictionary: Dictionary, view: View) -> Table:
     members = view_row_type(dictionary, view).members
     defaults = {one.name: one.domain.default for one in members if one.domain} | dict(view.defaults)
     columns = tuple(
-        model.Column(one.name, one.type, default=defaults.get(one.name), collation=one.collation) for one in members
+        model.Column(one.name, one.type, default=defaults.get(one.name), domain=one.domain, collation=one.collation)
+        for one in members
     )
     return Table(0, view.name, TableKind.LOCAL, columns)
 

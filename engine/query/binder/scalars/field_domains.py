@@ -14,7 +14,13 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import IntegrityError
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.objects.domains import ELEMENT_CHECK, FIELD_CHECK, as_table, has_zoned_domains
+from exdbsql.schema.model.objects.domains import (
+    ELEMENT_CHECK,
+    FIELD_CHECK,
+    as_table,
+    domain_violation,
+    has_zoned_domains,
+)
 from exdbsql.schema.model.objects.table import Check, Table, TableKind
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.threads.preemption import yielding
@@ -74,10 +80,7 @@ def _test(tests: _Tests, domain: str, value: Any, transaction: object) -> None:
     except IntegrityError as error:
         if error.table != domain:
             raise
-        message = f'value for domain {domain} violates check constraint "{error.constraint}"'
-        if error.sqlstate == sqlstate.NOT_NULL_VIOLATION:
-            message = f"domain {domain} does not allow null values"
-        raise IntegrityError(message, sqlstate=error.sqlstate, constraint=error.constraint) from None
+        domain_violation(domain)  # `as_table` has made a column constraint of its NOT NULL.
 
 
 def _column_check(binder: ExpressionBinder, node: syntax.Call) -> Expr:
