@@ -123,7 +123,7 @@ def load_dictionary(schema: str | Path, persistent: bool = False, debug: bool = 
 
     Raises:
         DatabaseError: the schema is invalid. The error gives the file, line and column. If an existing database may
-            stem from the schema, the dictionary is empty instead, and the creation of a database raises the error.
+            stem from the schema, only the creation of a database raises the error.
         InvalidParameterError: `schema` is not text or a path, or `persistent` is set without ``is_disk=True``.
         OperationalError: the file cannot be read.
     """

@@ -20,7 +20,7 @@ class Seed:
     Attributes:
         tables: the packed keys and rows of each table that has rows.
         sequences: the next value of each sequence that was used or set.
-        refusal: the error of a start-up schema that cannot create a database. Its dictionary is empty.
+        refusal: the error of a start-up schema that cannot create a database.
         reads_clock: the definitions may depend on the time at which the start-up schema ran.
     """
 

@@ -4,7 +4,7 @@ The script runs in a private in-memory database, so each statement means what it
 and contents of that database are the result.
 
 Only a new database needs that result. An existing one may stem from a script that SQL now refuses, and the caller does
-not know yet which it will open. Such a script gives an empty dictionary with the error, which a new database raises.
+not know yet which it will open. The dictionary of such a script carries the error, which a new database raises.
 """
 
 import logging
@@ -48,7 +48,8 @@ _CONNECT: Final = re.compile(r"\\(c|connect)\b")
 _DATABASE_STATEMENTS: Final = frozenset((verb, "DATABASE") for verb in ("CREATE", "DROP", "ALTER"))
 _MISTAKE: Final = re.compile(
     r"(?!42704 role|42P01 the sequence of an identity)"
-    r"(22012|22P0[24]|23505|25001|42601|4270[134]|42710|42804|42830|42883|42P0[17]|42P16) |0A000 .*start-up schema"
+    r"(22012|22P0[24]|23505|25001|42601|4270[134]|42710|42804|42830|42883|42P0[17]|42P16) "
+    r"|0A000 ([A-Z ]+ is not supported|.*start-up schema)"
 )
 """Matches the SQLSTATE and message of the errors that a former reading of a script cannot have avoided."""
 _COPY_LINE: Final = re.compile(r", line (\d+)")
@@ -71,6 +72,8 @@ def split_seed(dictionary: Dictionary) -> tuple[Dictionary, Seed | None]:
     """The definitions of a new database, and the seed data if there is any."""
     if not isinstance(dictionary, SeededDictionary):
         return dictionary, None
+    if dictionary.seed is not None and dictionary.seed.refusal is not None:
+        return new_dictionary(), dictionary.seed
     return new_dictionary(**_definitions(dictionary)), dictionary.seed
 
 
@@ -90,10 +93,11 @@ def load_startup_schema(source: str | Path, *, defers_all: bool = False) -> Dict
         dictionary, seed = _run(text)
     except Error as error:
         error.file = str(Path(source)) if is_path(source) else None
-        if not defers_all and _is_mistaken(text):
+        dictionary, is_mistaken = _former_reading(text)
+        if is_mistaken and not defers_all:
             raise
         log.warning("the start-up schema cannot create a database, so it needs an existing one: %s", error)
-        dictionary, seed = new_dictionary(), Seed({}, {}, refusal=error)
+        seed = Seed({}, {}, refusal=error)
     return dictionary if seed is None else SeededDictionary(**_definitions(dictionary), seed=seed)
 
 
@@ -104,47 +108,53 @@ def _with_uniform_lines(text: str) -> str:
     return re.sub(r"\r\n?", "\n", text) if is_plain else text
 
 
-def _run(text: str, *, is_quiet: bool = False) -> tuple[Dictionary, Seed | None]:
+def _run(text: str, errors: list[Error] | None = None) -> tuple[Dictionary, Seed | None]:
     if not text:
         return new_dictionary(), None
     with hiding_passwords(), Database(STARTUP_DATABASE, Engine(new_dictionary())) as database:
         database.statements.user_functions.may_come_later = True
-        script = _Script(database.open_session(), text, is_quiet=is_quiet)
+        script = _Script(database.open_session(), text, errors)
         script.run()
         seed = Seed.of(database.engine)
         return database.dictionary, replace(seed or Seed({}, {}), reads_clock=True) if script.reads_clock else seed
 
 
-def _is_mistaken(text: str) -> bool:
-    """Whether earlier releases refused a script too. They only parsed plain DDL, and tried the rules of stored text.
+def _former_reading(text: str) -> tuple[Dictionary, bool]:
+    """Approximate what earlier releases made of a refused script. No database gets these definitions.
 
-    A doubt counts as no, which only delays the error.
+    Those releases only parsed plain DDL, and also tried the rules of stored text.
+
+    Returns:
+        Definitions for the application to look at, and whether the releases refused the script too. A doubt counts as
+        no, which only delays the error.
     """
-    former = Overrides({})  # Any overrides switch off the refusals that stored text is spared.
-    for rules in (former, *fallbacks()):
+    failures = []
+    for rules in (Overrides({}), *fallbacks()):  # Any overrides switch off the refusals that stored text is spared.
+        dictionary, errors = new_dictionary(), list[Error]()
         with overriding(rules):
             with suppress(Error):
-                new_dictionary().with_all(parse_ddl(text))
-                return False
+                return dictionary.with_all(parse_ddl(text)), False
             try:
-                _run(text, is_quiet=True)
-                return False
+                dictionary, _ = _run(text, errors)
             except Error as error:
-                if rules is former and not _MISTAKE.match(f"{error.sqlstate} {error.message}"):
-                    return False
-    return True
+                errors.append(error)
+        if not errors:
+            return dictionary, False
+        failures.append((dictionary, errors[0]))
+    dictionary, first = failures[0]
+    return dictionary, bool(_MISTAKE.match(f"{first.sqlstate} {first.message}"))
 
 
 class _Script:
-    """One run of a script, which stops at the first error.
+    """One run of a script, which stops at the first error. With a list for `errors`, it continues and logs nothing.
 
     Attributes:
         reads_clock: its DDL has a constant such as ``'now'``, so another run may give other definitions.
     """
 
-    def __init__(self, session: Session, text: str, *, is_quiet: bool) -> None:
+    def __init__(self, session: Session, text: str, errors: list[Error] | None) -> None:
         self.reads_clock = False
-        self._is_quiet = is_quiet
+        self._errors = errors
         session.autocommit = True
         self._session = session
         self._text = text
@@ -161,9 +171,11 @@ class _Script:
                     hint = "Load them after the start. The option --no-blobs of pg_dump omits them."
                     raise NotSupportedError("large objects in a start-up schema are not supported", hint=hint)
             except Error as error:
-                self._locate(error, statement)
-                raise
-            for notice in () if self._is_quiet else self._session.take_notices():
+                if self._errors is None:
+                    self._locate(error, statement)
+                    raise
+                self._errors.append(error)
+            for notice in self._session.take_notices() if self._errors is None else ():
                 level = logging.WARNING if notice.startswith("WARNING") else logging.INFO
                 log.log(level, "start-up schema: %s", notice)
         if self._session.transaction_state != IDLE:

@@ -154,7 +154,9 @@ for at, schema in enumerate(sys.argv[2:]):
     exdbsql.init_runtime(is_disk=True)
     for at, (schema, digest) in enumerate(zip(FILES, digests, strict=True)):
         options = {"is_disk": True, "state_dir": tmp_path / str(at)}
-        with exdbsql.open_database("old", exdbsql.load_dictionary(schema), **options) as database:
+        dictionary = exdbsql.load_dictionary(schema)
+        assert "notes" in dictionary.tables, schema
+        with exdbsql.open_database("old", dictionary, **options) as database:
             assert database.connect().execute("TABLE notes").fetchall() == [(1,)], schema
             assert database.dictionary.digest() == digest, schema
 

@@ -26,6 +26,9 @@ INSERT INTO padded VALUES ('a ');
 INSERT INTO own VALUES ('a ');
 CREATE TABLE dated (t timestamptz CHECK (t::date > '2020-01-01'));
 CREATE VIEW guarded WITH (security_barrier) AS SELECT k FROM z;
+CREATE TABLE split (n int) PARTITION BY LIST (n);
+CREATE TABLE piece PARTITION OF split DEFAULT;
+CREATE INDEX ON ONLY split (n);
 COMMENT ON SCHEMA public IS 'ours';
 """
 PROBES = [
@@ -34,10 +37,11 @@ PROBES = [
         "SELECT attrelid::regclass::text, attname, format_type(atttypid, atttypmod), attcollation FROM pg_attribute"
         " WHERE attrelid IN ('z'::regclass, 'copied'::regclass, 'kept'::regclass) ORDER BY 1, 2"
     ),
-    "SELECT indexdef FROM pg_indexes WHERE tablename = 'z' ORDER BY 1",
+    "SELECT indexdef FROM pg_indexes WHERE tablename IN ('z', 'split', 'piece') ORDER BY 1",
     "SELECT relname, relreplident, reloptions::text FROM pg_class WHERE relname IN ('z', 'guarded') ORDER BY 1",
     "SELECT obj_description('public'::regnamespace, 'pg_namespace')",
     "SELECT * FROM kept",
+    "INSERT INTO split VALUES (1) RETURNING n",
     "INSERT INTO copied VALUES (-1)",
     "INSERT INTO padded VALUES ('b  ')",
     "INSERT INTO own VALUES ('b  ')",

@@ -249,7 +249,7 @@ def test_the_script_of_a_dictionary_has_the_policies(admin):
     admin.execute('CREATE POLICY "a b" ON doc AS RESTRICTIVE FOR UPDATE TO ann WITH CHECK (id IN (TABLE other))')
     admin.execute("COMMENT ON POLICY own ON doc IS 'by tenant'")
     dictionary = admin.session.dictionary
-    assert exdbsql.load_dictionary(dictionary.to_sql()).policies == dictionary.policies
+    assert exdbsql.load_dictionary(f"CREATE ROLE ann; {dictionary.to_sql()}").policies == dictionary.policies
     admin.execute("ALTER TABLE doc FORCE ROW LEVEL SECURITY")
     (difference,) = admin.session.dictionary.difference(dictionary)
     assert "row-level security of table doc" in difference
