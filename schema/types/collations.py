@@ -12,7 +12,9 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.identifiers import quote_name
 
-CODE_POINT_COLLATIONS: Final = ("C", "POSIX", "ucs_basic", "default")
+C_COLLATIONS: Final = ("C", "POSIX", "ucs_basic")
+"""They know only the letters and classes of ASCII."""
+CODE_POINT_COLLATIONS: Final = (*C_COLLATIONS, "default")
 ICU_SUFFIX: Final = "-x-icu"
 COLLATION_HINT: Final = 'Use "C", an ICU collation such as "en-US-x-icu", or CREATE COLLATION.'
 

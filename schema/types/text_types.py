@@ -24,10 +24,11 @@ from exdbsql.schema.values.array_text import format_array
 from exdbsql.schema.values.bytes_text import format_bytes
 from exdbsql.schema.values.conversion import Conversions, mismatch, shortened, unreadable
 from exdbsql.schema.values.enum_value import EnumValue
+from exdbsql.schema.values.float_digits import as_real
 from exdbsql.schema.values.inet import Inet
 from exdbsql.schema.values.interval import Interval
 from exdbsql.schema.values.jsonb import Jsonb
-from exdbsql.schema.values.numbers import format_double, format_numeric, integer_to_numeric
+from exdbsql.schema.values.numbers import PrintedReal, format_double, format_numeric, format_real, integer_to_numeric
 from exdbsql.schema.values.record import Record, format_record
 from exdbsql.schema.values.typed_value import TypedValue, Unordered
 
@@ -63,6 +64,7 @@ def _datetime_to_text(value: datetime) -> str:
 _TEXT_BY_CLASS: tuple[tuple[type | tuple[type, ...], Callable[[Any], str]], ...] = (
     (bool, lambda value: "true" if value else "false"),
     (int, lambda value: format_numeric(integer_to_numeric(value))),  # repr() refuses integers of thousands of digits
+    (PrintedReal, lambda value: format_real(as_real(value))),
     (float, format_double),
     (Decimal, format_numeric),
     (datetime, _datetime_to_text),

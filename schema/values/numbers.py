@@ -65,6 +65,12 @@ def format_double(value: float) -> str:
     return _format_float(value, double_digits(value), 15)
 
 
+class PrintedReal(float):
+    """A real as the argument of a function that prints values of any type. It needs `format_real`."""
+
+    __slots__ = ()
+
+
 def format_real(value: float) -> str:
     """Shortest text that reads back as the same 4-byte float."""
     if not math.isfinite(value):

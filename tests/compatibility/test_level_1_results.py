@@ -41,6 +41,13 @@ MIXED_STRINGS = [
     "SELECT array_remove('{a,b}'::char(2)[], 'a'), array_replace('{a,b}'::char(2)[], 'a', 'c ')",
     "SELECT ARRAY['long']::varchar(3)[]",
 ]
+PATTERNS_AND_CASE = [
+    r"SELECT regexp_replace('Mrs Ames', '^(Mr|Mrs)\s*(.*)$', '\2'), regexp_match('7x', '(?:(\d)|(x))+')::text",
+    r"SELECT regexp_match(repeat('ab', 900), '(a|ab)(b?)')::text, 'ı' ~* 'i', U&'\00A0' ~ '\s', 'a' ~ '(?=(a))\1'",
+    """SELECT lower('É' COLLATE "C"), 'É' COLLATE "C" ILIKE 'é', 'É' COLLATE "C" ~* 'é'""",
+    """SELECT DISTINCT column1 FROM (VALUES ('a')) v ORDER BY column1 COLLATE "C" """,
+    "SELECT to_json(2500000::real)::text, format('%s', 2500000::real), array_to_string('{2500000}'::real[], '')",
+]
 UNDER_LEVEL_1 = """
 from exdbsql.engine.compat.rules import LEVEL_1_RULES
 from exdbsql.schema.versioning import overrides
@@ -72,7 +79,7 @@ def answers(command, queries):
 
 @pytest.mark.slow
 def test_the_rules_of_level_1_give_the_results_of_its_release():
-    queries = [*scalar_queries(), *EXTRACTED_FIELDS, *NEGATED_LITERALS, *MIXED_STRINGS]
+    queries = [*scalar_queries(), *EXTRACTED_FIELDS, *NEGATED_LITERALS, *MIXED_STRINGS, *PATTERNS_AND_CASE]
     expected = answers(released.python(ANSWER_QUERIES, released.LEVEL_1_COMMIT), queries)
     assert len(expected) > 100
     assert answers([sys.executable, "-c", UNDER_LEVEL_1 + ANSWER_QUERIES], queries) == expected

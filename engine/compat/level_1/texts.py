@@ -4,11 +4,38 @@ import re
 from typing import Any
 
 from exdbsql.engine.compat.level import LEVEL_1, AnyFunction
+from exdbsql.engine.query.catalog.directory import Trait, directory_of
+from exdbsql.engine.query.functions.c_locale import under_c_locale
+from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.engine.query.library import byte_values, text_values
 from exdbsql.engine.query.runtime.text import character
+from exdbsql.engine.query.semantics.collation_derivation import with_collation
+from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.types.collations import CODE_POINT_COLLATIONS, ICU_SUFFIX
 from exdbsql.schema.types.sql_types import INTEGER
 from exdbsql.schema.values.single_bytes import char_to_integer
+
+
+@LEVEL_1.replaces(under_c_locale)
+def _under_any_locale(_: AnyFunction, call: Call) -> Call:
+    return call
+
+
+@LEVEL_1.replaces(with_collation)
+def _with_collation(current: AnyFunction, context: StatementContext, arg: Expr, name: str) -> Any:
+    """A code point collation counts only if it can override an ICU one. Otherwise DISTINCT and GROUP BY ignore it."""
+    known = context.dictionary
+    collated = list(directory_of(known).get(Trait.COLLATED, ()))
+    texts = name, context.text, *(view.query for view in filter(None, map(known.views.get, collated)))
+    columns = (column for table in filter(None, map(known.tables.get, collated)) for column in table.columns)
+    counts = (
+        known.collations
+        or any(getattr(known.types.get(one), "collation", None) for one in collated)
+        or any(ICU_SUFFIX in text for text in texts)
+        or any(column.collation not in (None, *CODE_POINT_COLLATIONS) for column in columns)
+    )
+    return current(context, arg, name) if counts else arg
 
 
 @LEVEL_1.replaces(byte_values.encode)

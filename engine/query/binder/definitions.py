@@ -16,6 +16,7 @@ from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Expr, null
 from exdbsql.engine.query.ir.plan import output_columns, rewrite, walk
 from exdbsql.engine.query.ir.zone_dependence import evaluated_in_utc
 from exdbsql.engine.query.semantics import operators
+from exdbsql.engine.query.semantics.collation_derivation import c_collations
 from exdbsql.engine.query.semantics.collation_keys import collate_definition
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.padding_keys import padded_definition
@@ -138,8 +139,12 @@ def bound_check(dictionary: Dictionary, table: Table, check: Check, rel: int = R
     """The condition of a CHECK over a row of `table`.
 
     A domain's check uses its column's collation where possible, because releases checked the stored rows that way.
-    Otherwise it uses the collation of the domain's base type, as in PostgreSQL.
+    Otherwise, and instead of the collation C, it uses the collation of the domain's base type, as in PostgreSQL.
     """
+    if isinstance(check, InheritedCheck) and check.collation is None and any(one.collation for one in table.columns):
+        in_c = c_collations(dictionary)
+        columns = (replace(one, collation=None) if one.collation in in_c else one for one in table.columns)
+        table = replace(table, columns=tuple(columns))
     try:
         context, node, value = stored_expression(check.expression, dictionary, table, rel, "CHECK")
     except (NotSupportedError, ProgrammingError):  # It needs an ICU order, or its COLLATE clauses conflict.

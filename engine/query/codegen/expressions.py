@@ -234,7 +234,7 @@ class ExpressionCompiler:
             return self.module.fill(expr.template, [self.value(a) for a in expr.args], expr.names)
         if any(isinstance(a, Const) and a.value is None for a in expr.args) and self.module.calls_routine(expr):
             return "None"
-        if expr.name in ("LIKE", "ILIKE") and len(expr.args) == 2:
+        if expr.template in ("like({0}, {1})", "ilike({0}, {1})"):
             if _is_fixed(expr.args[1]):
                 return self._like(expr)
             expr = self._with_matcher(expr)

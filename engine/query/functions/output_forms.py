@@ -20,6 +20,7 @@ from exdbsql.schema.model.objects.text_search import SEARCH_TYPES
 from exdbsql.schema.types.sql_types import REAL, RECORD, SqlType
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.float_digits import real_digits
+from exdbsql.schema.values.numbers import PrintedReal
 from exdbsql.schema.values.object_names import NamedOid, named_oid, read_oid
 from exdbsql.schema.values.record import Record
 from exdbsql.schema.values.typed_value import TypedValue
@@ -28,15 +29,17 @@ from exdbsql.schema.versioning.overrides import overridable
 _QUOTED: Final = ("oid", "xid", "xid8", "tid")
 
 
-def _output_form(t: SqlType, quotes_oids: bool, value: Any) -> Any:
+def _output_form(t: SqlType, is_printed: bool, value: Any) -> Any:
     if type(value) is float:
-        return _shortest(value) if t.name == "real" and value and isfinite(value) else value
+        if t.name != "real" or not value or not isfinite(value):
+            return value
+        return PrintedReal(_shortest(value)) if is_printed else _shortest(value)
     if type(value) is int:
         return (
             named_oid(t.name, value)
             if t.is_oid_alias
             else t.format(value)
-            if quotes_oids and t.name in _QUOTED
+            if is_printed and t.name in _QUOTED
             else value
         )
     if t.name in SEARCH_TYPES and isinstance(value, TypedValue):  # Only the session knows its name.
@@ -45,9 +48,9 @@ def _output_form(t: SqlType, quotes_oids: bool, value: Any) -> Any:
         return named
     if isinstance(value, Record):
         fields = zip(value.shape.types, value.values, strict=True)
-        return Record(tuple(_output_form(kind, quotes_oids, v) if kind else v for kind, v in fields), value.shape)
-    if isinstance(value, Array) and has_output_form(t, quotes_oids):
-        return map_array(value, partial(_output_form, t.element or t, quotes_oids))
+        return Record(tuple(_output_form(kind, is_printed, v) if kind else v for kind, v in fields), value.shape)
+    if isinstance(value, Array) and has_output_form(t, is_printed):
+        return map_array(value, partial(_output_form, t.element or t, is_printed))
     return value
 
 
@@ -56,31 +59,31 @@ def _shortest(value: float) -> float:
     return float(real_digits(value))
 
 
-def has_output_form(t: SqlType | None, quotes_oids: bool = False) -> bool:
+def has_output_form(t: SqlType | None, is_printed: bool = False) -> bool:
     """Whether the output form of a type's values may differ from the stored one."""
     scalars = () if t is None else t.scalar_types
     return any(
-        one in (REAL, RECORD) or one.is_oid_alias or one.name in (_QUOTED if quotes_oids else SEARCH_TYPES)
+        one in (REAL, RECORD) or one.is_oid_alias or one.name in (_QUOTED if is_printed else SEARCH_TYPES)
         for one in scalars
     )
 
 
 @overridable
-def for_output(expr: Expr, quotes_oids: bool = True) -> Expr:
+def for_output(expr: Expr, is_printed: bool = True) -> Expr:
     """`expr` as the argument of a function that prints values of any type."""
-    if not has_output_form(expr.type, quotes_oids):
+    if not has_output_form(expr.type, is_printed):
         return expr
     t = expr.known_type
     call = Call(
-        t, expr.nullable, "cast", "output_form({0})", (expr,), names=(("output_form", _printer(t, quotes_oids)),)
+        t, expr.nullable, "cast", "output_form({0})", (expr,), names=(("output_form", _printer(t, is_printed)),)
     )
     return replace(call, name=NAME_CONVERSION, volatility="stable") if t.names_objects else call
 
 
 @lru_cache(maxsize=256)
-def _printer(t: SqlType, quotes_oids: bool) -> Callable[[Any], Any]:
+def _printer(t: SqlType, is_printed: bool) -> Callable[[Any], Any]:
     """Calls are equal only if they have the same function."""
-    return lambda value: _output_form(t, quotes_oids, value)
+    return lambda value: _output_form(t, is_printed, value)
 
 
 def with_output_forms(

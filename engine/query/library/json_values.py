@@ -117,7 +117,7 @@ def to_jsonb(value: Any) -> Jsonb:
 @overridable
 def float_as_json(value: float) -> str:
     """The JSON text of a finite float."""
-    return format_double(value)
+    return format_double(value) if type(value) is float else value_to_text(value)
 
 
 def json_text(value: Any, pretty: bool = False) -> str:

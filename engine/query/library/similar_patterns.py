@@ -4,7 +4,8 @@ import re
 from typing import Final
 
 from exdbsql.engine.query.library.regex_values import substring_pattern
-from exdbsql.engine.query.runtime.regular_expressions import C_LOCALE, regexp_like
+from exdbsql.engine.query.runtime.letter_case import C_LOCALE
+from exdbsql.engine.query.runtime.regular_expressions import regexp_like
 from exdbsql.engine.query.runtime.text import check_escape
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.memory.caches import text_cache

@@ -5,7 +5,10 @@ In the locale C, only the letters of ASCII have a case.
 """
 
 from string import ascii_lowercase, ascii_uppercase
-from typing import Final
+from typing import Any, Final
+
+C_LOCALE: Final = "***\0"
+"""An internal prefix. The pattern after it has the classes and the letter case of the locale C."""
 
 _ASCII_LOWER: Final = str.maketrans(ascii_uppercase, ascii_lowercase)
 _ASCII_UPPER: Final = str.maketrans(ascii_lowercase, ascii_uppercase)
@@ -32,3 +35,8 @@ def ascii_lower(text: str) -> str:
 def ascii_upper(text: str) -> str:
     """``upper`` in the locale C."""
     return text.upper() if text.isascii() else text.translate(_ASCII_UPPER)
+
+
+def in_c_locale(pattern: Any) -> Any:
+    """A pattern of ILIKE, SIMILAR TO or a regular expression, or an array of them, with the prefix `C_LOCALE`."""
+    return C_LOCALE + pattern if isinstance(pattern, str) else None if pattern is None else pattern.map(in_c_locale)

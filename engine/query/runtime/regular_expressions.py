@@ -17,6 +17,7 @@ from functools import cached_property
 from itertools import islice
 from typing import Any, Final, Protocol, TypeAlias
 
+from exdbsql.engine.query.runtime.letter_case import C_LOCALE
 from exdbsql.engine.query.runtime.regexps import backtracking
 from exdbsql.engine.query.runtime.regexps.automata import Subject
 from exdbsql.engine.query.runtime.regexps.character_sets import compiled_wide
@@ -27,9 +28,6 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.threads.preemption import give_way, preempted
 from exdbsql.schema.versioning.overrides import overridable
-
-C_LOCALE: Final = "***\0"
-"""An internal director. The pattern after it has the classes and the letter case of the locale C."""
 
 _LEAST_ATTEMPT_S: Final = 0.002
 _ATTEMPT_S_PER_CHARACTER: Final = 1e-6

@@ -5,7 +5,7 @@ import re
 from collections.abc import Callable
 from typing import Any, AnyStr, Final
 
-from exdbsql.engine.query.runtime.letter_case import lower_case, upper_case
+from exdbsql.engine.query.runtime.letter_case import C_LOCALE, ascii_lower, lower_case, upper_case
 from exdbsql.schema.errors import DataError, invalid_argument, value_too_large
 from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.memory.size_limits import SMALL, byte_length, check_size, checked_join
@@ -23,15 +23,17 @@ def like_matcher(pattern: str, escape: str, ignore_case: bool) -> Callable[[str]
     What stands between two percent signs is taken where it first fits: no later place could be better, so none is tried.
     """
     if ignore_case:
+        lower = ascii_lower if pattern.startswith(C_LOCALE) else lower_case
+        pattern = pattern.removeprefix(C_LOCALE)
         if escape:  # the escape character keeps its case
             pattern = re.sub(
                 rf"{re.escape(escape)}(.?)|\\", lambda m: "\\" + m[m.lastindex or 0], pattern, flags=re.DOTALL
             )
-        matches = like_matcher(lower_case(pattern), escape and "\\", False)
+        matches = like_matcher(lower(pattern), escape and "\\", False)
 
         if not pattern.isascii():
-            return lambda text: matches(lower_case(text))
-        return lambda text: matches(text.lower() if text.isascii() else lower_case(text))
+            return lambda text: matches(lower(text))
+        return lambda text: matches(text.lower() if text.isascii() else lower(text))
     if "_" not in pattern and (not escape or escape not in pattern):
         return _simple_matcher(pattern) or _matcher_of_parts(pattern.split("%"))
     return regex_matcher(pattern, escape, re.DOTALL)
@@ -252,6 +254,11 @@ def split_part(text: str, delimiter: str, n: int) -> str:
 def initcap(text: str) -> str:
     """The first letter of each word in upper case, the others in lower case."""
     return re.sub(r"[^\W_]+", _capitalized, text)
+
+
+def ascii_initcap(text: str) -> str:
+    """`initcap` in the locale C, where any character outside ASCII ends a word."""
+    return re.sub("[0-9A-Za-z]+", _capitalized, text)
 
 
 def _capitalized(word: re.Match[str]) -> str:

@@ -15,8 +15,7 @@ from exdbsql.schema.model.names.search_path import Names
 from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.collations import (
-    CODE_POINT_COLLATIONS,
-    ICU_SUFFIX,
+    C_COLLATIONS,
     built_in_collation,
     is_icu,
     is_nondeterministic,
@@ -24,6 +23,7 @@ from exdbsql.schema.types.collations import (
 )
 from exdbsql.schema.types.composite_types import Attribute, Composite
 from exdbsql.schema.types.domain_types import variable_collation
+from exdbsql.schema.versioning.overrides import overridable
 
 COLLATE: Final = "COLLATE"
 """The name of the `Call` that marks a COLLATE clause until collations are applied."""
@@ -71,20 +71,10 @@ def domain_collation(call: Expr) -> str | None:
     return variable_collation(call.routine.result_type, None) if isinstance(call, Call) and call.routine else None
 
 
+@overridable
 def with_collation(context: StatementContext, arg: Expr, name: str) -> Expr:
-    """Bind ``arg COLLATE name``. A code point collation matters only if it can override an ICU collation."""
-    known = context.dictionary
-    collated = list(directory_of(known).get(Trait.COLLATED, ()))
-    texts = name, context.text, *(view.query for view in filter(None, map(known.views.get, collated)))
-    if (
-        known.collations
-        or (context.variables is not None and not context.computes_stored_values)
-        or any(getattr(known.types.get(one), "collation", None) for one in collated)
-        or any(ICU_SUFFIX in text for text in texts)
-        or any(map(has_icu_column, filter(None, map(known.tables.get, collated))))
-    ):
-        return Call(arg.type, arg.nullable, COLLATE, "{0}", (arg,), names=(("collation", name),))
-    return arg
+    """Bind ``arg COLLATE name``."""
+    return Call(arg.type, arg.nullable, COLLATE, "{0}", (arg,), names=(("collation", name),))
 
 
 def uses_collations(dictionary: Dictionary) -> bool:
@@ -92,9 +82,11 @@ def uses_collations(dictionary: Dictionary) -> bool:
     return bool(dictionary.collations or directory_of(dictionary).get(Trait.COLLATED))
 
 
-def has_icu_column(table: Table) -> bool:
-    """Whether a column may have an ICU order."""
-    return any(column.collation not in CODE_POINT_COLLATIONS for column in table.columns if column.collation)
+def c_collations(dictionary: Dictionary) -> frozenset[str]:
+    """The names of the collations that know only the letters and classes of ASCII."""
+    return frozenset(
+        [*C_COLLATIONS, *(name for name, one in dictionary.collations.items() if one.ctype in C_COLLATIONS)]
+    )
 
 
 def is_collatable(expr: Expr) -> bool:
@@ -132,15 +124,16 @@ class Collations:
     """The collations within one statement, whose relation numbers are unique.
 
     Attributes:
-        passes_built_in: false in the expressions of tables and indexes, whose results must not depend on a node's ICU.
+        passes_icu: false in the expressions of tables and indexes, whose results must not depend on a node's ICU.
     """
 
     def __init__(
         self, dictionary: Dictionary, nodes: list[Any], tables: Mapping[int, Table], ctes: Mapping[int, p.Plan]
     ) -> None:
         self._tables, self._nodes = tables, nodes
-        self.passes_built_in = True
+        self.passes_icu = True
         self._rules = {name: one.rule for name, one in dictionary.collations.items()}
+        self._in_c_locale = c_collations(dictionary)
         self.has_key_rules = any(map(is_nondeterministic, self._rules.values()))
         self.relations = {node.rel: node for node in nodes if isinstance(node, p.RELATIONS)}
         self._ctes = dict(ctes)
@@ -166,15 +159,20 @@ class Collations:
         found = (self.passed_on(self.output(plan, at)) for at in range(len(p.output_columns(plan))))
         return {at: name for at, name in enumerate(found) if name}
 
-    def user_defined(self, *operands: Expr | Derivation) -> str | None:
-        """The stored name of the collation of some operands, if that is one user-defined collation."""
-        names = self._names(operands) if self._rules else ()
-        return next((name for name in names if len(names) == 1 and name in self._rules), None)
+    def is_c_locale(self, *operands: Expr | Derivation) -> bool:
+        """Whether the collation of some operands knows only the letters and classes of ASCII."""
+        names = self._names(operands)
+        return bool(names) and names <= self._in_c_locale
+
+    def portable(self, *operands: Expr | Derivation) -> str | None:
+        """Like `passed_on`, without the built-in ICU collations."""
+        names = self._names(operands) - {"default"}
+        return next((name for name in names if len(names) == 1 and not is_icu(name)), None)
 
     def passed_on(self, *operands: Expr | Derivation) -> str | None:
         """The collation that some operands give to a result or a routine, if it is one and not the default."""
         names = self._names(operands) - {"default"}
-        return min(names) if len(names) == 1 and self.passes_built_in else self.user_defined(*operands)
+        return min(names) if len(names) == 1 and self.passes_icu else self.portable(*operands)
 
     def key_rule(self, *operands: Expr | Derivation) -> str | None:
         """Like `order_rule`, for a test of equality. Only a nondeterministic collation matters to it."""
@@ -229,8 +227,8 @@ class Collations:
         match expr:
             case Call() if expr.name == COLLATE and expr.names:
                 return Derivation(frozenset([expr.names[0][1]]), _STRENGTHS[expr.names[0][0]])
-            case Call() if expr.names == DOMAIN_VALUE and self.passes_built_in:  # Stored rows must remain valid.
-                return Derivation()
+            case Call() if expr.names == DOMAIN_VALUE:  # Stored rows must remain valid.
+                return Derivation() if self.passes_icu or self.is_c_locale(*expr.args) else self._of(expr.args)
             case Call() if name := domain_collation(expr):
                 return self._of_call(expr, name)
             case Call(name="field", args=(Expr(type=Composite(members=members)),)):

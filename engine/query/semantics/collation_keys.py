@@ -1,7 +1,8 @@
-"""Applies ICU collations to a bound statement, before it is optimized.
+"""Applies collations to a bound statement, before it is optimized.
 
 Operations that depend on order get sort keys as their operands. The optimizer and the indexes therefore know only code
-point order. :mod:`.nondeterministic` does the same for equality.
+point order. :mod:`.nondeterministic` does the same for equality. Under the collation C, the functions of case and
+patterns get other forms.
 """
 
 from collections.abc import Mapping
@@ -11,6 +12,7 @@ from functools import partial
 from typing import Any, Final, TypeVar
 
 from exdbsql.engine.query.functions.aggregates import RANKS, find_aggregate
+from exdbsql.engine.query.functions.c_locale import depends_on_locale, under_c_locale
 from exdbsql.engine.query.ir import plan as p
 from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Const, Expr, Quantified
 from exdbsql.engine.query.ir.statements import (
@@ -25,7 +27,6 @@ from exdbsql.engine.query.semantics.collation_derivation import (
     COLLATE,
     Collations,
     domain_collation,
-    has_icu_column,
     row_members,
     uses_collations,
     with_implicit_collation,
@@ -58,7 +59,7 @@ def collate_statement(
     nodes, collations = _analyzed(context.dictionary, body, ctes, rows)
     context.result_collations = {}
     if collations is not None:
-        collations.passes_built_in = not context.computes_stored_values
+        collations.passes_icu = not context.computes_stored_values
         if isinstance(body, (p.Plan, Change)):
             context.result_collations = collations.of_result(_result(body))
         body = _Rewriter(collations, context).apply(body)
@@ -99,10 +100,10 @@ def collate_definition(
     The expression must not need an ICU order, because ICU's version can differ between nodes.
     """
     nodes = list(p.walk(expr))
-    if not (table and has_icu_column(table)) and not any(map(_is_clause, nodes)):
+    if not (table and any(one.collation for one in table.columns)) and not any(map(_is_clause, nodes)):
         return expr
     collations = Collations(dictionary, nodes, {rel: table} if table else {}, {})
-    collations.passes_built_in = False
+    collations.passes_icu = False
     result: Expr = _Rewriter(collations, None).apply(expr)
     return key_call(icu.collation_key, result, collations.key_rule(expr) if is_key else None)
 
@@ -195,8 +196,10 @@ class _Rewriter:
             return new.args[0]
         if new.routine is not None:
             is_indexed = self._context is not None and self._context.is_indexed(new.routine.routine)
-            passed = self._collations.user_defined if is_indexed else self._collations.passed_on
+            passed = self._collations.portable if is_indexed else self._collations.passed_on
             return replace(new, routine=new.routine._replace(collation=passed(*old.args)))
+        if depends_on_locale(old) and self._collations.is_c_locale(*old.args):
+            return under_c_locale(new)
         if old.name == "record":
             keys = [(i, partial(_sort_key, name)) for i, arg in enumerate(old.args) if (name := self._name(arg))]
             names = tuple(map(self._collations.passed_on, old.args))

@@ -11,6 +11,7 @@ from dataclasses import replace
 from functools import cached_property
 from typing import Final
 
+from exdbsql.engine.query.functions.c_locale import with_c_pattern
 from exdbsql.engine.query.ir import expressions as e
 from exdbsql.engine.query.ir.expressions import COMMUTATORS, Call, Column, Compare, Const, Expr, Logical, conjuncts
 from exdbsql.engine.query.ir.immutable import immutable
@@ -27,7 +28,7 @@ from exdbsql.schema.types.sql_types import BOOLEAN, TEXT
 
 _SOME_VALUES: Final = 10.0
 _NEGATED: Final = {"<": ">=", ">": "<=", "<=": ">", ">=": "<", "==": "!=", "!=": "=="}
-_PATTERNS: Final = {
+_PLAIN_PATTERNS: Final = {
     "like({0}, {1})": ("LIKE", None),
     "like({0}, {1}, check_escape({2}))": ("LIKE", like_escape),
     "ilike({0}, {1})": ("ILIKE", None),
@@ -38,6 +39,7 @@ _PATTERNS: Final = {
     "{0}.startswith({1})": ("^@", None),
 }
 """By the template of a match, its operator and the function that restates its pattern for that operator."""
+_PATTERNS: Final = _PLAIN_PATTERNS | {with_c_pattern(one): found for one, found in _PLAIN_PATTERNS.items()}
 _WITH_ARRAY: Final = {
     "quantified_array({0}, {1}, compare_eq, False)": "==",
     "quantified_array({0}, {1}, compare_lt, False)": "<",

@@ -1,0 +1,38 @@
+"""The forms that text functions have under the collations C and POSIX, where only ASCII has letters and classes."""
+
+from dataclasses import replace
+from typing import Final
+
+from exdbsql.engine.query.ir.expressions import Call
+from exdbsql.schema.versioning.overrides import overridable
+
+_CASE_TEMPLATES: Final = {
+    "lower_case({0})": "ascii_lower({0})",
+    "upper_case({0})": "ascii_upper({0})",
+    "initcap({0})": "ascii_initcap({0})",
+}
+_PATTERN_FUNCTIONS: Final = ("ilike", "regexp_", "similar_to", "substring")
+"""The beginnings of the names of the operations whose second argument can be a pattern."""
+
+
+def depends_on_locale(call: Call) -> bool:
+    """Whether a built-in function converts case, or matches a pattern that can have classes or ignore case."""
+    if call.template in _CASE_TEMPLATES:
+        return True
+    if not call.name.lower().startswith(_PATTERN_FUNCTIONS) or call.name == "similar_to_escape":
+        return False
+    if call.name == "substring" and len(call.args) == 3:  # With SIMILAR, PostgreSQL uses the default collation.
+        return False
+    pattern = call.args[1].type if len(call.args) > 1 else None
+    return pattern is not None and (pattern.element or pattern).is_text
+
+
+@overridable
+def under_c_locale(call: Call) -> Call:
+    """The form of a call for which `depends_on_locale` holds. Its arguments stay, because indexes examine them."""
+    return replace(call, template=_CASE_TEMPLATES.get(call.template) or with_c_pattern(call.template))
+
+
+def with_c_pattern(template: str) -> str:
+    """The template of a match in the locale C."""
+    return template.replace("{1}", "in_c_locale({1})")
