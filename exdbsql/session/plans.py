@@ -117,8 +117,14 @@ class SessionPlans:
         schemas = tuple(dict.fromkeys(split_identifiers(self._settings.get("search_path"), ",")))
         row_security = self._settings.get("row_security") == "on"
         checks, path = self._settings.get("exdbsql.check_implied_operators") == "on", self.path
-        if (schemas, row_security, checks) != (path.schemas, path.row_security, path.checks_implied_operators):
-            self.use_path(path._replace(schemas=schemas, row_security=row_security, checks_implied_operators=checks))
+        path = path._replace(
+            schemas=schemas, row_security=row_security, checks_implied_operators=checks, kind_marks="none"
+        )
+        if self._settings.get("synchronize_seqscans") == "off":  # A dump can restore the default kind too.
+            is_usual = self._settings.get("exdbsql.default_table_kind") == "replicated"
+            path = path._replace(kind_marks="some" if is_usual else "all")
+        if path != self.path:
+            self.use_path(path)
 
     def use_path(self, path: SearchPath) -> None:
         """Plan the next statements for a database and search path."""

@@ -5,13 +5,13 @@ from typing import Any
 
 from exdbsql.schema.changes.alter_rules import with_column
 from exdbsql.schema.changes.foreign_key_rules import complete_foreign_keys
-from exdbsql.schema.changes.index_changes import add_exclusion
+from exdbsql.schema.changes.index_changes import add_exclusion, create_index
 from exdbsql.schema.changes.type_rules import require_no_such_type, require_types
 from exdbsql.schema.lexer.identifiers import combined_name, quote_name, quote_text
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.objects.sequences import SequenceOptions, made_sequence
 from exdbsql.schema.model.objects.table import Sequence, Table
-from exdbsql.schema.model.statements.ddl_statements import CreateTable
+from exdbsql.schema.model.statements.ddl_statements import CreateIndex, CreateTable
 from exdbsql.schema.model.table_rules import TakenNames, complete_table, require_new_relation
 from exdbsql.schema.structures.copies import replace
 
@@ -40,7 +40,8 @@ def create_table(dictionary: Dictionary, stmt: CreateTable) -> Dictionary:
         next_table_id=table.id + 1 + len(numbered),
     )
     for index in sorted(stmt.exclusions, key=lambda index: not index.name):
-        changed = replace(add_exclusion(changed, table, index), version=changed.version)
+        made = add_exclusion(changed, table, index) if index.exclusion else create_index(changed, CreateIndex(index))
+        changed = replace(made, version=changed.version)
     return changed
 
 

@@ -233,8 +233,6 @@ class Runner:
         self._disconnect()
         for view in self._stored("m"):  # A restore refreshes them.
             self._statement(f"REFRESH MATERIALIZED VIEW {view}")
-        if tool == "pg_dump":  # It does not record the kind of a table.
-            self._statement("DROP TABLE IF EXISTS stock")
         self._disconnect()
         self._target.dump_and_restore(tool)
         self._postgresql.reset_settings()  # The dump of a database has none.

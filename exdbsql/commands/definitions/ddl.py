@@ -12,6 +12,7 @@ from exdbsql.commands.definitions.create_table_like import create_table_like
 from exdbsql.commands.definitions.database_copy import copy_contents
 from exdbsql.commands.definitions.large_objects import follow_ddl
 from exdbsql.commands.definitions.partition_bounds import with_constant_bound
+from exdbsql.commands.definitions.restored_tables import for_restore, with_marked_kind
 from exdbsql.commands.definitions.routine_ddl import check_code, with_session_settings
 from exdbsql.commands.planning.statement_cache import DdlText, DefinitionsChanged
 from exdbsql.commands.stored_settings import with_checked_setting
@@ -92,8 +93,10 @@ def _execute_any(session: CommandSession, ddl: DdlText) -> None:
         _change_both_sorts(session, *parts)
         return
     ddl = with_session_settings(session, ddl)
-    statement = replace(ddl.statement, role=session.settings.current_user)
+    if (statement := for_restore(session, replace(ddl.statement, role=session.settings.current_user))) is None:
+        return
     if isinstance(statement, CreateTable):
+        statement = with_marked_kind(statement, in_cluster=session.engine.in_cluster)
         statement = with_table_defaults(statement, session.settings)
     elif isinstance(statement, CreatePolicy | AlterPolicy):
         statement = replace(statement, session_user=session.settings.session_user)

@@ -4,7 +4,7 @@ import re
 from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from contextvars import ContextVar
 from functools import cached_property
-from typing import Final, NamedTuple
+from typing import Final, Literal, NamedTuple
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.catalogs.declarations import (
@@ -62,6 +62,7 @@ class SearchPath(NamedTuple):
         finds_operators: whether a symbol may mean a user-defined operator. Stored text uses their stored names.
         row_security: the setting. Without it, a statement fails if policies apply.
         checks_implied_operators: the setting. Without it, syntax such as NULLIF ignores user-defined operators.
+        kind_marks: the tables that have :mod:`~exdbsql.schema.model.printing.kind_marks` in the catalogs.
     """
 
     database: str = ""
@@ -72,6 +73,7 @@ class SearchPath(NamedTuple):
     finds_operators: bool = True
     row_security: bool = True
     checks_implied_operators: bool = True
+    kind_marks: Literal["none", "some", "all"] = "none"
 
 
 DEFAULT_PATH: Final = SearchPath()

@@ -56,7 +56,7 @@ class CreateTable(DdlStatement):
     """``CREATE TABLE``. `table.id` is 0; constraints that were not named have the name "".
 
     `sequences`: the options of the sequences of serial and identity columns, by column.
-    `exclusions`: the EXCLUDE constraints.
+    `exclusions`: the EXCLUDE constraints, and the unique indexes of a restored table.
     `omitted`: the fields of `table` that a session takes from its settings.
     """
 

@@ -24,6 +24,7 @@ from exdbsql.schema.model.names.search_path import Names
 from exdbsql.schema.model.objects.access import ObjectKey, Requirement
 from exdbsql.schema.model.objects.row_types import row_type, system_columns, system_table
 from exdbsql.schema.model.objects.table import Column as TableColumn
+from exdbsql.schema.model.printing.kind_marks import with_kind_marks
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BIGINT, OID
 from exdbsql.schema.versioning.overrides import overridable
@@ -39,6 +40,8 @@ def reads_definitions(bound: BoundStatement) -> bool:
 
 def new_source(names: Names) -> CatalogSource:
     """The source of the catalogs under a search path."""
+    if names.path.kind_marks != "none":
+        names = Names(with_kind_marks(names.dictionary, marks_all=names.path.kind_marks == "all"), names.path)
     source: CatalogSource = names.dictionary.binder.catalog_source(names)
     return source
 
