@@ -11,6 +11,7 @@ from weakref import ref
 
 from exdbsql.common.result import Shape
 from exdbsql.engine.mvcc.base.versions import Key
+from exdbsql.engine.query.binder.system.system_columns import CURSOR_KEY
 from exdbsql.engine.query.semantics.scope import alias_of
 from exdbsql.engine.txn.certifying.moved_rows import moved_keys
 from exdbsql.engine.txn.journal import Reinsertions
@@ -111,7 +112,7 @@ def keyed_query(sql: str, shape: Shape, names: Names, plan: Callable[[str], Any]
         if (origin := (names.dictionary.oid_of.relation(table.name), at + 1)) not in origins:
             origins.append(origin)
             column = item.alias.columns[at].name if item.alias and item.alias.columns[at:] else column
-            added += f', {quote_name(alias_of(item))}.{quote_name(column)} AS "cursor key" '
+            added += f', {quote_name(alias_of(item))}.{quote_name(column)} AS "{CURSOR_KEY}" '
         return origins.index(origin)
 
     for name, item in items:

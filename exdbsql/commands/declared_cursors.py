@@ -26,6 +26,7 @@ from exdbsql.commands.syntax.cursor_syntax import (
 )
 from exdbsql.common.result import Answer, Shape
 from exdbsql.engine.query.functions.output_forms import has_output_form, with_names_of_oids
+from exdbsql.engine.query.library.row_versions import VERSION_BITS
 from exdbsql.engine.query.runtime.spilling.work_area import work_area_in
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
@@ -155,7 +156,8 @@ def current_key(
         raise OperationalError(f'cursor "{name}" {problem}', sqlstate="24000")
     row = cursor.rows.kept[cursor.rows.offset(cursor.position - 1)]
     positions, holder = cursor.keys[definition.id], definition
-    key = stored = _key_in(row, positions, definition)
+    stored = _key_in(row, positions, definition)
+    key = stored if definition.key_positions else (stored[0] << VERSION_BITS,)
     if positions.leaf is not None:
         key += (oid := row[positions.leaf],)
         found = [
@@ -174,6 +176,8 @@ def current_key(
 
 
 def _key_in(row: Any, positions: KeyPositions, table: Table) -> tuple[Any, ...]:
+    if not table.key_positions:
+        return (row[positions.key[0]] >> VERSION_BITS,)
     key = [row[at] for at in positions.key]
     for at, kind in enumerate(table.columns[position].type for position in table.key_positions):
         key[at] = kind.coerce(key[at]) if has_output_form(kind) else key[at]

@@ -29,7 +29,7 @@ def _tid(t: Modifiers) -> Conversions:
     def coerce(value: Any) -> int | None:
         if isinstance(value, str):
             return parse(value)
-        if value is None or (type(value) is int and 0 <= value < 10**40):
+        if value is None or (type(value) is int and 0 <= value < 10**44):
             return value
         raise mismatch("tid", value)
 

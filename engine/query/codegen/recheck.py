@@ -34,7 +34,7 @@ def _newer_ctid(changed: Mapping[int, str], frame: Frame, expr: Expr) -> Expr | 
     """In PostgreSQL, a newer version has another ``ctid``. Job queues rely on that to claim a row only once."""
     if isinstance(expr, Compare) and isinstance(expr.right, Call) and expr.right.name == "current_of":
         return true()  # A cursor follows its row.
-    if not (isinstance(expr, Call) and "row_identifier" in dict(expr.names)):
+    if not (isinstance(expr, Call) and "row_place" in dict(expr.names)):
         return None
     for rel in used_rels(expr).intersection(changed):
         # A subquery receives only rows, so the flag is the row of a relation with an unused number.

@@ -60,6 +60,6 @@ def without_barrier(condition: Expr) -> Expr:
 
 def _is_harmless(node: Expr | Plan) -> bool:
     if isinstance(node, Call) and node.routine is None:
-        never_fails = node.template in _NEVER_FAIL or node.template.startswith("row_identifier(")
+        never_fails = node.template in _NEVER_FAIL or node.template.startswith(("row_place(", "first_place("))
         return never_fails or node.name == "== ANY" or (node.template == "{0}" and not node.checked)
     return isinstance(node, _LEAKPROOF)

@@ -1,6 +1,10 @@
-"""Computes ``ctid`` and ``xmin``. Rows store neither, so both derive from what all nodes have."""
+"""Computes ``ctid`` and ``xmin``. Rows store neither, so both derive from what all nodes have.
 
-from collections.abc import Iterable
+A ``ctid`` is the *identifier* of the row's key, followed by the 31 bits of its ``xmin``. It finds its row by the first
+part, and ceases to equal the row's ``ctid`` when an update changes the second.
+"""
+
+from collections.abc import Callable, Iterable
 from hashlib import blake2b
 from typing import Any, Final
 
@@ -9,7 +13,7 @@ from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.partitions.bounds import bounds_of, projection
 from exdbsql.engine.txn.reading.reads import Reads
 from exdbsql.engine.txn.system.transaction_ids import FIRST_NORMAL_ID
-from exdbsql.engine.txn.system.update_counts import update_count
+from exdbsql.engine.txn.system.update_counts import is_counted, update_count
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.threads.preemption import yielding
@@ -17,16 +21,29 @@ from exdbsql.schema.types.codec import pack
 
 _HASHED: Final = 1 << 104
 """Marks an identifier that is a hash. It lies above all integer keys."""
-NEWER_VERSION: Final = 1 << 105
-"""A recheck adds this to the identifier of a row that has changed, which then equals no other."""
+VERSION_BITS: Final = 31
+NEWER_VERSION: Final = 1 << 105 + VERSION_BITS
+"""A recheck adds this to the ``ctid`` of a row that has changed, which then equals no other."""
 _MOST_RECENT_KEYS: Final = 50_000
 _LONGEST_RECENT_KEY: Final = 200
 _recent_keys: Final[dict[int, tuple[Any, ...]]] = {}
 """Inverts the latest hashes. A statement usually looks up the identifiers that it has just read."""
 
 
+def row_place(key: tuple[Any, ...], version_of: Callable[..., int], *arguments: Any, begins_counts: bool) -> int | None:
+    """The ``ctid`` of a row, or None if an outer join has found none. The `arguments` are those of `row_version`."""
+    if key[0] is None:
+        return None
+    return row_identifier(*key) << VERSION_BITS | version_of(*arguments, begins_counts=begins_counts)
+
+
+def first_place(*key: Any) -> int:
+    """The ``ctid`` of a key without a version."""
+    return row_identifier(*key) << VERSION_BITS
+
+
 def row_identifier(*key: Any) -> int:
-    """The ``ctid`` of a key. Non-negative integers keep their order, so row ids follow a node's order of insertion."""
+    """The identifier of a key. Non-negative integers keep their order, so row ids follow a node's order of insertion."""
     # The scan of a partitioned table has the key in one column. A tuple of one value is a dropped primary key, which
     # must differ from the row id with that value.
     if type(key[0]) is tuple and len(key[0]) > 1:
@@ -49,10 +66,10 @@ class RowFinder:
         self._txn, self._store = txn, store
         self._all_keys: dict[int, Key] | None = None
 
-    def rows(self, identifiers: Iterable[int | None], items: bool) -> list[Any]:
-        """The rows, or items, with some distinct identifiers, in the order of these."""
+    def rows(self, places: Iterable[int | None], items: bool) -> list[Any]:
+        """The rows, or items, with the identifiers of some ``ctid`` values, in their order. Versions are ignored."""
         found, key_of = [], self._store.key_of
-        for identifier in yielding(sorted(one for one in identifiers if one is not None)):
+        for identifier in yielding(sorted({one >> VERSION_BITS for one in places if one is not None})):
             key = self._key(identifier)
             row = None if key is None else self._txn.get(self._store, key)
             if row is not None and self._identifier(key_of(row) if key_of else key) == identifier:  # 1.0 equals 1
@@ -83,26 +100,37 @@ def hashed_version(row: tuple[Any, ...]) -> int:
     return max(int.from_bytes(blake2b(pack(row), digest_size=4).digest()) >> 1, FIRST_NORMAL_ID)
 
 
-def row_version(txn: Transaction, table: str, is_returned: bool, row_id: int | None, *row: Any) -> int:
+def row_version(
+    txn: Transaction, table: str, is_returned: bool, row_id: int | None, *row: Any, begins_counts: bool = True
+) -> int:
     """The ``xmin`` of a row: a hash of its values plus its update count. It also fits a signed 32-bit integer.
 
-    `is_returned` means that the row is the result of a change, which may not be in the write buffer yet.
+    `is_returned` means that the row is the result of a change, which may not be in the write buffer yet. Without
+    `begins_counts`, a table whose updates nobody counts stays so.
     """
     version = hashed_version(row)
     store, session = txn.table(table), txn.given_values.locker
-    is_counted = session is not None and session.counts_updates(store)
+    if not (begins_counts or is_counted(txn._database, store)):
+        return version
+    counts = session is not None and session.counts_updates(store)
     if (key := row_id if store.key_of is None else store.key_of(row)) is not None:
         is_written = is_returned or (store in txn.by_table and txn.by_table[store].writes.get(key) == row)
-        version += update_count(txn, store, key, row, is_written=is_written and is_counted)
+        version += update_count(txn, store, key, row, is_written=is_written and counts)
     return FIRST_NORMAL_ID + (version - FIRST_NORMAL_ID) % (2**31 - FIRST_NORMAL_ID)
 
 
 def version_in_leaf(
-    dictionary: Dictionary, txn: Transaction, table: str, is_returned: bool, row_id: Any, *row: Any
+    dictionary: Dictionary,
+    txn: Transaction,
+    table: str,
+    is_returned: bool,
+    row_id: Any,
+    *row: Any,
+    begins_counts: bool = True,
 ) -> int:
     """Like `row_version`, for a row of a partitioned table."""
     while (parent := dictionary.tables[table]).partition_key is not None:
         bounds = bounds_of(dictionary, table)
         table = str(bounds.route(bounds.key_of(row)))
         row = projection(parent.column_positions(dictionary.tables[table].column_names))(row)
-    return row_version(txn, table, is_returned, row_id, *row)
+    return row_version(txn, table, is_returned, row_id, *row, begins_counts=begins_counts)

@@ -5,6 +5,7 @@ from contextlib import closing
 import pytest
 
 import exdbsql
+from exdbsql.engine.txn.system.update_counts import is_counted
 
 
 @pytest.fixture
@@ -53,7 +54,8 @@ def test_a_given_identifier_without_a_primary_key(con):
     assert con.execute(f"SELECT id FROM log JOIN t ON id = log.n WHERE log.ctid = '{place}'").fetchall() == [(1,)]
     assert con.execute("UPDATE log SET n = 2 WHERE ctid = ?", (place,)).rowcount == 1
     con.execute("CREATE INDEX ON log (n)")
-    assert con.execute("SELECT ctid::text FROM log WHERE n = ?", (2,)).fetchall() == [(place,)]
+    assert con.execute("DELETE FROM log WHERE ctid = ?", (place,)).rowcount == 0
+    (place,) = con.execute("SELECT ctid::text FROM log WHERE n = ?", (2,)).fetchone()
     assert con.execute("DELETE FROM log WHERE ctid = ? RETURNING n", (place,)).fetchall() == [(2,)]
 
 
@@ -104,3 +106,25 @@ def test_an_upsert_through_a_view_with_a_system_column(con, column):
     assert con.execute(upsert).rowcount == 1
     with pytest.raises(exdbsql.NotSupportedError, match="system column of EXCLUDED"):
         con.execute(f"{upsert} WHERE v.version = excluded.version")
+
+
+@pytest.mark.parametrize("key", ["", "PRIMARY KEY"])
+@pytest.mark.parametrize("ending", ["", "PARTITION BY LIST (id); CREATE TABLE leaf PARTITION OF u DEFAULT"])
+@pytest.mark.parametrize("changes", [["n + 1"], ["n"], ["n + 1", "n - 1"]])
+def test_an_old_ctid_finds_nothing_after_an_update(con, key, ending, changes):
+    for sql in f"CREATE TABLE u (id int {key}, n int) {ending}; INSERT INTO u VALUES (1, 0), (2, 0)".split(";"):
+        con.execute(sql)
+    con.execute("CREATE TABLE seen AS SELECT ctid::text AS place FROM u")
+    for change in changes:
+        (newest,) = con.execute(f"UPDATE u SET n = {change} WHERE id = 1 RETURNING ctid").fetchone()
+    for query in ("u WHERE ctid IN (SELECT place::tid FROM seen)", "u JOIN seen ON u.ctid::text = place"):
+        assert con.execute(f"SELECT id FROM {query}").fetchall() == [(2,)]
+    assert con.execute("DELETE FROM u WHERE ctid = ? RETURNING id", (newest,)).fetchall() == [(1,)]
+
+
+def test_a_ctid_within_one_change_begins_no_counts(con):
+    con.execute("INSERT INTO log VALUES (7), (7)")
+    con.execute("DELETE FROM log WHERE ctid NOT IN (SELECT min(ctid) FROM log GROUP BY n)")
+    engine = con.session.engine
+    assert con.execute("SELECT count(*) FROM log WHERE n = 7").fetchone() == (1,)
+    assert not is_counted(engine, engine.tables["log"])

@@ -340,10 +340,10 @@ def _current_of(
 
     `assigned` has the columns that SET names.
     """
-    table, scope = target.table, Scope.of(context, target)
+    table = target.table
     assert table is not None
     if table.primary_key is None:
-        key: tuple[Expr, ...] = (system_columns.resolve(scope, syntax.ColumnRef(node.start, ("ctid",), node.start)),)
+        key: tuple[Expr, ...] = (system_columns.place_of_key(target),)
         if table.partition_key is not None:  # Rows of different partitions can have the same ctid.
             key += (leaf_oid(context, target, syntax.ColumnRef(node.start, ("tableoid",), node.start)),)
     else:

@@ -1,6 +1,6 @@
 """Binds the system columns ``tableoid``, ``ctid``, ``xmin`` and ``xmax``, and for catalogs ``cmin`` and ``cmax``.
 
-Rows have no pages and store no transaction IDs. ``ctid`` identifies a row, ``xmin`` changes with each update, and
+Rows have no pages and store no transaction IDs. ``ctid`` identifies a row, it and ``xmin`` change with an update, and
 ``xmax`` tells an inserted row from an updated one in RETURNING. A use that needs more than that is rejected, here or in
 :mod:`exdbsql.engine.query.binder.versions.version_flow`.
 """
@@ -11,7 +11,8 @@ import re
 from collections.abc import Iterator
 from dataclasses import replace
 from functools import partial
-from typing import Final
+from itertools import pairwise
+from typing import Any, Final
 
 from exdbsql.engine.partitions.bounds import leaf_names
 from exdbsql.engine.query.catalog.readers import MEASURED
@@ -19,9 +20,10 @@ from exdbsql.engine.query.catalog.relations import is_required
 from exdbsql.engine.query.ir.expressions import Call, Column, Const, Expr, python_call, slots
 from exdbsql.engine.query.ir.plan import Scan
 from exdbsql.engine.query.library.row_versions import (
+    first_place,
     hashed_place,
     hashed_version,
-    row_identifier,
+    row_place,
     row_version,
     version_in_leaf,
 )
@@ -35,6 +37,8 @@ from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, INTEGER, OID, TID, X
 
 _OF_TABLES: Final = ("ctid", "xmin", "xmax")
 NAMES: Final = (*_OF_TABLES, "cmin", "cmax")
+CURSOR_KEY: Final = "cursor key"
+"""The label of the columns that a cursor adds to its query."""
 _NEED_LEAVES: Final = re.compile("ctid|xmin|tableoid", re.IGNORECASE)
 _NEED_KEYS: Final = re.compile("ctid|xmin", re.IGNORECASE)
 
@@ -94,7 +98,27 @@ def resolve(scope: Scope, node: syntax.ColumnRef) -> Expr:
     key = key_of(source)
     if not key:
         raise context.unsupported(node, "ctid in an INSERT into a table without a primary key")
-    return python_call(row_identifier, TID, any(part.nullable for part in key), name, *key)
+    args, names = _version_arguments(context, source, source.system)
+    key_slots = "".join(f"{{{len(args) + at}}}, " for at in range(len(key)))
+    begins = _is_handed_out(context, node)
+    template = f"row_place(({key_slots}), row_version, txn, table, {slots(len(args))}, begins_counts={begins})"
+    names += (("row_place", row_place),)
+    return Call(TID, source.optional, name, template, (*args, *key), False, names=names, volatility="stable")
+
+
+def place_of_key(source: Source) -> Expr:
+    """The ``ctid`` without its version, by which a cursor follows its row through updates."""
+    return python_call(first_place, TID, False, "ctid", *key_of(source))
+
+
+def _is_handed_out(context: StatementContext, node: syntax.ColumnRef) -> bool:
+    """Whether a later statement may get this ``ctid``. Only then is it worth counting the updates that change no value."""
+    for inner, outer in pairwise((node, *_enclosing(context, node))):
+        if isinstance(outer, syntax.Target) and outer.label == CURSOR_KEY:
+            return False
+        if isinstance(outer, syntax.Update | syntax.Delete | syntax.Merge):
+            return inner in outer.returning
+    return True
 
 
 def _of_catalog(context: StatementContext, source: Source, node: syntax.ColumnRef) -> Expr:
@@ -112,16 +136,23 @@ def _of_catalog(context: StatementContext, source: Source, node: syntax.ColumnRe
 
 
 def _version(context: StatementContext, source: Source, system: SystemColumns) -> Expr:
-    assert source.table is not None
-    values = map(source.implicit_column, range(len(source.names)))
-    row_id = Const(BIGINT, True, None) if system.row_id is None else key_of(source)[0]
-    args: tuple[Expr, ...] = (system.is_written or Const(BOOLEAN, False, False), row_id, *values)
+    args, names = _version_arguments(context, source, system)
     template = f"row_version(txn, table, {slots(len(args))})"
     if source.optional:
         template, args = f"(None if {{{len(args)}}} is None else {template})", (*args, key_of(source)[0])
-    function = partial(version_in_leaf, context.dictionary) if source.table.partition_key else row_version
-    names = ("row_version", function), ("table", source.table.name)
     return Call(XID, source.optional, "xmin", template, args, False, names=names, volatility="stable")
+
+
+def _version_arguments(
+    context: StatementContext, source: Source, system: SystemColumns
+) -> tuple[tuple[Expr, ...], tuple[tuple[str, Any], ...]]:
+    """The arguments of `row_version` after the table, and the names of the function and the table."""
+    assert source.table is not None
+    values = map(source.implicit_column, range(len(source.names)))
+    row_id = Const(BIGINT, True, None) if system.row_id is None else key_of(source)[0]
+    in_leaf = context.made.setdefault("version in leaf", partial(version_in_leaf, context.dictionary))
+    names = ("row_version", in_leaf if source.table.partition_key else row_version), ("table", source.table.name)
+    return (system.is_written or Const(BOOLEAN, False, False), row_id, *values), names
 
 
 def _owner(scope: Scope, node: syntax.ColumnRef) -> Source | None:

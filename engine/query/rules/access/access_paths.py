@@ -174,12 +174,12 @@ def _estimated_paths(scan: Scan, statistics: Statistics) -> list[Path]:
 
 def _tid_paths(conditions: Conditions, statistics: Statistics) -> Iterator[Path]:
     for one in conditions.restrictions:
-        is_tid = isinstance(one.side, Call) and one.side.template.startswith("row_identifier(")
+        is_tid = isinstance(one.side, Call) and one.side.template.startswith(("row_place(", "first_place("))
         if is_tid and one.op == "==":
             rows, used = list_length(one.value, statistics) if one.is_list else 1.0, frozenset((one.condition,))
             yield Path(
                 TidAccess(one.value, one.is_list, one.field),
-                used if one.field is None else frozenset(),
+                frozenset(),  # The condition still compares the versions.
                 used,
                 partial(float, rows),
                 rows * unit_costs.GET,
