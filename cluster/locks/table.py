@@ -13,6 +13,7 @@ must still request each key that it uses. If it is for rows and must not wait, i
 holder does not wait for that lock when it strengthens its own.
 
 A request with `most` serves SKIP LOCKED. The table narrows it to its first free keys whenever it examines the request.
+A lock on `ALL` does not tell which keys its owner uses. It refuses the keys that nobody holds with ALL_BUSY.
 
 An owner with a negative session number stands for a loan (:mod:`.loans`). A request awaits its return even if it must not
 wait for a lock.
@@ -59,6 +60,8 @@ WAITING: Final = 0
 GRANTED: Final = 1
 BUSY: Final = 2
 DEADLOCK: Final = 3
+ALL_BUSY: Final = 4
+"""Like BUSY, but a requested key may be free apart from a lock on `ALL`."""
 
 IMPLICIT_WAIT_S: Final = 1.0
 """How long an optimistic transaction waits for an explicit lock."""
@@ -231,18 +234,14 @@ class LockTable:
 
     def _narrow(self, request: LockRequest) -> None:
         """Choose the keys of a request with `most`. If none is free, it keeps all, and so is refused."""
-        owner, space, wanted = request.owner, request.space, {*request.order}
-        request.keys = wanted
-        held = [self._held[space][hold] for hold in self._holders(request) if not is_loan(hold)]
-        busy = set().union(*map(wanted.intersection, held))
+        request.keys = wanted = {*request.order}
+        busy = set().union(*map(wanted.intersection, self._held_by_others(request)))
         free = (key for key in request.order if key not in busy)
-        if any(ALL in keys for keys in held):  # That lock may have passed this owner.
-            free = (key for key in free if not self._is_busy(LockRequest(owner, space, {key}, request.mode, False)))
         request.keys = {*islice(free, request.most)} or wanted
 
     def _enqueue(self, request: LockRequest, rest: Sequence[LockRequest]) -> int:
         if self._is_busy(request):
-            return BUSY
+            return self._refusal(request)
         outcomes: list[Any] = [WAITING]
         request.since, request.rest, request.notify = self.now, rest, outcomes.append
         self._waiting[request.owner] = request
@@ -284,8 +283,18 @@ class LockTable:
 
     def is_held_by_others(self, request: LockRequest) -> bool:
         """Whether another owner is known to hold a conflicting lock on the same key. `ALL` may have passed other keys."""
-        held = (self._held[request.space][hold] for hold in self._holders(request) if not is_loan(hold))
-        return not all(map(request.keys.isdisjoint, held))
+        return not all(map(request.keys.isdisjoint, self._held_by_others(request)))
+
+    def _held_by_others(self, request: LockRequest) -> list[set[Hashable]]:
+        """The keys of each conflicting lock, except loans."""
+        return [self._held[request.space][hold] for hold in self._holders(request) if not is_loan(hold)]
+
+    def _refusal(self, request: LockRequest) -> int:
+        """The outcome of a request for which `_is_busy` is true."""
+        held = self._held_by_others(request)
+        if ALL in request.keys or not any(ALL in keys for keys in held):
+            return BUSY
+        return BUSY if all(any(key in keys for keys in held) for key in request.keys) else ALL_BUSY
 
     def guard(self, request: LockRequest) -> None:
         """Oblige optimistic commits to take locks where they could conflict with a request."""
@@ -550,7 +559,7 @@ class LockTable:
             if request.mode == PROBE:
                 self._wake(request.owner)
         elif self._is_busy(request):
-            self._refuse(request, BUSY)
+            self._refuse(request, self._refusal(request))
 
     def _refuse(self, request: LockRequest, outcome: int) -> None:
         del self._waiting[request.owner]

@@ -10,6 +10,7 @@ from random import Random
 import pytest
 
 import exdbsql
+from exdbsql.cluster.locks.table import BUSY, LockTable
 from exdbsql.engine.placement import settings
 from exdbsql.engine.txn import row_locks
 from exdbsql.session.locking import statement_locks
@@ -37,6 +38,15 @@ def sessions(tmp_path, monkeypatch):
         yield made
 
 
+def claimed(con, sql, *parameters):
+    """The rows of a statement with SKIP LOCKED, or None if a lock on the whole table refuses it."""
+    try:
+        return con.execute(sql, parameters).fetchall()
+    except exdbsql.OperationalError as error:
+        assert error.sqlstate == "55P03"
+        return None
+
+
 def run_seed(seed, sessions):
     rng, acquire = Random(seed), StatementLocks._acquire
     (con, rival), rows = rng.sample(sessions, 2), dict.fromkeys(range(1, rng.randrange(5, 2 * MOST_KEYS)), 0)
@@ -45,7 +55,7 @@ def run_seed(seed, sessions):
         key = rng.choice([*rows])
         new, free = rng.choice((key, key, key + 100, None)), "(SELECT id FROM t WHERE id = ? FOR UPDATE SKIP LOCKED)"
         sql = f"UPDATE t SET id = {new}, n = n + 1" if new else "DELETE FROM t"
-        if rival.execute(f"{sql} WHERE id = {free}", (key,)).rowcount:
+        if claimed(rival, f"{sql} WHERE id = {free} RETURNING 1", key):
             rows[new] = rows.pop(key) + 1
             rows.pop(None, None)
 
@@ -62,7 +72,7 @@ def run_seed(seed, sessions):
         patch.setattr(StatementLocks, "_acquire", acquire_after_change)
         con.execute("UPDATE t SET n = n + 1000")
     assert dict(con.execute("TABLE t")) == {key: n + 1000 for key, n in rows.items()}, "a change is lost"
-    assert not rival.execute("SELECT id FROM t FOR UPDATE SKIP LOCKED").fetchall(), "a row is not locked"
+    assert not claimed(rival, "SELECT id FROM t FOR UPDATE SKIP LOCKED"), "a row is not locked"
     held = [key for space in con.session.coordination._held.values() for keys in space.values() for key in keys]
     assert len(held) <= MOST_KEYS + 2, "too many locks"
     con.execute("COMMIT")
@@ -125,3 +135,38 @@ def test_a_broken_rule_is_found(sessions, monkeypatch, owner, rule, broken, symp
     monkeypatch.setattr(owner, rule, broken)
     with pytest.raises((AssertionError, exdbsql.Error), match=symptom):
         test_seeds(range(40), sessions)
+
+
+def run_claim_seed(seed, sessions):
+    """Beside a transaction of any size, SKIP LOCKED gets exactly the free rows. Only a large one may refuse it."""
+    rng, jobs = Random(seed), range(1, 4 * MOST_KEYS)
+    (con, rival), count = rng.sample(sessions, 2), rng.choice((2, MOST_KEYS // 2, 2 * MOST_KEYS))
+    con.execute("DELETE FROM t")
+    con.execute("INSERT INTO t SELECT generate_series(1, ?), 0", (jobs[-1],))
+    held, limit = rng.sample(jobs, count), rng.choice((1, 3, None))
+    change = rng.choice(("UPDATE t SET n = 1 {}", "DELETE FROM t {}", "SELECT FROM t {} FOR SHARE", "INSERT"))
+    con.execute("BEGIN")
+    if change == "INSERT":
+        con.execute("INSERT INTO t SELECT -unnest(?::int[]), 0", (held,))
+        held = []
+    else:
+        con.execute(change.format("WHERE id = ANY (?)"), (held,))
+    value = rng.choice(("0", "(random() * 0)::int"))  # A volatile function makes it claim the rows that it reads.
+    found = claimed(rival, f"SELECT id + {value} FROM t ORDER BY id LIMIT {limit or 'ALL'} FOR UPDATE SKIP LOCKED")
+    con.execute("ROLLBACK")
+    expected = [(one,) for one in jobs if one not in held][:limit]
+    assert found == expected or (found is None and count > MOST_KEYS), "a free row is skipped"
+
+
+@pytest.mark.parametrize(
+    "seeds", [range(24), pytest.param(range(24, 400), marks=pytest.mark.soak)], ids=["few", "many"]
+)
+def test_claim_seeds(seeds, sessions):
+    for seed in seeds:
+        run_claim_seed(seed, sessions)
+
+
+def test_a_claim_that_skips_the_whole_table_is_found(sessions, monkeypatch):
+    monkeypatch.setattr(LockTable, "_refusal", lambda table, request: BUSY)
+    with pytest.raises(AssertionError, match="a free row is skipped"):
+        test_claim_seeds(range(24), sessions)

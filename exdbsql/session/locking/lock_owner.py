@@ -18,7 +18,7 @@ from time import monotonic, time
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.cluster.locks.client import CommitLocks, LockClient, SequenceCall
-from exdbsql.cluster.locks.table import BUSY, DEADLOCK, GRANTED, LockRequest, Space
+from exdbsql.cluster.locks.table import ALL_BUSY, BUSY, DEADLOCK, GRANTED, LockRequest, Space
 from exdbsql.cluster.locks.weak import WeakHolder
 from exdbsql.cluster.replica.lock_epochs import NO_EPOCH, Epoch
 from exdbsql.cluster.threads.request_queue import Call
@@ -123,6 +123,7 @@ class LockOwner:
         self.awaited: tuple[Sequence[LockRequest], float] | None = None
         self.verifies = False
         self.grants = 0
+        self._has_met_all = False  # The last refused request has met a lock on all keys.
         self.ended_by: Error | None = None
         self.lock_timeout_s = inf
         self._engine, self._running = engine, running
@@ -330,12 +331,13 @@ class LockOwner:
                 outcome = self._wait(locks, requests, outcome, timer)
         finally:
             self.awaited = None
-            if outcome != GRANTED and (outcome != BUSY or len(requests) > 1 or requests[0].is_strong):
+            if outcome != GRANTED and (outcome not in (BUSY, ALL_BUSY) or len(requests) > 1 or requests[0].is_strong):
                 for request in requests:
                     locks.unlock(request)
         if outcome == GRANTED:
             self.grants += 1
             return True
+        self._has_met_all = outcome == ALL_BUSY
         if outcome == DEADLOCK and not requests[0].mode & IMPLICIT:
             self.counters.deadlocks += 1
             raise _deadlock("The transaction waits for a lock whose holder waits for this transaction.")

@@ -32,9 +32,11 @@ from exdbsql.engine.txn.lock_needs import rows_of
 from exdbsql.engine.txn.row_locker import NEW_KEY, Need, Space, written_by_others
 from exdbsql.engine.txn.row_locks import KEYS_PER_REQUEST, changed_rows
 from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.isolation import lock_modes as modes
 from exdbsql.schema.isolation.lock_modes import CLAIM, KEY_SHARE, SHARED
 from exdbsql.schema.model.objects.table import REPLICATED, TableKind
+from exdbsql.schema.sqlstate import LOCK_NOT_AVAILABLE
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.threads.cancellation import Cancellation
 from exdbsql.session.locking.lock_manager import LockManager
@@ -273,8 +275,10 @@ class StatementLocks(LockOwner):
             return not keys
         self.settle()  # The queued locks of the statement must stay if the claim fails.
         position, escalates = self.position, self.waits and self._engine.features.has_level_4()
+        self._has_met_all = False
         if not self.lock([(space, keys, mode)], waits=False, escalates=escalates, is_claim=True):
             self.unlock_from(position)
+            self._check_refusal(store)
             return False
         if not self.waits and self._changed(transaction, store, keys, mode):  # The last holder has just committed.
             self.unlock_from(position)
@@ -312,14 +316,26 @@ class StatementLocks(LockOwner):
         if not ((cluster is None or self._engine.features.has_level_5()) and self.count_keys(min(most, len(keys)))):
             return self._claim_by_halves(transaction, store, keys[:most], mode)
         request = LockRequest(self.owner, rows_of(store), keys, self._claim_mode(mode), False)
-        request.most, request.after = most, after
+        request.most, request.after, self._has_met_all = most, after, False
         granted = request.keys if self._acquire(cluster or self._local, [request]) else set()
+        if not granted:
+            self._check_refusal(store)
         if len(granted) == most:
             keys = keys[: max(at for at, key in enumerate(keys) if key in granted) + 1]
         if not self.waits and (changed := self._changed(transaction, store, list(granted), request.mode)):
             self._unlock_some(position, lambda space, mode, key: key in changed)  # Their holders have just committed.
             granted = granted - changed
         return {key: key in granted for key in keys}
+
+    def _check_refusal(self, store: StoredTable) -> None:
+        """Raise 55P03 if the last refused request has met a lock on all rows. SKIP LOCKED would skip free ones."""
+        if self._has_met_all:
+            raise OperationalError(
+                f'could not obtain lock on row in relation "{store.name}"',
+                sqlstate=LOCK_NOT_AVAILABLE,
+                detail="A large transaction has locked all rows of the table, so the free ones are unknown.",
+                hint="Repeat the statement when that transaction has ended, or divide it into smaller ones.",
+            )
 
     def _claim_by_halves(self, txn: Transaction, store: StoredTable, keys: list[Key], mode: int) -> dict[Key, bool]:
         """Like `_claim_free` for all the keys, below feature level 5 and for a transaction that may escalate."""

@@ -7,7 +7,7 @@ import pytest
 from exdbsql.cluster.locks import messages
 from exdbsql.cluster.locks.overlap import ALL
 from exdbsql.cluster.locks.server import LockServer
-from exdbsql.cluster.locks.table import BUSY, GRANTED, WAITING, LockRequest, LockTable
+from exdbsql.cluster.locks.table import ALL_BUSY, GRANTED, WAITING, LockRequest, LockTable
 from exdbsql.schema.isolation import lock_modes as modes
 
 ROWS = ("row", 1)
@@ -35,8 +35,8 @@ def test_a_lock_on_all_keys_leaves_only_those_that_it_has_passed():
     table = LockTable()
     table.grant(LockRequest((0, 9), ROWS, {2}, modes.SHARED))
     table.grant(LockRequest((0, 1), ROWS, {ALL}, modes.FOR_UPDATE))
-    assert table.acquire([first_free([1, 3], 1)]) == BUSY
-    assert (table.acquire([request := first_free([1, 2, 3], 2)]), request.keys) == (GRANTED, {2})
+    assert table.acquire([first_free([1, 3], 1)]) == table.acquire([first_free([1, 2, 3], 2)]) == ALL_BUSY
+    assert (table.acquire([request := first_free([2, 3], 1)]), request.keys) == (GRANTED, {2})
 
 
 @pytest.mark.parametrize("fields", [(False, False, 0.0, -1, 0, False), (True, False, 0.0, 1, 0, False)])

@@ -258,7 +258,7 @@ def test_skip_locked_escalates_without_a_wait(connect):
     assert outcome(con, "SELECT FROM t WHERE id > 3 FOR UPDATE NOWAIT") == "55P03"
     assert outcome(con, f"SET lock_timeout = 1000;\nBEGIN;\n{QUEUE}") == 98
     assert outcome(other, "SET lock_timeout = 1000;\nUPDATE t SET n = 0 WHERE id = 3") == 1
-    assert outcome(other, f"COMMIT;\n{QUEUE}") == 0
+    assert outcome(other, f"COMMIT;\n{QUEUE}") == "55P03"
     assert outcome(con, "COMMIT;\nSELECT id FROM t") == [(3,), (90,)]
 
 
