@@ -75,3 +75,15 @@ def test_shrinking_keeps_only_the_needed_steps():
     steps = [f"DELETE FROM t{number}" for number in range(100)]
     needed = [steps[3], steps[40], steps[41]]
     assert shrink(steps, lambda candidate: set(needed) <= set(candidate), 100) == needed
+
+
+@pytest.mark.slow
+def test_pg_dump_keeps_the_counters_of_a_program(postgresql):
+    steps = [
+        r"\counters note text, id char(3) PRIMARY KEY, n int NOT NULL, m int NOT NULL DEFAULT 3",
+        "INSERT INTO stock VALUES (NULL, '1', 5)",
+        r"\dump pg_dump",
+        r"\everywhere UPDATE stock SET n = n + 1",
+    ]
+    with closing(Comparison(postgresql, servers.Target("cluster"))) as comparison:
+        assert comparison.replay(steps)[1] is None

@@ -1,4 +1,4 @@
-"""Restores the kinds of tables from the output of pg_dump (:mod:`exdbsql.schema.model.printing.kind_marks`).
+"""Restores the kinds of tables from the output of pg_dump (:mod:`exdbsql.schema.model.kind_marks`).
 
 pg_dump adds constraints after the rows, which a cluster refuses for a LOCAL or DISTRIBUTED table. There, the table gets
 its keys from its mark, the statements that repeat them are skipped, and its foreign keys become NOT VALID.
@@ -15,8 +15,8 @@ from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.statements import split_statements
 from exdbsql.schema.lexer.stored_names import bare_name, sibling_name
 from exdbsql.schema.lexer.tokens import TokenKind, tokenize
+from exdbsql.schema.model.kind_marks import MARK_PREFIX
 from exdbsql.schema.model.objects.table import REPLICATED, ForeignKey, IndexDef, Table, TableKind, UniqueKey
-from exdbsql.schema.model.printing.kind_marks import MARK_PREFIX
 from exdbsql.schema.model.statements.ddl_actions import AddConstraint
 from exdbsql.schema.model.statements.ddl_statements import AlterTable, CreateIndex, CreateTable, DdlStatement
 from exdbsql.schema.types.utility_reader import UtilityReader

@@ -62,7 +62,7 @@ class SearchPath(NamedTuple):
         finds_operators: whether a symbol may mean a user-defined operator. Stored text uses their stored names.
         row_security: the setting. Without it, a statement fails if policies apply.
         checks_implied_operators: the setting. Without it, syntax such as NULLIF ignores user-defined operators.
-        kind_marks: the tables that have :mod:`~exdbsql.schema.model.printing.kind_marks` in the catalogs.
+        kind_marks: the tables that have :mod:`~exdbsql.schema.model.kind_marks` in the catalogs.
     """
 
     database: str = ""

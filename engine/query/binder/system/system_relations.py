@@ -20,11 +20,11 @@ from exdbsql.schema.catalogs.declarations import (
     stored_system_relation,
 )
 from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.model.kind_marks import with_kind_marks
 from exdbsql.schema.model.names.search_path import Names
 from exdbsql.schema.model.objects.access import ObjectKey, Requirement
 from exdbsql.schema.model.objects.row_types import row_type, system_columns, system_table
 from exdbsql.schema.model.objects.table import Column as TableColumn
-from exdbsql.schema.model.printing.kind_marks import with_kind_marks
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BIGINT, OID
 from exdbsql.schema.versioning.overrides import overridable
