@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import takewhile
+from itertools import dropwhile, takewhile
 from typing import Final, NamedTuple
 
 from exdbsql.schema.lexer.identifiers import split_identifiers
@@ -89,6 +89,15 @@ def attached_tables(tokens: Sequence[Token]) -> list[Name]:
     """Returns the tables whose indexes, triggers or policies the tokens define."""
     words = words_of(tokens)
     return [read_name(tokens[words.count(" ", 0, found.end()) :], None)[0] for found in _ATTACHING.finditer(words)]
+
+
+def restricted_roles(sql: str) -> set[str]:
+    """Returns the roles to which the statement applies a restrictive policy."""
+    if first_keywords(sql, 2) != ("CREATE", "POLICY"):
+        return set()
+    head = list(takewhile(lambda token: not token.is_symbol("("), scan(sql)))
+    roles = dropwhile(lambda token: not token.is_word("to"), head) if " as restrictive " in words_of(head) else ()
+    return {token.value for token in roles}
 
 
 def tokens_with_body(sql: str) -> list[Token]:

@@ -15,7 +15,7 @@ from exdbsql.schema.errors import ClusterError, DataError, Error
 from exdbsql.schema.lexer.statements import first_keywords
 from exdbsql.shell.importing.copy_text import select_fields
 from exdbsql.shell.importing.losses import Finding, Loss
-from exdbsql.shell.importing.objects import verdict_on
+from exdbsql.shell.importing.objects import restricted_roles, verdict_on
 from exdbsql.shell.importing.steps import Definition, Name, Omission, Table
 from exdbsql.shell.importing.translation.names import literal, qualified, quote, quote_all
 from exdbsql.shell.render.progress import progress_bar
@@ -34,6 +34,7 @@ class Target:
     def __init__(self, connection: Connection) -> None:
         self._connection = connection
         self.omissions: list[Omission] = []
+        self._created_roles: set[str] = set()
 
     def query(self, sql: str) -> Sequence[tuple[Any, ...]]:
         """Runs a statement, and returns its rows."""
@@ -107,6 +108,9 @@ class Target:
         while (error := self.attempt(definition.sql)) and self._supplies_role(definition.sql, error):
             pass
         if error is None or error.sqlstate == states.DUPLICATE_SCHEMA:
+            for role in sorted(self._created_roles & restricted_roles(definition.sql) if self._created_roles else ()):
+                reason = f'it restricts nobody else, because the members of role "{role}" are unknown; create it first'
+                self.omissions.append(Omission(definition.subject, reason, Finding.LOST_PRIVILEGES))
             return None
         if 'role "' in error.message and verdict_on(definition.sql) in (Loss.OWNERS, Loss.PRIVILEGES):
             self.omit(replace(definition, subject=_ACCESS), error.message)
@@ -132,6 +136,7 @@ class Target:
         found = _MISSING_ROLE.fullmatch(error.message)
         if not found or first_keywords(sql, 1) == ("SET",) or self.attempt(f"CREATE ROLE {quote(found[1])}"):
             return False
+        self._created_roles.add(found[1])
         reason = "created without LOGIN, other attributes or memberships, because the source only names it"
         self.omissions.append(Omission(f'role "{found[1]}"', reason, Finding.CREATED_ROLE))
         return True

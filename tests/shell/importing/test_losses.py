@@ -45,6 +45,7 @@ LOSSES = [
     ("sql", PG + "SET SESSION AUTHORIZATION absent;", "owners"),
     ("sql", "\\connect shop ann\n" + PG, "owners"),
     ("sql", PG + "CREATE ROLE ann LOGIN; GRANT exdb TO ann;", "privileges"),
+    ("sql", PG + "CREATE POLICY p ON t AS RESTRICTIVE TO guests USING (id > 1);", "privileges"),
     ("sql", PG + "SELECT setval('absent', 5);", "values"),
     ("sql", PG + "\\i more.sql\n", "statements"),
     ("sql", PG + "SET no_such_setting = on;", "statements"),
