@@ -81,8 +81,8 @@ class Move:
         self.processes.append(process)
         return process
 
-    def follow(self, until="Lag "):
-        process = self.start(self.source, self.target, "--follow")
+    def follow(self, until="Lag ", flags=()):
+        process = self.start(self.source, self.target, "--follow", *flags)
         self.wait(process, lambda: until in process.output())
         return process
 
@@ -226,7 +226,9 @@ def test_every_kind_of_change_arrives_once(new_move, urls):
         *("TimeZone = 'Asia/Tokyo'", "standard_conforming_strings = off", "idle_in_transaction_session_timeout = 200"),
     ):
         sql(move.source, f"ALTER DATABASE {move.name} SET {setting}")
-    follower = move.follow()
+    assert "--accept definitions" in move.run("--follow", code=1)
+    assert move.is_clean()
+    follower = move.follow(flags=["--accept=definitions"])
     assert "max_slot_wal_keep_size is unlimited" in follower.output()
     assert "MB of WAL" in follower.output() and "--abandon" in follower.output()
     assert sql(move.source, "SELECT puballtables FROM pg_publication") == [(False,)]
