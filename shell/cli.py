@@ -263,13 +263,13 @@ def shell(
     from exdbsql.schema.files.local_paths import refuse_url
     from exdbsql.shell.app import ShellOptions, run_shell
 
+    for file in files:
+        or_exit(partial(refuse_url, "--file", file), code=3)
     if target is None and (commands or files or not sys.stdin.isatty()):
         raise click.UsageError(
             "commands and scripts need a TARGET, such as ./data or host:port. "
             "For a database that ends with the shell, write: exdbsql shell memory"
         )
-    for file in files:
-        or_exit(partial(refuse_url, "--file", file), code=3)
     for variable in variables:
         if "=" not in variable or not variable.partition("=")[0].isidentifier():
             raise click.BadParameter(f'"{variable}" is not of the form NAME=VALUE', param_hint="--set")

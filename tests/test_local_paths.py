@@ -58,7 +58,7 @@ def test_the_error_omits_a_password():
 )
 def test_configuration_keys(key, monkeypatch):
     Path("node.toml").write_text("""
-        database = {name = "d", schema = "s.sql"}
+        database = {name = "d", schema = "s.sql", is_disk = true}
         sql = {ssl_cert_file = "c", ssl_key_file = "k"}
         [cluster]
         nodeId = 0

@@ -137,7 +137,7 @@ def test_every_command_takes_the_printed_url(tmp_path, monkeypatch):
     }
     monkeypatch.setenv("PGPASSWORD", "sesame")
     with server(tmp_path / "shop", "--listen", "127.0.0.1", env=os.environ | variables) as (_, url):
-        shell = ["shell", "memory", "-c", f"\\c {url}?password=sesame", "-c", "\\c exdb", "-c", "TABLE t"]
+        shell = ["shell", "-c", f"\\c {url}?password=sesame", "-c", "\\c exdb", "-c", "TABLE t"]
         for command, *rest in (shell, ["status"], ["dump"], ["backup", str(tmp_path / "backup")]):
             result = CliRunner().invoke(main, [command, url, *rest])
             assert result.exit_code == 0 and "sesame" not in result.output, result.output

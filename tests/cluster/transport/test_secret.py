@@ -108,7 +108,7 @@ def test_discovery_needs_the_secret_unless_the_node_is_local(tmp_path):
         addr = made.nodes_list[0].addr
         assert len(exdbsql.discover(addr)) == 1
     with cluster(tmp_path / "forwarded", (1,), start=False) as made:
-        made.start(0, [ClusterNodeParams("public.invalid:1")], listen=addr, secret=SECRET)
+        made.start(0, [ClusterNodeParams("public.invalid:1")], listen=addr, secret=SECRET, tls_required=False)
         made.ready()
         assert exdbsql.discover(addr, secret=SECRET)[0].addr == "public.invalid:1"
         for secret in (None, OTHER):

@@ -94,7 +94,7 @@ def test_what_is_shipped_to_a_node_that_loses_rows_is_not_taken_for_everything(k
 
     def run(loses_after: int | None) -> object:
         results: list[ExchangeReport | Exception] = []
-        getattr(asked.coordinator, kind)(None, None, results.append)
+        getattr(asked.coordinator, kind)(None, "connected", results.append)
         delivered = 0
         while post:
             sender, receiver, frame = post.popleft()
