@@ -748,7 +748,7 @@ class TcpTransport:
             self._welcome(link, hello)
 
     def _refuse(self, link: Link, refusal: Refusal, node_id: int = -1) -> None:
-        self._say(f"refused {link.peer_host}: {refusal.message}", node_id)
+        self._say("\n".join((f"refused {link.peer_host}: {refusal.message}", *refusal.lines[:10])), node_id)
         link.send_last(refusal.to_frame())
 
     def _say(self, message: str, node_id: int = -1) -> None:

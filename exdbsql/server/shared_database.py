@@ -30,6 +30,7 @@ from exdbsql.common.address import SharedName, Target
 from exdbsql.common.forking import close_in_children, hint_after_fork
 from exdbsql.common.shared_socket import OPEN_AGAIN, shared_file, unusable
 from exdbsql.database.database import Database
+from exdbsql.database.startup_schema import split_seed
 from exdbsql.dbapi.async_connection import AsyncConnection
 from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.query.dictionary import Dictionary
@@ -290,7 +291,8 @@ def _check_same(dbname: str, session: RemoteSession, wanted: Wanted) -> None:
     if wanted.is_disk != terms["is_disk"]:
         kind = "durable" if terms["is_disk"] else "in memory"
         raise InvalidParameterError(f"is_disk: the shared database {dbname} is {kind}")
-    if wanted.dictionary.digest() == terms["schema"]:
+    _, seed = split_seed(wanted.dictionary)
+    if wanted.dictionary.digest() == terms["schema"] or (seed is not None and seed.reads_clock):
         return
     lines = wanted.dictionary.difference(session.dictionary(), Sides("in this schema", "in the database"))
     if lines:

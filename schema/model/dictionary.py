@@ -85,7 +85,7 @@ class Dictionary(ABC):
         policies: the row-level security of each table that has any
         (:mod:`exdbsql.schema.model.entries.optional_parts`).
         publications: by name. `published_tables` and `published_schemas` have their members.
-        replica_identities: by table, except the default. They count in a start-up schema, in `to_sql` and in
+        replica_identities: by table, except the default. They count in `to_sql` and in
             `difference` only beside a publication.
         event_triggers, search_configurations, search_dictionaries: by name.
         common_settings: the values of ALTER ROLE ALL SET.
@@ -298,7 +298,7 @@ class Dictionary(ABC):
     def difference(self, other: "Dictionary", sides: Sides = SIDES, *, all_clauses: bool = False) -> list[str]:
         """One line for each difference from `other`. The list is empty if the digests are equal.
 
-        `sides` names the two dictionaries in those lines. The clauses that a start-up schema skips are compared only
+        `sides` names the two dictionaries in those lines. The clauses that earlier releases skipped are compared only
         with `all_clauses` or a publication, so the list can also be empty if the digests differ.
         """
         schemas = [f"schema {name} exists on one side only" for name in sorted(self.schemas ^ other.schemas)]

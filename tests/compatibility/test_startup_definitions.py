@@ -7,10 +7,11 @@ import pytest
 import released
 
 import exdbsql
+import loopback
 from exdbsql import api
 from exdbsql.database.startup_schema import load_startup_schema, split_seed
 
-from ..exdbsql.real_nodes import nodes
+from ..exdbsql.real_nodes import eventually, nodes
 
 COMMIT = released.LEVEL_5_COMMIT
 
@@ -197,6 +198,33 @@ def test_a_rolling_upgrade(tmp_path, schema, is_disk):
         if is_disk:
             cluster.upgrade_together()
             assert write(cluster, 1) == 6
+
+
+def test_a_node_returns_to_a_cluster_without_a_quorum(tmp_path):
+    """The remaining node is not ready, so it does not send its definitions on request."""
+    with released.running(tmp_path, REFUSED, commit=COMMIT) as cluster:
+        with cluster.connect(0) as con:
+            con.execute("ALTER CLUSTER NODE 2 RANK 0")
+        cluster.kill(2)
+        cluster.kill(0)
+        cluster.upgraded = {0}
+        cluster.start(0)
+        cluster.wait_ready(0)
+        assert write(cluster, 0) == 1
+
+
+def test_no_cluster_is_founded_on_two_readings(tmp_path):
+    cluster = released.MixedCluster(tmp_path)
+    cluster.commit, cluster.upgraded = COMMIT, {1, 2}
+    cluster.initialize(loopback.free_ports(6).start, DIFFERENT, False)
+    try:
+        for node in range(3):
+            cluster.start(node)
+        eventually(lambda: "table copied: column n" in cluster.log(1), "the node tells what differs")
+        assert not any(map(cluster.is_ready, range(3)))
+    finally:
+        for node in range(3):
+            cluster.kill(node)
 
 
 HUB = """

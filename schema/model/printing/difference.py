@@ -67,7 +67,7 @@ def differences(mine: Definitions, theirs: Definitions, sides: Sides) -> list[st
 
 
 def _indexes(definitions: Definitions) -> dict[str, IndexDef]:
-    """The indexes without their methods and key rules. A start-up schema may lose a method or the padding rule."""
+    """The indexes without their methods and key rules. Earlier releases may lack a method or the padding rule."""
 
     def declared(index: IndexDef) -> IndexDef:
         columns = tuple(replace(one, key_rule=None, ignores_padding=False) for one in index.columns)
@@ -121,7 +121,7 @@ def _with_declared_key(table: Table) -> Table:
 
 
 def _columns(table: Table) -> dict[str, Column]:
-    """A start-up schema cannot declare that a bpchar column keeps its padding, so both forms count as equal."""
+    """Canonical DDL cannot declare that a bpchar column keeps its padding, so both forms count as equal."""
     columns = {one.name: one for one in table.columns}
     for one in table.columns:
         if one.keeps_padding or (one.type.element or one.type).trimmed:
