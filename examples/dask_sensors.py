@@ -75,7 +75,6 @@ def main(count: int) -> None:
 
             for node in range(NODES):
                 with cluster.connect(node) as con:
-                    con.execute("SET read_consistency = linearizable")
                     ((days, total, peak),) = con.execute("SELECT count(*), sum(readings), max(peak) FROM daily")
                     print(f"node {node} has {days:,} daily rows for {total:,} readings; the peak is {peak:.1f} °C")
 

@@ -81,10 +81,9 @@ class Story:
         self.cluster.wait_for(node, condition)
         print(f"        … {what} (after {time.monotonic() - began:.2f} s)", flush=True)
 
-    def catch_up(self, node: int, sql: str, expected: list[tuple[object, ...]]) -> None:
-        """Show a query once the node has applied what a quorum has: reads are local, so a node may be a moment behind."""
-        self.cluster.wait_for(node, lambda: self.connection(node).session.execute(sql).rows == expected)
-        self.run(node, sql)
+    def expect(self, node: int, sql: str, expected: list[tuple[object, ...]]) -> None:
+        """Show a query, and check its rows."""
+        must(self.run(node, sql).rows == expected, f"node {node} has other rows than {expected}")
 
     def close(self) -> None:
         for connection in self.connections.values():
@@ -119,12 +118,11 @@ def load_and_replicate(story: Story) -> None:
         " FROM reading r JOIN sensor n ON n.id = r.sensor_id JOIN site s ON s.id = n.site_id"
         " WHERE n.kind = 'temperature' GROUP BY s.name ORDER BY warmest DESC LIMIT 3"
     )
-    story.cluster.wait_for(1, lambda: story.connection(1).session.execute(question).rowcount == 3)
     story.run(1, question)
-    story.catch_up(2, "SELECT count(*) FROM reading", [(4032,)])
+    story.expect(2, "SELECT count(*) FROM reading", [(4032,)])
     story.run(0, "INSERT INTO site VALUES (7, 'Lighthouse', 53.872, 8.713)")
     for node in (1, 2):
-        story.catch_up(node, "SELECT name FROM site WHERE id = 7", [("Lighthouse",)])
+        story.expect(node, "SELECT name FROM site WHERE id = 7", [("Lighthouse",)])
 
 
 def typed(table: str, row: list[str]) -> tuple[object, ...]:
@@ -143,7 +141,7 @@ def conflict(story: Story) -> None:
         story.run(node, f"UPDATE site SET latitude = {value} WHERE id = 1")
     story.run(0, "COMMIT")
     story.run_refused(1, "COMMIT", exdbsql.ConflictError)
-    story.catch_up(1, "SELECT id, name, latitude FROM site WHERE id = 1", [(1, "Harbour", 101.0)])
+    story.expect(1, "SELECT id, name, latitude FROM site WHERE id = 1", [(1, "Harbour", 101.0)])
 
 
 def local_table(story: Story) -> None:
@@ -181,7 +179,10 @@ def quorum(story: Story) -> None:
     story.wait_until(0, "node 0 has noticed", lambda: present_nodes(story, 0) == {0})
     story.run_refused(0, "INSERT INTO site VALUES (9, 'Airport', 53.630, 9.990)", exdbsql.NoQuorumError)
     story.run(0, "SHOW QUORUM")
-    must(story.run(0, "SELECT count(*) FROM site").rows == [(8,)], "reads must go on, and nothing may be half done")
+    story.run_refused(0, "SELECT count(*) FROM site", exdbsql.NoQuorumError)
+    story.run(0, "SET read_consistency = local")
+    story.expect(0, "SELECT count(*) FROM site", [(8,)])
+    story.run(0, "RESET read_consistency")
 
 
 def come_back(story: Story) -> None:
@@ -193,7 +194,7 @@ def come_back(story: Story) -> None:
         rows = story.run(node, "SELECT (SELECT count(*) FROM site) AS sites, count(*) AS readings FROM reading").rows
         must(rows == [(8, 4032)], f"node {node} was not synchronised")
     story.run(1, "INSERT INTO site VALUES (9, 'Airport', 53.630, 9.990)")
-    story.catch_up(0, "SELECT name FROM site WHERE id = 9", [("Airport",)])
+    story.expect(0, "SELECT name FROM site WHERE id = 9", [("Airport",)])
     story.run(0, "SHOW NODES")
 
 

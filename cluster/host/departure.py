@@ -36,12 +36,13 @@ class Departure:
         detached: the incarnation has ended because the node left the cluster.
         seen_off: the node was taken off the member list.
         is_stopping: the application has called stop().
+        lacked_quorum: it has stopped without a quorum.
         also_stopping: other connected nodes that want to stop.
         draining: this node and the connected voters if they drain, each with whether it still has clients.
     """
 
     def __init__(self, runtime: "Runtime") -> None:
-        self.detached = self.seen_off = self.is_stopping = False
+        self.detached = self.seen_off = self.is_stopping = self.lacked_quorum = False
         self.also_stopping: frozenset[int] = frozenset()
         self.draining: dict[int, bool] = {}
         self._runtime = runtime
@@ -130,6 +131,7 @@ class Departure:
         runtime = self._runtime
         trusted = runtime.replica.core.sites.trusted()
         if self.is_stopping and not runtime.replica.has_quorum() and self.also_stopping.issuperset(trusted):
+            self.lacked_quorum = True
             runtime.finish()
 
     def close(self) -> None:

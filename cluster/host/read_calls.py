@@ -4,6 +4,7 @@ from collections.abc import Collection
 
 from exdbsql.cluster.host.current_reads import clock_s
 from exdbsql.cluster.host.listener import Listener
+from exdbsql.cluster.host.proposals import STOP
 from exdbsql.cluster.replica.unapplied import UnappliedWrites
 from exdbsql.cluster.threads.request_queue import Call, Request
 from exdbsql.schema.errors import ClusterStoppedError, NoQuorumError
@@ -29,6 +30,13 @@ class ReadCalls:
     def was_cut_off(self) -> bool:
         """Whether the node has been cut off since it started or began to attach."""
         return self._listener.runtime.ready_loop.reads.was_cut_off
+
+    @property
+    def has_stopped_with_cluster(self) -> bool:
+        """Whether the node has stopped together with all others, and so has their last commits."""
+        runtime = self._listener.runtime
+        is_orderly = runtime.proposals.ended_by == STOP and runtime.failure is None
+        return self._listener.is_over and is_orderly and not runtime.departure.lacked_quorum
 
     def is_current(self) -> bool:
         """Whether the node's lease shows that a read need not wait. The call keeps the node asking for leases."""

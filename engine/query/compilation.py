@@ -146,6 +146,7 @@ def compile_source(source: Source, catalog: Catalog, states: NameStates, planner
         volatile_functions=Lazy(lambda: volatile_functions(evaluated_parts(bound))),
         footprint=partial(footprint, bound, tuple(context.tables)),
         reads_definitions=partial(reads_definitions, bound),
+        reads_status=Lazy(partial(_reads_status, bound)),
         calls_volatile=calls_volatile,
         procedure=context.procedure,
         tables=tuple(table.name for table in with_partitions(database.dictionary, context.tables.values())),
@@ -348,6 +349,10 @@ def _on_demand(first: Variant, variants: Variants | None, database: Catalog) -> 
         return None
     run = first.on_demand.get()
     return partial(variants.on_demand, run) if run and variants else run
+
+
+def _reads_status(bound: BoundStatement) -> bool:
+    return any(type(part) is Call and part.name == "exdb_status" for part in walk(evaluated_parts(bound)))
 
 
 def _has_effects(bound: BoundStatement, database: Catalog) -> bool:

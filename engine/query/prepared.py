@@ -108,6 +108,7 @@ class PreparedStatement:
         volatile_functions: the names of the functions that may act, or read the clock or a sequence.
         footprint: finds the tables that can affect it (:mod:`.footprint`), for a dictionary under which it is valid.
         reads_definitions: finds whether it scans a system catalog.
+        reads_status: whether it calls ``exdb_status()``.
         calls_routines: whether it calls a routine of the dictionary.
         calls_volatile: whether one of these is volatile. It then `writes`, although `written_table` may be None.
         procedure: for CALL, the procedure. The statement returns one row with the values of its inputs.
@@ -154,6 +155,7 @@ class PreparedStatement:
     volatile_functions: Lazy[frozenset[str]] = field(repr=False, default_factory=Lazy)
     footprint: Callable[[Dictionary], frozenset[int] | None] = field(repr=False, default=lambda dictionary: None)
     reads_definitions: Callable[[], bool] = field(repr=False, default=lambda: False)
+    reads_status: Lazy[bool] = field(repr=False, default_factory=Lazy)
     size_bytes: int = 0
     calls_routines: bool = False
     calls_volatile: bool = False

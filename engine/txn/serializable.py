@@ -52,6 +52,7 @@ class RecentChanges:
     def watch(self, transaction: "SerializableTransaction") -> None:
         """List what is committed from now on; call it under the commit lock, before the snapshot is taken."""
         with self.lock:
+            self._open.pop(transaction, None)  # One that moves its snapshot becomes the newest.
             self._open[transaction] = None
             if self.entries is None:
                 self.entries = deque()
@@ -117,6 +118,14 @@ class SerializableTransaction(Transaction):
         with self._database.commit_lock:
             self._database.recent.watch(self)
             super().open_snapshot()
+
+    def move_snapshot(self) -> None:
+        """Take the newest snapshot. The caller holds the commit lock."""
+        self._database.recent.watch(self)
+        super().move_snapshot()
+
+    def _observed_stores(self) -> list[StoredTable | None]:
+        return [*super()._observed_stores(), *self.reads]
 
     def end(self) -> None:
         """Release the snapshot."""

@@ -39,6 +39,7 @@ from exdbsql.engine.txn.waivers import Waiver
 from exdbsql.schema.changes.temporary_objects import with_current_roles
 from exdbsql.schema.credentials.keyring import Keyring
 from exdbsql.schema.errors import InterfaceError, OperationalError
+from exdbsql.schema.isolation.isolation_levels import SERIALIZABLE
 from exdbsql.schema.lexer.stored_names import is_temporary_name
 from exdbsql.schema.memory.gc_untracking import BULK, untrack_rows
 from exdbsql.schema.model.dictionary import Dictionary
@@ -132,6 +133,7 @@ class Transaction(Reads):
         log: under optimistic READ COMMITTED, the statements that a conflict would run again.
         emptied: the tables that TRUNCATE has emptied, or whose rows have all got new keys.
         waivers: the values of foreign keys that its statements have not checked, or None.
+        observed_tables: the names of the tables whose rows its statements may have shown.
         read_at: by table id, the snapshot of the first statement that has read the table since the first DDL.
         has_fired_event_triggers: if so, its DDL must not be repeated without them.
         has_unlisted_reads: whether statements may have run before the first DDL.
@@ -169,6 +171,7 @@ class Transaction(Reads):
     kept_snapshots: tuple[int, ...] = ()
     began_during_ddl = shares_snapshot = is_aborted = False
     emptied: frozenset[StoredTable] = frozenset()
+    observed_tables: frozenset[str] = frozenset()
     read_at: Mapping[int, int] = MappingProxyType({})
     origins: Mapping[StoredTable, Origins] = MappingProxyType({})
     departures: Mapping[int, list[Key]] = MappingProxyType({})
@@ -592,12 +595,37 @@ class Transaction(Reads):
             return
         if self.takes_locks:
             self.locker.settle()  # The checks of queued locks compare with the present snapshot.
-        if not (self.has_writes or self.emptied):  # always so under SERIALIZABLE, whose snapshot takes the lock
+        if not (self.has_writes or self.emptied or self.isolation == SERIALIZABLE):
             self.move_snapshot()
             return
         with database.commit_lock:  # no commit may slip in between the check and the new snapshot
             if self.may_move():
                 self.move_snapshot()
+
+    def renew_snapshot(self) -> bool:
+        """Take the newest snapshot if all earlier reads would have had the same results in it. Else return False.
+
+        Raises:
+            ConflictError: as for `refresh`.
+        """
+        database = self._database
+        if database.head[0] == self.snapshot:
+            return True
+        if self.shares_snapshot or self.statement_start is not None:  # Other readers keep the present snapshot.
+            return False
+        with database.commit_lock:
+            if self.lacks_changes(self._observed_stores()) or not self.may_move():
+                return False
+            self.move_snapshot()
+        return True
+
+    def _observed_stores(self) -> list[StoredTable | None]:
+        names = self.observed_tables.union(name for name, _ in self.arbiters)
+        return [self._database.tables.get(name) for name in names]
+
+    def lacks_changes(self, stores: Iterable[StoredTable | None]) -> bool:
+        """Whether a commit after the snapshot has changed, replaced or renamed one of the tables. None is skipped."""
+        return any(max(one.changed_at, one.rebuilt_at, one.renamed_at) > self.snapshot for one in filter(None, stores))
 
     def may_move(self) -> bool:
         """Make the checks of `refresh`. The caller holds the commit lock."""
@@ -655,7 +683,7 @@ class Transaction(Reads):
         if not (self.kept_snapshots or self.descriptors):
             del snapshots.holders[self]
             snapshots.moving.pop(self, None)
-            self.open_snapshot()
+            Transaction.open_snapshot(self)  # A subclass would take the commit lock again.
             return
         opened = [one.reader.snapshot for one in (self.descriptors or {}).values() if one.reader]
         snapshots.moving[self] = (*self.kept_snapshots, *opened, self.snapshot)  # It keeps its floor.

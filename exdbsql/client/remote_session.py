@@ -194,6 +194,11 @@ class RemoteSession:
 
         return dictionary_from_wire(new_dictionary, self._ask("dictionary"))
 
+    def use_postgresql_defaults(self) -> None:
+        """Give a new session the defaults of PostgreSQL's clients, unless the server is too old for that."""
+        if self.welcome.get("has_postgresql_defaults"):
+            self._ask("call", "postgresql_defaults", [])
+
     def receive_notifications(self, timeout_s: float) -> list[Notification]:
         """Wait for the next batch of notifications. Return none after the timeout."""
         return [Notification(*fields) for fields in self._ask("call", "notifications", [float(timeout_s)])]

@@ -73,6 +73,7 @@ from exdbsql.schema.credentials.passwords import redact
 from exdbsql.schema.errors import InternalError, OperationalError, ProgrammingError
 from exdbsql.schema.lexer.statements import first_keywords
 from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.model.objects.table import REPLICATED
 from exdbsql.schema.model.statements import ddl_statements as ddl
 from exdbsql.schema.model.statements.access_actions import ConfigureRole
 from exdbsql.schema.notices import Notice
@@ -321,11 +322,13 @@ def _set_constraints(session: CommandSession, names: tuple[str, ...] | None, def
         if names:  # The names must still be valid.
             session.perform(lambda own: set_constraints(own, names, deferred=deferred), replicated=False)
     else:
-        if not deferred and session.block.transaction is not None and session.coordination.waits:
-            session.coordination.lock_deferred_tables(session.block.transaction)
+        begun = session.block.transaction
+        replicated = not deferred and begun is not None and REPLICATED in begun.written_kinds
+        if not deferred and begun is not None and session.coordination.waits:
+            session.coordination.lock_deferred_tables(begun)
             # Finding the locks reads rows, so it needs a snapshot of its own. The checks need one after the waits.
-            session.coordination.lock_deferred(session.enter_statement(replicated=True))
-        transaction = session.enter_statement(replicated=not deferred)
+            session.coordination.lock_deferred(session.enter_statement(replicated=replicated))
+        transaction = session.enter_statement(replicated=replicated)
         set_constraints(transaction, names, deferred=deferred)
         if not deferred and transaction.deferred_events is not None:
             if transaction.log is not None:

@@ -171,6 +171,9 @@ class SessionInterface(Protocol):
     def receive_notifications(self, timeout_s: float) -> list[Notification]:
         """Wait for the next batch of notifications. Return none after the timeout."""
 
+    def use_postgresql_defaults(self) -> None:
+        """Give a new session the defaults of PostgreSQL's clients. Settings of the role, database or login win."""
+
     def take_notices(self) -> list[str]:
         """What was to be said beside results since the last call."""
 

@@ -5,7 +5,6 @@ from typing import TYPE_CHECKING, Final
 
 from exdbsql.common.startup_options import parse_options
 from exdbsql.schema.errors import NotSupportedError
-from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
 
 if TYPE_CHECKING:
     from exdbsql.session.session import Session
@@ -21,16 +20,6 @@ _REPORTED: Final = (
 )
 
 
-def client_defaults(*, hub_only: bool) -> dict[str, str]:
-    """The defaults of PostgreSQL's clients. A site holds no read lease, so each `current` statement would ask the hub."""
-    return {
-        "default_transaction_isolation": READ_COMMITTED,
-        "read_consistency": "local" if hub_only else "current",
-        "row_locks": "wait",
-        "sequence_allocation": "ordered",
-    }
-
-
 def apply_startup(session: "Session", parameters: Mapping[str, str]) -> None:
     """Set the session's defaults.
 
@@ -42,11 +31,9 @@ def apply_startup(session: "Session", parameters: Mapping[str, str]) -> None:
     for name, value in parameters.items():
         if name not in _NOT_SETTINGS and not name.startswith(EXTENSION_PREFIX):
             given[name.lower()] = value
-    settings, stored = session.settings, session.plans.authorization.stored_setting_names
-    defaults = client_defaults(hub_only=settings.get("hub_only") == "on")
-    settings.set_defaults({name: value for name, value in defaults.items() if name not in stored})
-    settings.start_with(given)
-    settings.report(server_version=SERVER_VERSION)
+    session.use_postgresql_defaults()
+    session.settings.start_with(given)
+    session.settings.report(server_version=SERVER_VERSION)
     session.autocommit = True
 
 

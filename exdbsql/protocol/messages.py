@@ -189,7 +189,8 @@ def check_hello(message: list[Any]) -> dict[str, Any]:
 
 def welcome(values: dict[str, Any]) -> list[Any]:
     """The server's answer to a hello; `values` has node_id, database, server, limit, names, and shared (``exdbsql/server/shared_database.py``)."""
-    return ["welcome", {"version": VERSION, "columnar": True, "takes_settings": True, **values}]
+    abilities = {"columnar": True, "takes_settings": True, "has_postgresql_defaults": True}
+    return ["welcome", {"version": VERSION, **abilities, **values}]
 
 
 def refused(error: Error) -> list[Any]:

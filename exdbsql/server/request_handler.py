@@ -276,6 +276,8 @@ class RequestHandler:
                 match arguments:
                     case ["notifications", [float(timeout_s)]] if timeout_s >= 0:
                         return [list(one) for one in session.receive_notifications(timeout_s)]
+                    case ["postgresql_defaults", []]:
+                        return session.use_postgresql_defaults()
                 return serve_call(session.cluster, *arguments)
             case _:
                 raise ProtocolError(f"{operation} is not a session operation")

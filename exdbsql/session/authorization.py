@@ -5,8 +5,6 @@ the plan to a cache for its identity. An entry of that cache belongs to one dict
 A cached statement therefore needs no check. The built-in superuser uses the cache of all plans.
 """
 
-from collections.abc import Collection
-
 from exdbsql.commands.configuration.settings import Settings, usable_settings
 from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.engine.database import Database as Engine
@@ -34,7 +32,6 @@ class Authorization:
         self._settings = settings
         self._block = block
         self._login = INITIAL_ACCESS.role(SUPERUSER)
-        self.stored_setting_names: Collection[str] = ()
         """The names of the settings that the login has taken from its role and database."""
         settings.check_identity = self._check_identity
         settings.has_role = lambda *roles: engine.dictionary.access.has_role(*roles)
@@ -88,7 +85,7 @@ class Authorization:
         defaults = usable_settings({**dictionary.common_settings, **dictionary.databases.get(database, {}), **own})
         if "role" in defaults and not (defaults["role"] in access.roles and access.is_member(name, defaults["role"])):
             del defaults["role"]
-        self._login, self.stored_setting_names = role, defaults.keys()
+        self._login = role
         defaults.pop("session_authorization", None)
         self._settings.set_defaults({"session_authorization": name, **defaults})
 

@@ -52,8 +52,13 @@ class Forecast:
                 transaction is None or transaction.snapshot >= self._database.engine.ddl_versions.rebuilt_at
             )  # It may build a table.
             and not (planned.writes and self._write_blocks(planned))
+            and not (self._consistency.catches_up and planned.uses_replicated and self._awaits_start)
             and self._database.is_at_hand
         )
+
+    @property
+    def _awaits_start(self) -> bool:
+        return self._database.replication is not None and self._database.replication.holds_up_writes
 
     @staticmethod
     def may_restart(planned: PlannedStatement) -> bool:
@@ -91,7 +96,7 @@ class Forecast:
             Error: what planning it finds.
         """
         if self._consistency.catches_up and not self._is_planned(sql):
-            self._consistency.before_planning(sql)
+            self._consistency.before_statement(sql)
         planned = self._plans.current(sql, parameters)
         return isinstance(planned, PlannedStatement) and (planned.writes_replicated or not planned.writes)
 

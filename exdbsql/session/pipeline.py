@@ -98,7 +98,7 @@ class Pipeline:
             if planned is None and sql in self._controls and not parameters:
                 return self._controls[sql](sql)
             if self._consistency.catches_up:
-                self._consistency.before_planning(sql)
+                self._consistency.before_statement(sql)
             if planned is None or planned.dictionary is not self._plans.catalog.dictionary:
                 if not replans:
                     raise DefinitionsChanged
@@ -256,6 +256,8 @@ class Pipeline:
             return None
         transaction = block.transaction
         if transaction is not None:
+            if not planned.observed_tables <= transaction.observed_tables:
+                transaction.observed_tables |= planned.observed_tables
             rows = (
                 read(planned.literals, parameters, transaction.snapshot, transaction.by_table, block.given_values)
                 if transaction.is_plain
@@ -364,6 +366,8 @@ class Pipeline:
             if planned.dictionary is not self._plans.catalog.dictionary:
                 raise DefinitionsChanged
             self._running.allow()
+            if not planned.observed_tables <= transaction.observed_tables:
+                transaction.observed_tables |= planned.observed_tables
             if transaction.catalog is not None:
                 transaction.note_reads(planned.read_tables)
             if transaction.snapshot < self._engine.ddl_versions.rebuilt_at:
@@ -439,6 +443,7 @@ class Pipeline:
                 raise DefinitionsChanged
             if transaction.snapshot < self._engine.ddl_versions.rebuilt_at:
                 self._await_replaced_tables(planned, transaction)
+            transaction.observed_tables = planned.observed_tables
             running.allow()
             outcome = in_context(call, transaction, values)
             running.shield()
@@ -485,7 +490,7 @@ class Pipeline:
         """Run one statement for each row of parameters, as one statement: all or nothing."""
         self.last_query, self._timer.started = sql, perf_counter()
         if self._consistency.catches_up:
-            self._consistency.before_planning(sql)
+            self._consistency.before_statement(sql)
         planned = self._plans.current(sql, rows[0] if rows else None)
         if not isinstance(planned, PlannedStatement) or planned.gives_rows:
             raise InterfaceError("executemany requires a data-modifying statement that returns no rows")
@@ -516,6 +521,7 @@ class Pipeline:
         self.check_may_run(planned)
         before = self._engine.dictionary
         self.lock_weakly(wanted := planned.locks_for(None if call and planned.writes else values))
+        self._consistency.before_nested(transaction, planned)
         transaction.note_reads(planned.read_tables)
         transaction.check_tables(planned.locked_tables(wanted) if self._locks.waits else planned.tables)
         if planned.writes and transaction.log is not None:
@@ -546,7 +552,7 @@ class Pipeline:
 
         Raises:
             ConflictError: under READ COMMITTED, the earlier statements cannot be repeated.
-            NoQuorumError: a linearizable read of `replicated` tables is not possible now.
+            NoQuorumError: a current read of `replicated` tables is not possible now.
         """
         block = self._block
         self._consistency.before_snapshot(uses_replicated=replicated)

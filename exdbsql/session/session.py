@@ -19,6 +19,7 @@ from exdbsql.commands.copy.copy_out import CopyOut
 from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.commands.syntax.copy_syntax import Copy
 from exdbsql.commands.syntax.prepared_syntax import Prepare
+from exdbsql.common.client_defaults import SITE_DEFAULTS, postgresql_defaults
 from exdbsql.common.interface import DISCONNECTED, FAILED, IDLE, KEPT_NOTICES, OPEN, SessionInterface
 from exdbsql.common.notifications import Notification
 from exdbsql.common.result import Parameters, Result, result_of
@@ -38,6 +39,7 @@ from exdbsql.schema.values.date_style import DateStyle
 from exdbsql.schema.values.date_style import current as current_date_style
 from exdbsql.schema.values.object_names import Resolver
 from exdbsql.session.commits import Committer
+from exdbsql.session.current_plans import CurrentPlans
 from exdbsql.session.databases import (
     CLOSE_WAIT_S,
     VoterSessions,
@@ -143,7 +145,8 @@ class Session:
         self.restriction = None if restriction.is_met() else restriction
         guard = self._guard = ConcurrencyGuard(block, self.cancellation, self.restriction, in_cluster=in_cluster)
         self.consistency: Consistency = Consistency(database, block, guard)
-        plans = SessionPlans(database, self.settings, block, guard, self.notice)
+        plans = CurrentPlans(database, self.settings, block, guard, self.notice)
+        plans.after_planning = self.consistency.after_planning
         self.plans: SessionPlans = plans
         timer = self.timer = StatementTimer(
             self.pid, self.settings, block, plans, self.consistency, database.statistics
@@ -179,8 +182,16 @@ class Session:
         self.check_room, self.try_plan = database.watch.check_room, plans.try_plan
         self.mark_provisional, self.is_logged = plans.mark_provisional, self.forecast.is_logged
         self.host = block.given_values.host = SessionHost(self, database, guard, committer)
+        if self.settings.get("hub_only") == "on":
+            self.settings.offer_defaults(SITE_DEFAULTS)
+        elif in_cluster:
+            self._apply_settings()
         if database.engine.memory.limit is not None:
             self.limit_statements()
+
+    def use_postgresql_defaults(self) -> None:
+        """Give a new session the defaults of PostgreSQL's clients. Settings of the role, database or login win."""
+        self.settings.offer_defaults(postgresql_defaults(hub_only=self.settings.get("hub_only") == "on"))
 
     def log_in(self, name: str, database: str | None = None) -> None:
         """Make a new session run as an authenticated role. This method does not block.
@@ -479,8 +490,10 @@ class Session:
     def _begin_copy(self, kind: Callable[["Session", Copy], T], sql: str) -> T:
         self.pipeline.last_query, self.timer.started = sql, perf_counter()
         if self.consistency.catches_up:
-            self.consistency.before_utility(sql)
+            self.consistency.before_statement(sql)
         statement = self.plans.prepare(sql)
+        if self.consistency.has_only_definitions:
+            self.consistency.before_utility(sql)
         if not isinstance(statement, Copy) or statement.file is not None:
             raise InterfaceError("a stream requires COPY ... FROM STDIN or COPY ... TO STDOUT")
         try:

@@ -202,6 +202,7 @@ class Link:
 
     def _connected(self) -> Connection:
         connection = self._connect()
+        connection.session.use_postgresql_defaults()
         connection.autocommit = True
         return connection
 

@@ -66,6 +66,7 @@ def _poll(link: Link, query: str, pid: int | None, ended: threading.Event) -> It
     if ended.wait(POLL_S):  # most statements need no second connection
         return
     with closing(second_link(link)) as second:
+        second.execute("SET read_consistency = local")  # The node may be busy with the very statement.
         while True:
             rows = second.execute(query).rows
             if not ended.is_set():

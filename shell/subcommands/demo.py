@@ -102,7 +102,7 @@ class _NodeCommands:
         """Wait for the election that a change can cause, and return a remark if there can be none."""
         running = self._running()
         if 2 * len(running) <= len(self._cluster.nodes):
-            return " Without a quorum, replicated tables refuse writes."
+            return " Without a quorum, replicated tables refuse reads and writes."
         for node in running:
             self._cluster.wait_ready(node)
         return ""

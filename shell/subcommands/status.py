@@ -62,6 +62,7 @@ def _read(link: "Link") -> Any:
     from exdbsql.shell.connection.link import CannotConnectError, ConnectionLostError
 
     try:
+        link.execute("SET read_consistency = local")  # The status must not wait for the cluster.
         ((text,),) = link.execute("SELECT exdb_status()::text").rows
     except (CannotConnectError, ConnectionLostError) as error:
         raise _Unavailable(str(error), NO_CONNECTION) from error

@@ -100,13 +100,14 @@ def test_nodes_are_replaced_behind_haproxy(project, image, restarted):
             node = project.up(name).wait_ready()
             assert node.execute(*image.health_check).returncode == 0
 
-    # A node that is initialized serves reads without a quorum.
+    # A node that is initialized serves local reads without a quorum.
     for name in NODES:
         project.containers[name].kill()
     alone = project.containers["db2"].start()
     eventually(lambda: alone.answers("/health"), deadline_s=90)
     eventually(lambda: "skipped" in alone.log)
-    assert query(project.target("db2"), "SELECT count(*) FROM greetings WHERE text = 'hello'") == [(1,)]
+    local = f"{project.target('db2')} options='-c read_consistency=local'"
+    assert query(local, "SELECT count(*) FROM greetings WHERE text = 'hello'") == [(1,)]
 
 
 @pytest.mark.soak

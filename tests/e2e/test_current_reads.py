@@ -78,4 +78,9 @@ def test_reads_never_go_back_while_each_node_is_paused_and_one_is_killed(cluster
     assert committed(three[2], count).fetchone() == (latest,)
     cluster.kill(1)
     three[1].close()
-    assert committed(three[2], count).fetchone() == (latest,), "reads continue without a quorum"
+    with pytest.raises(psycopg.errors.CannotConnectNow):
+        while committed(three[2], count).fetchone() == (latest,):  # until its lease ends
+            pass
+    three[2].rollback()
+    three[2].execute("SET read_consistency = local")
+    assert committed(three[2], count).fetchone() == (latest,)

@@ -80,6 +80,7 @@ def test_no_value_comes_twice_or_out_of_order_after_failures(cluster):
     def draw(node):
         while not stop.wait(0.01):
             with suppress(psycopg.Error, exdbsql.Error), connect(cluster, node) as con, cluster.connect(node) as native:
+                native.execute("SET sequence_allocation = blocks")
                 while not stop.wait(0.002):
                     began, (value,) = next(clock), con.execute("SELECT nextval('event_id_seq')").fetchone()
                     ordered.append((value, began, next(clock)))

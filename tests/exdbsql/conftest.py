@@ -115,6 +115,30 @@ class ModelLog:
             return results.get(origin.node_id)
 
 
+class ModelReads:
+    """Every node of a ModelLog is current while there is a quorum."""
+
+    has_stopped_with_cluster = False
+
+    def __init__(self, log: ModelLog) -> None:
+        self.log = log
+
+    @property
+    def is_cut_off(self) -> bool:
+        return not self.log.has_quorum
+
+    def is_current(self) -> bool:
+        return self.log.has_quorum
+
+    def is_current_for(self, tables: object, unapplied: object) -> bool:
+        return self.log.has_quorum
+
+    def begin(self, *, by_lease: bool) -> Call:
+        call = Call()
+        call.settle(None if self.log.has_quorum else NoQuorumError("ranks present 1 of 3"))
+        return call
+
+
 class ModelNode:
     """What `Replication` needs of a cluster node, over a ModelLog."""
 
@@ -124,6 +148,7 @@ class ModelNode:
         self.log = log
         self.node_id = node_id
         self.replication = replication
+        self.reads = ModelReads(log)
         self.stopped = False
         self.count = 0
         self.outcomes: dict[str, str] = {}

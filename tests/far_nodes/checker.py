@@ -1,7 +1,7 @@
 """Finds violations of the guarantees in a `History`. Each check yields one line for each violation.
 
-1. A read returns at least each value of a counter that had been committed or read, on any node, before it began. A node
-   that is cut off from the quorum is exempt. No read returns a value that was never committed.
+1. A read returns at least each value of a counter that had been committed or read, on any node, before it began. No
+   read returns a value that was never committed.
 2. No two committed increments write the same value. A counter ends at the number of its committed increments.
 3. Two transactions that commit never held the same lock at the same time.
 4. The token of a committed operation is stored once, and that of a refused operation is not stored.
@@ -14,26 +14,13 @@ from itertools import accumulate
 
 from .history import OK, REFUSED
 
-ISOLATION_S = 0.5
-"""A node reads its own data after 1 s without a quorum. Its last message can be older than the cut."""
-
 
 def violations(history):
-    yield from (line for read, line in stale_reads(history) if not lacks_quorum(read, history.faults))
-    for check in uncommitted_reads, lost_updates, lost_locks, wrong_tokens, lost_orders:
+    for check in stale_reads, uncommitted_reads, lost_updates, lost_locks, wrong_tokens, lost_orders:
         yield from check(history)
 
 
-def lacks_quorum(read, faults):
-    return any(
-        read.ended > fault.began + ISOLATION_S and read.began < fault.recovered
-        for fault in faults
-        if fault.name == "network cut" and fault.node == read.node
-    )
-
-
 def stale_reads(history):
-    """Yield each stale read with its description, including those without a quorum."""
     for counter, events in _by_counter(history.events).items():
         known = sorted((event for event in events if event.outcome == OK), key=lambda event: event.ended)
         ends = [event.ended for event in known]
@@ -42,7 +29,7 @@ def stale_reads(history):
             if read.kind == "read" and (earlier := bisect_left(ends, read.began)):
                 witness = newest[earlier - 1]
                 if read.counters[counter] < witness.counters[counter]:
-                    yield read, f"stale read of {counter}: {read} after {witness}"
+                    yield f"stale read of {counter}: {read} after {witness}"
 
 
 def uncommitted_reads(history):

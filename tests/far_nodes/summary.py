@@ -4,7 +4,6 @@ from bisect import bisect_left
 from collections import Counter, defaultdict
 from itertools import pairwise
 
-from .checker import lacks_quorum, stale_reads
 from .history import OK
 
 READS = "read", "shop page", "empty poll"
@@ -15,13 +14,11 @@ def summary(history):
     events, faults = history.events, [fault for fault in history.faults if fault.name != "none"]
     failed = [event for event in events if event.error]
     calm = [event for event in failed if not any(_overlaps(event, fault) for fault in faults)]
-    exempt = sum(lacks_quorum(read, faults) for read, _ in stale_reads(history))
     yield f"{len(events):,} operations in {events[-1].ended - events[0].began:.0f} s"
     yield f"Successes: {_counts(event.kind for event in events if event.outcome == OK)}"
     yield f"Successes by node: {_counts(event.node for event in events if event.outcome == OK)}"
     yield f"Errors: {_counts(event.error for event in failed)}"
     yield f"Errors outside faults: {_counts(event.error for event in calm)}"
-    yield f"Stale reads on a node without a quorum, which are allowed: {exempt}"
     yield "Row locks of a distant sole writer that took less than a round trip: {} of {}".format(*_quick_locks(history))
     yield f"{'Fault':28}{'Count':>6}  Longest time without a commit: on the other nodes, on the node after the healing"
     for (name, role), gaps in sorted(_gaps(history).items()):

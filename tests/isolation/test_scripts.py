@@ -72,12 +72,13 @@ class ModelNode:
     """A database, and what its `Replication` needs of a cluster node."""
 
     feature_level = SUPPORTED_LEVEL
+    is_cut_off = has_stopped_with_cluster = False
 
     def __init__(self, log: ModelLog, node_id: int) -> None:
         self.log = log
         self.node_id = node_id
         self.numbers = iter(range(1, 1_000_000))
-        self.applied = 0
+        self.applied, self.reads = 0, self
         engine = Engine(Dictionary(), debug=True)
         self.replication = Replication(engine, node_id)
         self.replication.attach_node(self)
@@ -113,6 +114,18 @@ class ModelNode:
     def read_mark(self) -> None:
         self.catch_up()
 
+    def is_current(self) -> bool:
+        return self.applied == len(self.log.entries)
+
+    def is_current_for(self, tables: object, unapplied: object) -> bool:
+        return self.is_current()
+
+    def begin(self, *, by_lease: bool) -> Call:
+        self.catch_up()
+        barrier = Call()
+        barrier.settle(None)
+        return barrier
+
     def require_quorum(self) -> None:
         pass
 
@@ -135,10 +148,16 @@ class ModelNode:
         pass
 
 
-def spread(databases: list[Database]) -> Callable[[str], Connection]:
+def spread(databases: list[Database], **defaults: str) -> Callable[[str], Connection]:
     """Each session on the next node."""
     turn = cycle(databases)
-    return lambda _: next(turn).connect()
+
+    def connect(_: str) -> Connection:
+        con = next(turn).connect()
+        con.session.settings.set_defaults(defaults)
+        return con
+
+    return connect
 
 
 @every_script
@@ -158,8 +177,9 @@ def log():
 
 
 @every_script
-def test_across_nodes_that_follow_at_once(file: Path, log: ModelLog) -> None:
-    text = file.read_text()
+@pytest.mark.parametrize("lags", [False, True], ids=["at once", "for a read"])
+def test_across_nodes_that_follow(file: Path, log: ModelLog, lags: bool) -> None:
+    text, log.lags = file.read_text(), lags
     assert scripts.Run(text, spread([node.database for node in log.nodes])).text == text
 
 
@@ -175,7 +195,8 @@ def test_across_nodes_that_lag(file: Path, log: ModelLog) -> None:
         else:
             log.lags = True
 
-    run = scripts.Run(text, spread([node.database for node in log.nodes]), catch_up_while_setting_up)
+    connect = spread([node.database for node in log.nodes], read_consistency="local")
+    run = scripts.Run(text, connect, catch_up_while_setting_up)
     assert len(run.committed & scripts.at_most_one(text)) <= 1
     log.catch_up()
     ends = [tables_of(node.database) for node in log.nodes]

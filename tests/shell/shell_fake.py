@@ -117,6 +117,9 @@ class FakeConnection:
         self._cancelled.clear()
         raise OperationalError("canceling statement due to user request", sqlstate=states.QUERY_CANCELED)
 
+    def use_postgresql_defaults(self) -> None:
+        pass
+
     def take_notices(self) -> list[str]:
         return []
 

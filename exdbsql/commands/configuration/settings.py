@@ -65,6 +65,7 @@ class Settings:
     """
 
     _custom: frozenset[str] = frozenset()  # a custom setting exists once it was set, even after a rollback
+    _offered: frozenset[str] = frozenset()
     values: Values = field(default_factory=lambda: _NOTHING_SET)
     before: Values | None = None
     changed: Callable[[], None] = lambda: None
@@ -89,7 +90,14 @@ class Settings:
             checked.set(name, value)
         self._defaults = {**self._defaults, **checked.values.session}
         self._custom |= checked._custom
+        self._offered = self._offered.difference(checked.values.session)
         self.go_back(Values(self.values.session, self.values.local))
+
+    def offer_defaults(self, defaults: Mapping[str, str]) -> None:
+        """Add the defaults of a kind of node or client. Those of `set_defaults` win, also if they came earlier."""
+        taken = {name: value for name, value in defaults.items() if name in self._offered or name not in self._defaults}
+        self.set_defaults(taken)
+        self._offered = self._offered.union(taken)
 
     def start_with(self, given: Mapping[str, str]) -> None:
         """Apply the settings of a client's login. Those that need no privilege become defaults."""

@@ -53,6 +53,7 @@ from exdbsql.schema.isolation.lock_modes import TableLocks
 from exdbsql.schema.lexer.statements import first_keywords
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.names.search_path import DEFAULT_PATH, Names, SearchPath
+from exdbsql.schema.model.objects.system_tables import LARGE_OBJECT_TABLES
 from exdbsql.schema.model.objects.table import TableKind
 from exdbsql.schema.model.statements.ddl_statements import CreateRoutine, DdlStatement, command_tag
 from exdbsql.schema.structures.copies import replace
@@ -102,6 +103,8 @@ class PlannedStatement:
         changes_rows: whether it changes or locks rows itself.
         is_call: whether it is CALL or DO.
         tables: names of the tables that it touches.
+        observed_tables: the names of the tables whose rows its result may show.
+        reads_definitions: whether it scans a system catalog.
         footprint: the ids of all tables that can affect it, or None if they are unknown.
         uses_replicated: whether it touches a replicated table.
         writes_replicated: whether it changes one.
@@ -122,7 +125,9 @@ class PlannedStatement:
         "is_short",
         "literals",
         "may_change_node_local",
+        "observed_tables",
         "read",
+        "reads_definitions",
         "run",
         "shape",
         "shared_usage",
@@ -158,6 +163,10 @@ class PlannedStatement:
         self.gives_rows = columns is not None
         self.writes = statement.writes
         self.tables = frozenset(statement.tables)
+        self.observed_tables = self.read_tables if statement.writes else self.tables
+        if statement.calls_routines:  # That includes the functions on large objects.
+            self.observed_tables |= LARGE_OBJECT_TABLES
+        self.reads_definitions = Lazy(statement.reads_definitions)
         self.footprint = Lazy(None if statement.calls_routines else partial(statement.footprint, dictionary))
         self.uses_replicated = TableKind.REPLICATED in statement.kinds
         written = statement.written_table

@@ -22,11 +22,11 @@ from sqlalchemy.util import await_only
 
 import exdbsql
 from exdbsql import Connection, DatabaseError, NotSupportedError, ProgrammingError
+from exdbsql.common.client_defaults import postgresql_defaults
 from exdbsql.common.startup_options import parse_options
 from exdbsql.integrations.sqlalchemy.async_adapter import AsyncAdapter
 from exdbsql.integrations.sqlalchemy.column_types import COLUMN_TYPES, load_value
 from exdbsql.integrations.sqlalchemy.table_kinds import DdlCompiler, reflect_kinds
-from exdbsql.pgwire.settings import client_defaults
 from exdbsql.schema.files.local_paths import local_path
 from exdbsql.schema.lexer.statements import first_word
 from exdbsql.schema.lexer.tokens import TokenKind, scan
@@ -259,7 +259,7 @@ def _apply_settings(connection: Connection, options: str, application_name: str 
     """`options` has libpq's syntax. It overrides the settings of the role and database, which override the defaults."""
     stored = _stored_settings(connection)
     hub_only = connection.execute("SELECT current_setting('hub_only', true)").fetchone() == ("on",)
-    for name, value in client_defaults(hub_only=hub_only).items():
+    for name, value in postgresql_defaults(hub_only=hub_only).items():
         if name not in stored:
             _set_if_known(connection, name, value)
     settings = dict(parse_options(options))

@@ -62,6 +62,7 @@ class SessionCoordination(SessionLocks):
         defining: the transaction whose DDL is running, for progress reports.
         database_name: the scope of advisory keys and channels. It is empty for the default database.
         end_session: ends the session with an error, from any thread.
+        after_advisory_lock: lets an optimistic transaction see the commits of the lock's former holder, or raises.
     """
 
     def __init__(
@@ -76,6 +77,7 @@ class SessionCoordination(SessionLocks):
         self._undone: list[tuple[object, Any]] = []
         self.defining: Transaction | None = None
         self.end_session: Callable[[Error], None] = lambda error: None
+        self.after_advisory_lock: Callable[[Transaction], None] = lambda transaction: None
         self._watch: AdvisoryWatch | None = None
         self._settings = settings
         self._notice = notice
@@ -106,7 +108,8 @@ class SessionCoordination(SessionLocks):
                 raise ConflictError("a concurrent transaction changed the arguments of a notification or advisory lock")
             return result
         self.settle()
-        result = running.shielded(getattr(self, method), *arguments)
+        own = (transaction,) if method == "advisory_lock" else ()
+        result = running.shielded(getattr(self, method), *own, *arguments)
         if values.statement is not None:
             values.statement.setdefault(_CALLS, []).append(((method, arguments), result))
         self.check_cancelled()
@@ -286,21 +289,37 @@ class SessionCoordination(SessionLocks):
     def _advisory_space(self) -> Space:
         return (modes.ADVISORY, self.database_name)
 
-    def advisory_lock(self, shared: bool, for_session: bool, waits: bool, *key: int) -> bool:
+    def advisory_lock(self, transaction: Transaction, shared: bool, for_session: bool, waits: bool, *key: int) -> bool:
         """Take an advisory lock, or return False."""
-        mode = modes.SHARE_LOCK if shared else modes.EXCLUSIVE_LOCK
+        space, mode, position = (
+            self._advisory_space,
+            modes.SHARE_LOCK if shared else modes.EXCLUSIVE_LOCK,
+            self.position,
+        )
         self._need_leader()
         self.confirm_advisory_locks()
         self._join_watch()
-        if not for_session:
-            is_granted = self.acquire(self._advisory_space, [key], mode, waits=waits)
-        elif is_granted := (key, mode) in self.advisory or self.acquire_for_session(
-            self._advisory_space, key, mode, waits=waits
-        ):
+        had_lock = self._has_advisory_lock(key, mode) or self._has_advisory_lock(key, modes.EXCLUSIVE_LOCK)
+        if for_session:
+            is_granted = (key, mode) in self.advisory or self.acquire_for_session(space, key, mode, waits=waits)
+        else:
+            is_granted = self.acquire(space, [key], mode, waits=waits)
+        if is_granted and not (had_lock or self.waits):
+            try:
+                self.after_advisory_lock(transaction)
+            except BaseException:  # The caller will not unlock what it has failed to get.
+                if for_session:
+                    self.release_for_session(space, key, mode)
+                self.unlock_from(position)
+                raise
+        if is_granted and for_session:
             self.advisory[key, mode] += 1
             self.effects.append(partial(self._owed.subtract, [(key, mode)]))
         self.confirm_advisory_locks()  # a leader that has stalled can grant a lock before it learns of its successor
         return is_granted
+
+    def _has_advisory_lock(self, key: Hashable, mode: int) -> bool:
+        return (key, mode) in self.advisory or key in self._held_keys(self._advisory_space, mode)
 
     def lock_slot(self, name: str) -> bool:
         """Lock a replication slot, or return False. As for an advisory lock, its loss ends the session."""

@@ -14,6 +14,7 @@ from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import ConflictError, OperationalError
+from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.statements.ddl_statements import DdlStatement
 from exdbsql.schema.threads.preemption import give_way, preempted
@@ -128,7 +129,9 @@ class CallStack:
                 self.end_loops(loops)
             if pinned is not None:
                 txn.kept_snapshots = pinned[0]
-                if txn.snapshot != pinned[1] and txn.open_journal().position == pinned[3]:
+                # At the higher levels, only `renew_snapshot` moves it, for the whole transaction.
+                has_followed = txn.snapshot != pinned[1] and txn.isolation == READ_COMMITTED
+                if has_followed and txn.open_journal().position == pinned[3]:
                     txn.snapshot, txn.position = pinned[1:3]
 
     def fetching(self, work: Callable[[Any], Any], argument: object) -> Any:

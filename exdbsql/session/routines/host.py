@@ -292,7 +292,7 @@ class SessionHost:
 
     def _begin(self) -> Transaction:
         """Begin the next transaction of a procedure, and make it cancellable again."""
-        self.session.consistency.before_snapshot(uses_replicated=True)
+        self.session.consistency.before_procedure_transaction()
         transaction = self.stack.unused = self._block.enter()
         self.guard.running.allow(is_new_step=False)
         self._block.locks.check_cancelled()

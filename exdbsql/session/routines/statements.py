@@ -242,6 +242,7 @@ class NestedPlan:
                     self._consistency.before_replicated_write()
                 if txn.snapshot != self._engine.head[0]:
                     txn.refresh()
+            self._consistency.before_nested(txn, planned)
             if planned.dictionary is plans.catalog.dictionary:
                 break
         if txn.catalog is not None:

@@ -1,12 +1,11 @@
 """Implements the settings ``read_consistency`` and ``synchronous_commit``.
 
 read_consistency
-- ``local`` (default): a transaction reads this node's latest state, which may lag behind other nodes.
-  A site lags much longer. It catches up for a statement that locks replicated rows, which needs the hub anyway.
-- ``current``: before a statement resolves a name, the node applies all that any node has applied (R12). A read lease
-  usually makes this a comparison. A node that is cut off continues with its own state.
-- ``linearizable``: the same without leases. A node that is cut off refuses a snapshot for replicated tables. A snapshot
-  that several statements share counts as such.
+- ``current`` (default): before a statement resolves a name, the node applies all that any node has applied (R12). A
+  read lease usually makes this a comparison. A node that is cut off refuses the statements that use replicated tables.
+- ``linearizable``: the same without leases. A node that is cut off also refuses a snapshot for several statements.
+- ``local``: a transaction reads this node's latest state, which may lag behind other nodes. A site lags much longer. It
+  catches up for a statement that locks replicated rows, which needs the hub anyway.
 
 synchronous_commit
 - ``quorum`` (default): a commit returns when it is decided and applied on this node.
@@ -14,13 +13,19 @@ synchronous_commit
 - ``off``: like ``quorum``, but node-local writes (all writes in a standalone database) may be flushed shortly after the
   commit returns. They survive a process crash immediately, and a machine crash after the flush.
 
-The wait until the node is current is a *barrier*. Two rules save most barriers:
+The wait until the node is current is a *barrier*. Three rules save most barriers:
 
 1. Under a lease, a planned statement passes the unapplied entries that write no table of its footprint. The first
    snapshot above READ COMMITTED serves later statements too, so it passes none.
 2. A barrier serves all messages that had arrived before it began, and the routines that they call. It ends when the
    session waits for a lock, takes an advisory lock or sleeps, because a client can order a commit before that ends.
    Under ``linearizable``, it also ends with each transaction of a procedure.
+3. An optimistic ``current`` session plans first. It needs no barrier if the statement uses only node-local tables or
+   the node's status. If planning fails, the session passes a barrier and plans again.
+
+A snapshot *lags* if it was taken without a barrier, by rule 3 or on a node that is cut off. An optimistic transaction's
+snapshot may also precede the commits of an advisory lock's former holder. In both cases, the session passes a barrier
+and renews the snapshot. That is invisible if no table has changed that the transaction has read. Otherwise it fails.
 
 Standalone databases and detached nodes meet both guarantees without communication.
 """
@@ -30,12 +35,13 @@ from typing import TYPE_CHECKING
 
 from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.commands.configuration.settings import Settings
-from exdbsql.commands.definition_use import uses_definitions
+from exdbsql.commands.definition_use import is_node_local_utility, uses_definitions
 from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.common.notifications import NOTIFICATIONS, Sent
+from exdbsql.engine.mvcc.tables.catalog import Catalog
 from exdbsql.engine.query.footprint import footprint_of_checks
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.errors import Error
+from exdbsql.schema.errors import ConflictError, Error, NoQuorumError
 from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
 from exdbsql.schema.model.objects.table import TableKind
 from exdbsql.session.transactions.concurrency_guard import ConcurrencyGuard
@@ -51,7 +57,7 @@ class Consistency:
     Attributes:
         catches_up: statements wait until the node is current.
         lags: they do not, and the node is a site.
-        linearizable: statements do not rely on a lease, and fail if the node is cut off.
+        linearizable: statements do not rely on a lease.
         is_ahead: a barrier has begun after the running messages arrived, and still serves them.
         has_only_definitions: the definitions are current for the running statement, but some rows may not be.
         everywhere: a commit waits for all active nodes.
@@ -62,8 +68,13 @@ class Consistency:
         "_block",
         "_database",
         "_guard",
+        "_has_lagged",
         "_is_current",
+        "_is_deferred",
+        "_is_due",
+        "_plans_first",
         "_shares_barriers",
+        "_snapshot_lags",
         "catches_up",
         "everywhere",
         "has_only_definitions",
@@ -79,7 +90,14 @@ class Consistency:
         self.has_only_definitions = self._shares_barriers = False
         self._is_current = False
         """Whether the node has caught up for the running statement, which has not taken its snapshot yet."""
-        self.sync = True
+        self._is_due = False
+        """Whether the running statement has gone without the barrier for its definitions."""
+        self._plans_first = self._is_deferred = False
+        """Whether rule 3 applies to the session, and whether it has postponed the barrier of the running statement."""
+        self._has_lagged = False
+        """Whether a transaction has failed because its snapshot lagged. The next one then begins with a barrier."""
+        self._snapshot_lags, self.sync = False, True
+        block.locks.after_advisory_lock = self._after_advisory_lock
 
     def refresh(self, settings: Settings) -> None:
         """Apply changed settings."""
@@ -88,10 +106,13 @@ class Consistency:
         self.catches_up = in_cluster and settings.get("read_consistency") != "local"
         self.lags = not self.catches_up and replication is not None and replication.hub_only
         self.linearizable = in_cluster and settings.get("read_consistency") == "linearizable"
+        self._plans_first = self.catches_up and not self.linearizable and settings.get("row_locks") != "wait"
         self.everywhere = in_cluster and settings.get("synchronous_commit") == "all"
         self.sync = settings.get("synchronous_commit") != "off"
         self.is_ahead = self._is_current = False
         self.has_only_definitions &= self.catches_up
+        self._is_deferred &= self.catches_up
+        self._snapshot_lags |= in_cluster and not self.catches_up
 
     def note_arrival(self) -> None:
         """Begin the messages that have just arrived. One barrier can serve them all."""
@@ -101,6 +122,26 @@ class Consistency:
     def end_barrier(self) -> None:
         """Have the next snapshot catch up again."""
         self.is_ahead = self._is_current = False
+
+    def before_statement(self, sql: str) -> None:
+        """Like `before_planning`, but it applies rule 3. The caller's planning must call `after_planning`."""
+        if self._plans_first and not self.is_ahead:
+            self._is_current = self.has_only_definitions = False
+            self._is_deferred = self._is_due = True
+        else:
+            self.before_planning(sql)
+
+    def after_planning(self, sql: str, utility: object, catalog: Catalog) -> bool:
+        """Pass a postponed barrier for a `utility` statement, or with None after an error. Return whether it did.
+
+        The text must then be planned again.
+        """
+        if not self._is_deferred or is_node_local_utility(utility, catalog) or not uses_definitions(sql):
+            return False
+        if not self._is_known_current() and self._may_wait():
+            self._is_current = self._wait() is None
+        self._is_due = not self._is_current
+        return True
 
     def before_planning(self, sql: str, is_planned: bool = False) -> None:
         """Make the definitions current for a statement, unless it uses none. Requires `catches_up`."""
@@ -116,7 +157,7 @@ class Consistency:
 
     def _is_known_current(self) -> bool:
         """Whether a statement may begin without catching up."""
-        self.has_only_definitions = False
+        self.has_only_definitions = self._is_deferred = self._is_due = False
         if self.is_ahead:
             self._is_current = True
         else:
@@ -131,37 +172,122 @@ class Consistency:
 
         A node that has never had its cluster's rows does not wait here. Its statements wait after planning, if at all.
         """
-        if not (self._database.is_joining or self._block.failed or self._is_cut_off()):
+        if self._may_wait():
             self._is_current = self._guard.run_guarded(lambda *_: self._wait(), None, None) is None
+        self._is_due = not self._is_current
+
+    def _may_wait(self) -> bool:
+        return not (self._database.is_joining or self._block.failed or self._is_cut_off())
 
     def before_snapshot(self, uses_replicated: bool, planned: PlannedStatement | None = None) -> None:
-        """Catch up for a snapshot if `before_planning` has not. It serves only `planned`, if that is given.
+        """Catch up for a statement if `before_planning` has not. Its snapshot serves only `planned`, if that is given.
 
         Raises:
-            NoQuorumError: the session is linearizable, and the node is cut off.
+            NoQuorumError: the statement uses replicated tables, and the node is cut off.
+            ConflictError: as for `_confirm_snapshot`.
         """
-        if self._is_current or self.is_ahead:
-            self._is_current = False
+        transaction = self._block.transaction
+        if transaction is not None and transaction.isolation == READ_COMMITTED:
+            transaction = None
+        if transaction is not None and self._snapshot_lags and uses_replicated and self.catches_up:
+            self._confirm_snapshot(transaction, planned)
+        elif self._is_current or self.is_ahead:
+            self._snapshot_lags &= transaction is not None
         elif self.catches_up:
-            self._catch_up_for(uses_replicated, planned)
+            self._catch_up_for(uses_replicated, planned, takes_snapshot=transaction is None)
+        self._is_current = self._is_due = self._is_deferred = self.has_only_definitions = False
 
-    def _catch_up_for(self, uses_replicated: bool, planned: PlannedStatement | None) -> None:
-        block, replication = self._block, self._database.replication
-        assert replication is not None
-        is_due, self.has_only_definitions = self.has_only_definitions, False
-        is_its_own = block.autocommitting or block.modes.isolation == READ_COMMITTED
-        is_shared = not is_its_own and block.transaction is None
-        if not (is_due or is_shared or (is_its_own and uses_replicated)):
+    def before_nested(self, transaction: Transaction, planned: PlannedStatement) -> None:
+        """Prepare for a plan that runs within another statement. Errors are those of `_confirm_snapshot`."""
+        if self._snapshot_lags and planned.uses_replicated and self.catches_up:
+            self._confirm_snapshot(transaction, planned)
+        transaction.observed_tables |= planned.observed_tables
+
+    def before_procedure_transaction(self) -> None:
+        """Catch up for the transaction that follows a procedure's COMMIT or ROLLBACK."""
+        self._is_due = True
+        self.before_snapshot(uses_replicated=self.linearizable)
+
+    def _catch_up_for(self, uses_replicated: bool, planned: PlannedStatement | None, *, takes_snapshot: bool) -> None:
+        block, is_retry = self._block, self._has_lagged and takes_snapshot
+        if self._is_deferred and not is_retry and self._stays_on_node(uses_replicated, planned):
+            self._snapshot_lags |= takes_snapshot
             return
-        if self.linearizable:
-            replication.wait_member()
-            error = self._wait()
-            if error is not None:
-                raise error
-        elif not (self._database.is_joining or replication.node.reads.is_current() or self._is_cut_off()):
-            tables = None if is_shared or planned is None else self._footprint(planned)
-            if tables is None or not self._is_current_for(tables):
-                self._wait()
+        is_shared = takes_snapshot and not (block.autocommitting or block.modes.isolation == READ_COMMITTED)
+        needs_rows = takes_snapshot and (uses_replicated or (is_shared and self.linearizable))
+        if not (needs_rows or is_shared or is_retry or self._is_due or self.has_only_definitions):
+            return
+        error = self._barrier(None if is_shared else planned, awaits_start=needs_rows)
+        if takes_snapshot:
+            self._snapshot_lags, self._has_lagged = error is not None, False
+        if error is not None and needs_rows:
+            raise _refusal(error)
+
+    def _stays_on_node(self, uses_replicated: bool, planned: PlannedStatement | None) -> bool:
+        """Whether rule 3 saves the barrier. A statement without tables follows the others of its transaction."""
+        if uses_replicated or planned is None:
+            return not uses_replicated
+        if planned.tables:
+            return not planned.reads_definitions.get()
+        if planned.statement.calls_routines or planned.reads_definitions.get():
+            return False
+        is_node_local = self._snapshot_lags and self._block.transaction is not None
+        return is_node_local or bool(planned.statement.reads_status.get())
+
+    def _barrier(self, planned: PlannedStatement | None, *, awaits_start: bool) -> Error | None:
+        """Wait until the node is current, at least for `planned`. Return the reason if it cannot be."""
+        replication = self._database.replication
+        assert replication is not None
+        if replication.holds_up_writes:
+            if awaits_start:
+                replication.wait_member()
+            elif self._database.is_joining:
+                return NoQuorumError("this node has not joined its cluster")
+        if not self.linearizable:
+            if replication.node.reads.is_current():
+                return None
+            tables = None if planned is None else self._footprint(planned)
+            if tables is not None and self._is_current_for(tables):
+                return None
+        return self._wait()
+
+    def _confirm_snapshot(self, transaction: Transaction, planned: PlannedStatement | None) -> None:
+        """Make a snapshot that lags fit for a statement on replicated tables.
+
+        Raises:
+            NoQuorumError: the node is cut off.
+            ConflictError: the snapshot lacks commits that the statement may see, and cannot be renewed.
+        """
+        if not (self._is_current or self.is_ahead) and (error := self._barrier(None, awaits_start=True)):
+            raise _refusal(error)
+        engine = self._database.engine
+        # Under READ COMMITTED, the caller is a routine that must share the snapshot of the running statement.
+        may_renew = transaction.isolation != READ_COMMITTED
+        if transaction.position == engine.head[1] or (may_renew and transaction.renew_snapshot()):
+            self._snapshot_lags = False
+            return
+        tables = None if planned is None else planned.footprint.get()
+        if tables is None or transaction.lacks_changes(map(engine.tables_by_id.get, tables)):
+            self._has_lagged = True
+            raise ConflictError(
+                "could not serialize access because the snapshot may lack commits to replicated tables",
+                detail="The transaction began on node-local tables, and tables that it has read have changed since.",
+                hint="Run the transaction again, or use a replicated table in its first statement.",
+            )
+
+    def _after_advisory_lock(self, transaction: Transaction) -> None:
+        """Let an optimistic transaction see the commits of a lock's former holder, or raise ConflictError."""
+        if (error := self._wait()) is not None:
+            raise error
+        if transaction.isolation == READ_COMMITTED:  # Its next statement takes a new snapshot.
+            return
+        if not transaction.renew_snapshot():
+            raise ConflictError(
+                "could not serialize access because the snapshot may lack the commits of an advisory lock's last holder",
+                detail="Tables that the transaction has read before the lock have changed since.",
+                hint="Run the transaction again, or take the lock in its first statement.",
+            )
+        self._snapshot_lags = False
 
     def _footprint(self, planned: PlannedStatement) -> frozenset[int] | None:
         """The tables of a statement, and those of the checks that the commit may make after it."""
@@ -204,6 +330,8 @@ class Consistency:
         replication = self._database.replication
         if replication is None or replication.is_detached:
             return None
+        if not self.linearizable and replication.node.reads.has_stopped_with_cluster:
+            return None
         call: Call = replication.node.reads.begin(by_lease=not self.linearizable)
         if not call.done:
             self._block.locks.wait_for(call, replication.node.refuse_if_left_behind)
@@ -234,3 +362,11 @@ class Consistency:
         """Wait for all active nodes if the session asks for that."""
         if self.everywhere and self._database.replication is not None:
             self._database.replication.wait_applied_everywhere()
+
+
+def _refusal(error: Error) -> Error:
+    """The error for a read of replicated tables. The node's own one may be shared by several sessions."""
+    if not isinstance(error, NoQuorumError):
+        return error
+    hint = "Connect to another node, or use SET read_consistency = local to read rows that may be outdated."
+    return NoQuorumError(error.message, hint=hint)

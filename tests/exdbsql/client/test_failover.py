@@ -632,6 +632,7 @@ def test_a_transaction_leaves_a_node_without_quorum_for_one_that_has_it(tmp_path
                 con.execute("SET work_mem = '64MB'")
                 with pytest.raises(NoQuorumError):
                     con.run_transaction(lambda con: con.execute("INSERT INTO t VALUES (1, 'x')"), retries=2)
+                con.execute("SET read_consistency = local")
                 assert con.execute("SELECT * FROM t").fetchall() == []
             with Connection(connect_remote(f"exdb://{','.join(addresses)}/?{OPTIONS}")) as con:
                 con.run_transaction(lambda con: con.execute("INSERT INTO t VALUES (1, 'x')"), retries=2)

@@ -148,6 +148,7 @@ def test_without_quorum_each_waiting_commit_is_told(tmp_path: Path) -> None:
             with pytest.raises(exdb.NoQuorumError):
                 await con.execute("INSERT INTO t VALUES (?, 'b')", (3,))
             await con.rollback()
+            await con.execute("SET read_consistency = local")
             assert await rows(con, "SELECT id FROM t WHERE id = 1") == [(1,)]
             await con.close()
 

@@ -81,6 +81,7 @@ def test_a_node_shows_its_rows_while_it_is_alone(tmp_path: Path) -> None:
         made.crash(0)
         made.start(0)
         with made.connect(0) as con:
+            con.execute("SET read_consistency = local")
             assert con.execute("SELECT count(*) FROM t").fetchone() == (2,)
             con.execute("INSERT INTO l VALUES (101)")
         made.start(1)
@@ -151,6 +152,7 @@ def test_a_node_that_joins_keeps_what_it_was_given(tmp_path: Path) -> None:
             made.crash(node_id)
         made.start(2)
         with made.connect(2) as con:
+            con.execute("SET read_consistency = local")
             eventually(lambda: con.execute("SELECT count(*) FROM t").fetchone() == (2,), "its own disk has the rows")
         for node_id in (0, 1):
             made.start(node_id)
@@ -826,6 +828,7 @@ def test_a_serializable_commit_of_the_former_life_and_one_of_this(
             made.crash(node_id)
         made.start(0)
         with made.connect(0) as con:
+            con.execute("SET read_consistency = local")
             con.autocommit = False
             con.execute("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE")
             assert con.execute("SELECT count(*) FROM t").fetchone() == (0,)

@@ -10,7 +10,6 @@ from typing import Any, Final
 import pytest
 
 from exdbsql.api import load_dictionary
-from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.cluster.threads.waits import Wait
 from exdbsql.database.database import Database
 from exdbsql.dbapi.connection import Connection
@@ -81,7 +80,7 @@ MISCHIEF: Final = ("quorum", "lose_command", "lose_answer", "interrupt", "skip_o
 class Node(ModelNode):
     """A node that can leave and come back, and take over the state of another."""
 
-    is_detached = is_cut_off = False
+    is_detached = False
 
     def detach(self) -> None:
         self.is_detached = True
@@ -97,19 +96,6 @@ class Node(ModelNode):
         source = next((node for node in self.log.nodes if node is not self), None)
         if source is not None:
             self.replication.log.restore(source.replication.log.snapshot())
-
-    @property
-    def reads(self) -> "Node":
-        return self
-
-    def begin(self, *, by_lease: bool) -> Call:
-        call = Call()
-        try:
-            self.require_quorum()
-        except Error as error:
-            call.settle(error)
-        call.settle(None)
-        return call
 
     def wait_applied_everywhere(self) -> None:
         self.require_quorum()

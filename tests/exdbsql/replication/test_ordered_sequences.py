@@ -367,7 +367,7 @@ def test_the_end_of_a_sequence(cons):
 
 def test_blocks_beside_ordered_values(cons):
     assert run(cons[0], "SELECT nextval('s')") == [1]
-    run(cons[1], "RESET sequence_allocation")
+    run(cons[1], "SET sequence_allocation = blocks")
     assert in_turn(cons * 2) == [2, 33, 3, 4, 34, 5]
     assert run(cons[0], "SELECT last_value FROM s")[0] >= 34
     everywhere(cons, "ALTER SEQUENCE s INCREMENT 2")
@@ -406,7 +406,7 @@ def test_setval_and_restart_end_the_blocks_before_the_next_statement(cons):
 
 def test_renaming_a_table_keeps_the_blocks(cons):
     for con in cons:
-        run(con, "RESET sequence_allocation")
+        run(con, "SET sequence_allocation = blocks")
     assert in_turn(cons, "INSERT INTO item DEFAULT VALUES RETURNING id") == [1, 33, 65]
     everywhere(cons, "ALTER TABLE item RENAME TO thing")
     assert in_turn(cons, "INSERT INTO thing DEFAULT VALUES RETURNING id") == [2, 34, 66]

@@ -52,7 +52,6 @@ def test_local_and_distributed_tables_cause_no_traffic_and_need_no_quorum(
         con = node.connect()
         con.execute("INSERT INTO scratch VALUES (?, 'mine')", (node.node_id,))
         con.execute("INSERT INTO d VALUES (?, 'mine')", (node.node_id,))
-        con.execute("SELECT count(*) FROM t")
         con.commit()
     assert log.submitted == 0
     assert [query(node.connect(), "SELECT id FROM scratch") for node in nodes] == [[(0,)], [(1,)], [(2,)]]
@@ -128,6 +127,7 @@ def test_without_quorum_the_first_write_and_the_commit_are_refused(
     with pytest.raises(NoQuorumError):
         con.execute("INSERT INTO t (id) VALUES (1)")
     con.rollback()
+    con.execute("SET read_consistency = local")
     assert query(con, "SELECT * FROM t") == []
     con.rollback()
     with pytest.raises(NoQuorumError):

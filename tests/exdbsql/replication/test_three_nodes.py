@@ -216,6 +216,7 @@ def test_a_node_goes_comes_back_and_the_quorum_ends_with_the_second(cluster: Clu
             con.execute("DELETE FROM t WHERE id = 1")
     con.execute("INSERT INTO l VALUES (1)")
     con.execute("INSERT INTO x VALUES ('alone')")
+    con.execute("SET read_consistency = local")
     assert query(con, "SELECT name FROM t WHERE id <= 2 ORDER BY id") == names
 
 

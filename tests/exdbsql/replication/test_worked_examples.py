@@ -77,6 +77,7 @@ def test_ranks_decide_who_goes_on(tmp_path: Path) -> None:
         eventually(lambda: con.execute("SHOW QUORUM").fetchall()[-1][2:4] == (1, 0))
         with pytest.raises(exdb.NoQuorumError, match="0 of 1"):
             con.execute("INSERT INTO t VALUES (2, 'no')")
+        con.execute("SET read_consistency = local")
         assert con.execute("SELECT name FROM t").fetchall() == [("alone, 1 of 1",)]
 
 

@@ -16,12 +16,14 @@ def test_only_an_insert_that_needs_a_block_leaves_the_loop(tmp_path, monkeypatch
         run = runner(service)
         run.session.autocommit = True
         run("CREATE TABLE counted (id serial PRIMARY KEY, n integer)")
+        run("SET sequence_allocation = blocks")
         run("BEGIN")
         assert [run(INSERT) for _ in range(BLOCK + 2)] == ["pool", *["loop"] * (BLOCK - 1), "pool", "loop"]
         run("COMMIT")
 
         def insert(_):
             with exdbsql.connect(f"exdb://{service.address}") as remote:
+                remote.execute("SET sequence_allocation = blocks")
                 return [remote.execute(INSERT).fetchone()[0] for _ in range(60)]
 
         # Other sessions may take the values between the check and the statement.
@@ -34,6 +36,5 @@ def test_an_ordered_insert_stays_in_the_loop(tmp_path):
     with nodes(tmp_path) as made, serving(made.databases[0]) as service:
         run = runner(service)
         run("CREATE TABLE counted (id serial PRIMARY KEY, n integer)")
-        run("SET sequence_allocation = ordered")
         run(INSERT)
         assert {run(INSERT) for _ in range(BLOCK + 2)} == {"loop"}

@@ -71,6 +71,7 @@ def test_a_node_that_nobody_has_asked_yet_is_read_when_it_is_left_over(tmp_path:
             made.crash(node_id)
         left = made.connect(2)
         eventually(lambda: len(left.active_nodes()) == 1)
+        left.execute("SET read_consistency = local")
         assert left.execute(NAME).fetchall() == [("here",)]
         with pytest.raises(exdb.NoQuorumError, match="ranks present 1 of 3"):
             left.execute("INSERT INTO t VALUES (3, 'alone')")
@@ -94,6 +95,7 @@ def test_a_linearizable_truncate_waits_for_the_rows_that_are_to_go(tmp_path: Pat
 def test_a_linearizable_read_waits_for_what_a_local_one_does_not_see(tmp_path: Path) -> None:
     with nodes(tmp_path, ranks=(1, 1, 1)) as made:
         writer, reader = made.connect(0), made.connect(2)
+        reader.execute("SET read_consistency = local")
         writer.execute("INSERT INTO t VALUES (1, 'old')")
         eventually(lambda: reader.execute(NAME).fetchall() == [("old",)])
         with held_up(made, 2) as let_go:
@@ -145,6 +147,7 @@ def test_a_linearizable_transaction_sees_everything_whatever_its_first_statement
 def test_a_commit_may_wait_for_all_nodes(tmp_path: Path) -> None:
     with nodes(tmp_path, ranks=(1, 1, 1)) as made:
         con, other = made.connect(0), made.connect(2)
+        other.execute("SET read_consistency = local")
         con.execute("INSERT INTO t VALUES (1, 'old')")
         with held_up(made, 2) as let_go:
             con.execute("UPDATE t SET name = 'quorum'")
@@ -176,6 +179,7 @@ def test_an_unknown_outcome_is_resolved_later(tmp_path: Path) -> None:
         con = made.connect(origin)
         con.execute("INSERT INTO t VALUES (1, 'before')")
         con.execute("INSERT INTO x VALUES ('x', 1)")
+        con.execute("SET read_consistency = local")
         with held_up(made, leader), held_up(made, third):
             con.execute("BEGIN")
             con.execute("UPDATE t SET name = 'perhaps'")
@@ -231,6 +235,7 @@ def test_an_unknown_outcome_and_a_wish_to_leave_that_come_late(tmp_path: Path) -
         origin, third = (i for i in range(3) if i != leader)
         con = made.connect(origin)
         con.execute("INSERT INTO x VALUES ('x', 1)")
+        con.execute("SET read_consistency = local")
         node = made.node(origin)
         submit, detach = node.submit, node.detach
         node.submit = lambda command, **more: submit(command, 0.1, **more)

@@ -73,12 +73,6 @@ def sent(connection, request, *arguments):
     return exchange
 
 
-def test_the_default_depends_on_the_protocol(made):
-    with connect(made) as con, closing(exdbsql.connect(f"exdb://{made.service.address}/")) as native:
-        assert con.execute("SHOW read_consistency").fetchall() == [("current",)]
-        assert native.execute("SHOW read_consistency").fetchall() == [("local",)]
-
-
 @both_modes
 @pytest.mark.parametrize("isolation", ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"])
 def test_rows_and_definitions_in_a_transaction(made, mode, isolation):
@@ -149,7 +143,6 @@ def test_roles_grants_and_databases(tmp_path, monkeypatch):
 def test_a_lock_wait_renews_only_the_locked_row(made):
     with connect(made) as con, closing(made.connect(0)) as holder, ThreadPoolExecutor(1) as pool:
         con.execute("INSERT INTO t VALUES (1, 'a'), (2, 'b')")
-        eventually(lambda: len(holder.execute("TABLE t").fetchall()) == 2)  # Its reads are local.
         holder.execute("SET row_locks = wait")
         holder.execute("BEGIN")
         assert holder.execute("UPDATE t SET name = 'held' WHERE id = 1").rowcount == 1
@@ -203,10 +196,11 @@ def test_without_a_quorum_only_the_first_read_waits(tmp_path, monkeypatch):
         con.execute("INSERT INTO t VALUES (1, 'a')")
         made.crash(0)
         eventually(lambda: not made.node(LAGGING).status().has_quorum)
-        assert con.execute("TABLE t").fetchall() == [(1, "a")]
+        assert con.execute("TABLE l").fetchall() == []
         assert made.node(LAGGING).reads.is_cut_off
         with held_up(made, LAGGING):
-            assert con.execute("TABLE t").fetchall() == [(1, "a")]
-            assert strict.execute("TABLE l").fetchall() == []
+            assert con.execute("TABLE l").fetchall() == strict.execute("TABLE l").fetchall() == []
+        with pytest.raises(psycopg.Error, match="no quorum"):
+            con.execute("TABLE t")
         with pytest.raises(psycopg.Error, match="no quorum"):
             strict.execute("TABLE t")

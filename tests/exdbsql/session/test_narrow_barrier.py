@@ -204,7 +204,7 @@ UNKNOWN_TABLES = {
     "catalog": ("SELECT lo_create(7)", "SELECT count(*) FROM pg_largeobject_metadata", ONE),
     "large object": ("SELECT lo_from_bytea(8, 'x')", "SELECT length(lo_get(8))", ONE),
     "sequence": ("SELECT nextval('s')", "SELECT is_called::integer FROM s", ONE),
-    "node-local table": (WRITE_NOISE, "SELECT count(*) + 1 FROM l", ONE),
+    "node-local table": (WRITE_NOISE, "SELECT count(*) + 1 FROM l, b", ONE),
     "exported snapshot": (WRITE_NOISE, "SELECT count(pg_export_snapshot())", ONE),
 }
 UNKNOWN_ENTRIES = {

@@ -59,6 +59,7 @@ class Member:
     """An engine, and what its `Replication` needs of a cluster node."""
 
     feature_level = LEVEL_5_FORMS
+    reads = SimpleNamespace(is_current=lambda: True)
 
     def __init__(self, world, node_id):
         self.world, self.id, self.node_id, self.applied, self.lack = world, node_id, node_id, 0, None
