@@ -17,7 +17,16 @@ import platformdirs
 from exdbsql.backup.encryption import Keys
 from exdbsql.backup.files import as_path
 from exdbsql.backup.in_memory import StagedBackup, open_staged
-from exdbsql.backup.information import ArchiveParams, BackupInfo, PathName, Place, Progress, archive_params
+from exdbsql.backup.information import (
+    ArchiveParams,
+    BackupInfo,
+    PathName,
+    Place,
+    Progress,
+    WithoutArchive,
+    archive_params,
+    check_without_archive,
+)
 from exdbsql.backup.restore import Destination, warn_of_unused_data
 from exdbsql.cluster.host.duplicate_id import refuse_duplicate_id
 from exdbsql.cluster.host.incarnations import usable
@@ -151,6 +160,7 @@ def open_database(
     check_node_id: bool = False,
     storage: StorageOption = "auto",
     archive: PathName | ArchiveParams | None = None,
+    without_archive: WithoutArchive | None = None,
 ) -> Database: ...
 
 
@@ -167,6 +177,7 @@ def open_database(
     check_node_id: bool = False,
     storage: StorageOption = "auto",
     archive: PathName | ArchiveParams | None = None,
+    without_archive: WithoutArchive | None = None,
 ) -> SharedDatabase: ...
 
 
@@ -183,6 +194,7 @@ def open_database(
     check_node_id: bool = False,
     storage: StorageOption = "auto",
     archive: PathName | ArchiveParams | None = None,
+    without_archive: WithoutArchive | None = None,
 ) -> Database | SharedDatabase: ...
 
 
@@ -198,6 +210,7 @@ def open_database(
     check_node_id: bool = False,
     storage: StorageOption = "auto",
     archive: PathName | ArchiveParams | None = None,
+    without_archive: WithoutArchive | None = None,
 ) -> Database | SharedDatabase:
     """Open a database.
 
@@ -218,6 +231,8 @@ def open_database(
         storage: the place of the tables that do not name one. With "auto", a durable database moves the largest tables
             to disk when they outgrow a third of `db_segment_size`, or 1 GB.
         archive: the folder or URL to which backups and commits are archived continuously.
+        without_archive: needed to open a directory that has been archived without `archive`. With "pause", the commits
+            wait for a later opening with it. "end" stops the archiving.
 
     Raises:
         DuplicateNodeIdError: `check_node_id` is set, and a running node has this ID.
@@ -263,6 +278,7 @@ def open_database(
         state_dir = local_path("state_dir", state_dir)
     elif is_disk:  # The name is then part of the path.
         refuse_url("dbname", dbname)
+    check_without_archive(without_archive)
     memory_limit, archive = _memory_limit(db_segment_size), archive_params(archive)
     if is_shm:
         if not runtime.is_shm:
@@ -270,14 +286,18 @@ def open_database(
         wanted = Wanted(dictionary, None if clusterParams is None else clusterParams.nodeId, is_disk)
         private = partial(open_database, dbname, dictionary, clusterParams, is_disk, False, db_segment_size, state_dir)
         return open_shared(
-            dbname, wanted, partial(private, check_node_id=check_node_id, storage=storage, archive=archive)
+            dbname,
+            wanted,
+            partial(
+                private, check_node_id=check_node_id, storage=storage, archive=archive, without_archive=without_archive
+            ),
         )
     if check_node_id and clusterParams is not None:
         refuse_duplicate_id(clusterParams)
     open_it = open_durable if is_disk else open_in_memory
     settings = None if storage == "auto" else StorageSettings(storage)
     database = open_it(dbname, dictionary, clusterParams, state_dir, memory_limit, runtime.is_debug, settings)
-    database.start_archive(archive)
+    database.start_archive(archive, without_archive)
     return database
 
 

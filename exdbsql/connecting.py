@@ -10,7 +10,7 @@ from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from exdbsql.backup.information import ArchiveParams, PathName, archive_params
+from exdbsql.backup.information import ArchiveParams, PathName, WithoutArchive, archive_params, check_without_archive
 from exdbsql.cluster.parameters import check_bool
 from exdbsql.common.address import is_remote_target
 from exdbsql.dbapi.connection import Connection
@@ -22,7 +22,11 @@ if TYPE_CHECKING:
 
 
 def connect(
-    target: str | Path | None = None, *, plain_values: bool = False, archive: PathName | ArchiveParams | None = None
+    target: str | Path | None = None,
+    *,
+    plain_values: bool = False,
+    archive: PathName | ArchiveParams | None = None,
+    without_archive: WithoutArchive | None = None,
 ) -> Connection:
     """Open a connection.
 
@@ -34,21 +38,26 @@ def connect(
             durable database (:mod:`exdbsql.database.folders`).
         plain_values: return dict, list, str and timedelta in place of the database's own classes.
         archive: the folder or URL to which an embedded database archives backups and commits continuously.
+        without_archive: needed to open a directory that has been archived without `archive`. With "pause", the commits
+            wait for a later opening with it. "end" stops the archiving.
 
     Raises:
         InterfaceError: the target is invalid.
-        OperationalError: no node responds (08001), or the directory is in use (55006), damaged (XX001) or inaccessible
-            (58030).
+        OperationalError: no node responds (08001), or the directory is in use (55006), needs its archive (55000), is
+            damaged (XX001) or is inaccessible (58030).
     """
     check_bool("plain_values", plain_values)
-    connection = _connect(target, archive_params(archive))
+    check_without_archive(without_archive)
+    connection = _connect(target, archive_params(archive), without_archive)
     connection.plain_values = plain_values
     return connection
 
 
-def _connect(target: str | Path | None, archive: ArchiveParams | None) -> Connection:
+def _connect(
+    target: str | Path | None, archive: ArchiveParams | None, without_archive: WithoutArchive | None
+) -> Connection:
     if isinstance(target, str) and is_remote_target(target):
-        if archive is not None:
+        if archive is not None or without_archive == "end":
             raise InterfaceError("archive: a server takes this setting from its configuration")
         _load("exdbsql.client.remote_session")
         from exdbsql.client.remote_session import connect_remote
@@ -64,7 +73,7 @@ def _connect(target: str | Path | None, archive: ArchiveParams | None) -> Connec
 
     if not isinstance(target, str | Path):
         raise InterfaceError(f"target: expected text or a path, got {type(target).__name__} {target!r}", hint=TARGETS)
-    return connect_folder(target, archive)
+    return connect_folder(target, archive, without_archive)
 
 
 @cache
@@ -74,11 +83,19 @@ def _load(module: str) -> None:
 
 
 async def connect_async(
-    target: str | Path | None = None, *, plain_values: bool = False, archive: PathName | ArchiveParams | None = None
+    target: str | Path | None = None,
+    *,
+    plain_values: bool = False,
+    archive: PathName | ArchiveParams | None = None,
+    without_archive: WithoutArchive | None = None,
 ) -> AsyncConnection:
     """A connection for the tasks of the running event loop; arguments and errors are those of :func:`connect`."""
     import asyncio
 
     from exdbsql.dbapi.async_connection import AsyncConnection
 
-    return AsyncConnection(await asyncio.to_thread(connect, target, plain_values=plain_values, archive=archive))
+    return AsyncConnection(
+        await asyncio.to_thread(
+            connect, target, plain_values=plain_values, archive=archive, without_archive=without_archive
+        )
+    )

@@ -18,6 +18,7 @@ from pathlib import Path
 
 from platformdirs import user_config_path, user_state_path
 
+from exdbsql.backup.information import WithoutArchive
 from exdbsql.schema.errors import Error
 from exdbsql.shell.commands.dispatch import Dispatcher
 from exdbsql.shell.commands.registry import Command
@@ -63,6 +64,7 @@ class ShellOptions:
     variables: tuple[str, ...] = ()
     extra_commands: tuple[Command, ...] = ()
     database: str | None = None  # in a folder
+    without_archive: WithoutArchive | None = None
 
     @property
     def kinds(self) -> tuple[str, ...]:
@@ -77,7 +79,8 @@ def run_shell(options: ShellOptions) -> int:
     output = Output(sys.stdout, sys.stderr, paging=people)
 
     def make_link(target: str | None, database: str | None = None) -> Link:
-        made = link_to(target, read_only=options.read_only, database=database)
+        without_archive = options.without_archive if target == options.target else None
+        made = link_to(target, read_only=options.read_only, database=database, without_archive=without_archive)
         made.tell = output.complain
         return made
 

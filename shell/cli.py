@@ -18,7 +18,7 @@ import click
 
 from exdbsql.daemon.signals import exit_on_stop_signals
 from exdbsql.shell.render.settings import FORMATS
-from exdbsql.shell.subcommands.backup import backup, restore, salvage, verify
+from exdbsql.shell.subcommands.backup import backup, restore, salvage, verify, without_archive_option
 from exdbsql.shell.subcommands.confine import confine
 from exdbsql.shell.subcommands.dump import dump
 from exdbsql.shell.subcommands.entrypoint import entrypoint
@@ -33,6 +33,8 @@ from exdbsql.shell.subcommands.status import status
 
 if TYPE_CHECKING:
     from datetime import datetime
+
+    from exdbsql.backup.information import WithoutArchive
 
 
 @click.group(
@@ -157,6 +159,7 @@ def demo() -> None:
 )
 @click.option("--schema", metavar="FILE", type=LocalPath(), help="SQL script for a new database.")
 @click.option("--archive", metavar="URL", help="Archive backups and commits to this folder or object store.")
+@without_archive_option
 @join_options
 @click.option("-c", "--config", metavar="FILE", type=LocalPath(), help="A node's TOML file, instead of DIR.")
 @click.option("--until-eof", is_flag=True, help="Also stop when standard input closes, as a parent's pipe does.")
@@ -166,6 +169,7 @@ def serve(
     port: int | None,
     schema: Path | None,
     archive: str | None,
+    without_archive: "WithoutArchive | None",
     config: Path | None,
     until_eof: bool,
     **join: Any,
@@ -199,20 +203,32 @@ def serve(
     from exdbsql.daemon.standalone import serve_folder
 
     if config is not None:
-        _serve_node(config, until_eof=until_eof)
+        _serve_node(config, until_eof=until_eof, without_archive=without_archive)
     elif folder is not None:
         or_exit(
             lambda: serve_folder(
-                folder, port, schema, listen=listen, archive=archive, join=JoinOptions(**join), until_eof=until_eof
+                folder,
+                port,
+                schema,
+                listen=listen,
+                archive=archive,
+                without_archive=without_archive,
+                join=JoinOptions(**join),
+                until_eof=until_eof,
             )
         )
 
 
-def _serve_node(config: Path, *, until_eof: bool = False) -> None:
+def _serve_node(config: Path, *, until_eof: bool = False, without_archive: "WithoutArchive | None" = None) -> None:
     from exdbsql.daemon.config import load_config
     from exdbsql.daemon.serve import serve as run_node
 
-    or_exit(lambda: run_node(load_config(config), until_eof=until_eof))
+    node = or_exit(lambda: load_config(config))
+    if without_archive is not None:
+        node = node.model_copy(
+            update={"database": node.database.model_copy(update={"without_archive": without_archive})}
+        )
+    or_exit(lambda: run_node(node, until_eof=until_eof))
 
 
 @main.command(cls=ConnectingCommand, folder_database=True)
@@ -240,6 +256,7 @@ def _serve_node(config: Path, *, until_eof: bool = False) -> None:
 @click.option("-t", "--tuples-only", is_flag=True, help="Print neither column names nor the row count.")
 @click.option("-v", "--set", "variables", multiple=True, metavar="NAME=VALUE", help="Set a variable; repeatable.")
 @click.option("--readonly", is_flag=True, help="Refuse every statement that may write.")
+@without_archive_option
 def shell(
     target: str | None,
     commands: tuple[str, ...],
@@ -250,6 +267,7 @@ def shell(
     tuples_only: bool,
     variables: tuple[str, ...],
     readonly: bool,
+    without_archive: "WithoutArchive | None",
     database: str | None = None,
 ) -> None:
     """Open a SQL shell on TARGET.
@@ -262,6 +280,7 @@ def shell(
     """
     from exdbsql.schema.files.local_paths import refuse_url
     from exdbsql.shell.app import ShellOptions, run_shell
+    from exdbsql.shell.connection.targets import is_path
 
     for file in files:
         or_exit(partial(refuse_url, "--file", file), code=3)
@@ -270,6 +289,8 @@ def shell(
             "commands and scripts need a TARGET, such as ./data or host:port. "
             "For a database that ends with the shell, write: exdbsql shell memory"
         )
+    if without_archive and not (target and is_path(target)):
+        raise click.UsageError("--without-archive applies only to a directory")
     for variable in variables:
         if "=" not in variable or not variable.partition("=")[0].isidentifier():
             raise click.BadParameter(f'"{variable}" is not of the form NAME=VALUE', param_hint="--set")
@@ -283,6 +304,7 @@ def shell(
         tuples_only=tuples_only,
         variables=variables,
         read_only=readonly,
+        without_archive=without_archive,
         order=tuple(name for name in click.get_current_context().meta["order"] if name in ("commands", "files")),
     )
     sys.exit(run_shell(options))

@@ -5,6 +5,7 @@ import shutil
 from contextlib import suppress
 from pathlib import Path
 
+from exdbsql.engine.log.lock_file import LOCK_FILE
 from exdbsql.engine.log.wal import WORKING_TABLES
 from waiting import eventually
 
@@ -26,7 +27,10 @@ def copy_at_one_moment(folder, image):
         shutil.rmtree(image, ignore_errors=True)
         with suppress(FileNotFoundError, shutil.Error):
             before = _listing(folder)
+            locks = {path: path.read_bytes() for path in Path(folder).rglob(LOCK_FILE)}
             shutil.copytree(folder, image, ignore=_SCRATCH)
+            for path, earlier in locks.items():  # A later one may know of syncs that the copied log lacks.
+                (image / path.relative_to(folder)).write_bytes(earlier)
             return _listing(folder) == before
         return False
 

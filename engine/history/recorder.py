@@ -140,6 +140,18 @@ class History:
         self._readers.pop(name, None)
         self.review()
 
+    @property
+    def is_archived(self) -> bool:
+        """Whether an archive reads the history, or did at an earlier start. This needs no lock."""
+        return ARCHIVE in self._readers
+
+    def end_archiving(self) -> None:
+        """Forget the archive of an earlier start, and the commits that wait for it. The caller holds no lock."""
+        with self._database.commit_lock:
+            self.release(ARCHIVE)
+        with self.writer.lock, suppress(OSError):
+            self.files.path(ARCHIVE).unlink()
+
     def ready(self) -> None:
         """Note that the readers of an opened database have registered. The caller holds no lock."""
         with self._database.commit_lock:
@@ -444,33 +456,27 @@ class History:
         self.writer.flush()
         if self.is_recording and self._is_ready and monotonic() >= self._trim_at:
             self._trim_at = monotonic() + TRIM_S
-            is_abandoned = self.trim()
-            if is_abandoned or self.missed or self.writer.has_failed(self.place.run):
+            self.trim()
+            if self.missed or self.writer.has_failed(self.place.run):
                 with self._database.commit_lock:
-                    if is_abandoned and self._readers.get(ARCHIVE) is None:
-                        self._readers.pop(ARCHIVE, None)
                     self.review()
         return FLUSH_S if self.is_recording else None
 
-    def trim(self) -> bool:
-        """Delete old segments, and return whether one was still needed. This needs no lock."""
+    def trim(self) -> None:
+        """Delete old segments. This needs no lock."""
         with self.writer.lock, suppress(OSError):
             if self._task.stopped.is_set():
-                return False
+                return
             limit = min(self.limit_bytes, self.writer.room())  # at most half of what would be free without it
             self.writer.segment_bytes = max(limit // 8, _LEAST_BYTES)
-            if loses := self.files.trim(partial(_is_needed, self._readers.copy()), limit):
+            if self.files.trim(partial(_is_needed, self._readers.copy()), limit):
                 log.warning("the history of commits exceeds its limit of %d MB, and loses its oldest part", limit >> 20)
             self._remember_settings()
-            return loses
-        return False
 
     def _remember_settings(self) -> None:
         if self.limit_bytes != _stored_limit(self.files.path("")):
             self.files.create("limit", [b"%d" % self.limit_bytes])
-        if ARCHIVE not in self._readers:
-            self.files.path(ARCHIVE).unlink(missing_ok=True)
-        elif not self.files.path(ARCHIVE).exists():
+        if self.is_archived and not self.files.path(ARCHIVE).exists():
             self.files.create(ARCHIVE, ())
 
     def close(self) -> None:

@@ -4,7 +4,7 @@ import os
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import TYPE_CHECKING, BinaryIO
+from typing import TYPE_CHECKING, BinaryIO, Literal, get_args
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import InvalidParameterError, NoQuorumError, OperationalError
@@ -15,6 +15,9 @@ if TYPE_CHECKING:
 PathName = str | os.PathLike[str]
 Place = PathName | BinaryIO
 """A path, the URL of an object, or an open binary file such as a pipe."""
+
+WithoutArchive = Literal["pause", "end"]
+"""What a start without an archive does with a directory that has been archived."""
 
 Progress = Callable[[int, int], object]
 """Receives the amount of work done and the total. An exception that it raises stops the work."""
@@ -106,6 +109,12 @@ def archive_store(params: ArchiveParams) -> "ObjectStore":
 def archive_params(given: PathName | ArchiveParams | None) -> ArchiveParams | None:
     """Check an `archive` argument."""
     return given if isinstance(given, ArchiveParams | None) else ArchiveParams(given)
+
+
+def check_without_archive(given: object) -> None:
+    """Check a `without_archive` argument."""
+    if given not in (None, *get_args(WithoutArchive)):
+        raise InvalidParameterError(f'without_archive: expected "pause" or "end", got {given!r}')
 
 
 @dataclass(frozen=True, slots=True)

@@ -31,7 +31,7 @@ from pydantic import (
     model_validator,
 )
 
-from exdbsql.backup.information import ArchiveParams
+from exdbsql.backup.information import ArchiveParams, WithoutArchive
 from exdbsql.cluster.core.messages import MAX_MEMBERS
 from exdbsql.cluster.parameters import (
     MIN_SECRET_LENGTH,
@@ -122,6 +122,7 @@ class DatabaseSection(_Section):
     table_budget: Size | None = None
     disk_cache: Size | None = None
     history_limit: Size | None = None
+    without_archive: WithoutArchive | None = None
     is_debug: bool = False
 
     def storage_settings(self) -> StorageSettings:

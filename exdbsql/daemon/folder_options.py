@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
+from exdbsql.backup.information import WithoutArchive
 from exdbsql.common.address import Address, parse_address
 from exdbsql.daemon.config import NodeConfig, check_config
 from exdbsql.daemon.environment import apply_overrides
@@ -32,6 +33,7 @@ class FolderOptions:
     port: int | None = None
     schema: Path | None = None
     archive: str | None = None
+    without_archive: WithoutArchive | None = None
 
     def values(self, *, ignored: tuple[str, ...], reason: str) -> dict[str, Any]:
         """The unchecked sections, without the variables whose names begin as in `ignored`. Raises InterfaceError."""
@@ -48,6 +50,8 @@ class FolderOptions:
             log.warning("environment variable EXDBSQL_DATABASE_STATE_DIR is ignored: the command names a directory")
         if self.archive is not None:
             values.setdefault("archive", {})["url"] = self.archive
+        if self.without_archive is not None:
+            database["without_archive"] = self.without_archive
         database |= {"schema": str(self.schema or database["schema"]), "is_disk": True, "state_dir": str(self.folder)}
         return values
 

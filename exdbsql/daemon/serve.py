@@ -42,7 +42,7 @@ from exdbsql.database.database import Database
 from exdbsql.database.exchange_schedule import ExchangeSchedule
 from exdbsql.database.startup_schema import load_startup_schema
 from exdbsql.engine.disk.ticker import Ticker
-from exdbsql.engine.history.recorder import ARCHIVE, LIMIT_BYTES
+from exdbsql.engine.history.recorder import LIMIT_BYTES
 from exdbsql.engine.log.unapplied import describe
 from exdbsql.schema.errors import DuplicateNodeIdError, Error
 from exdbsql.schema.files.shortages import waiting_imports
@@ -356,10 +356,7 @@ def open_configured(config: NodeConfig, notify: Callable[[int, NodeInfo], None] 
         database.watch.budget = MemoryBudget(database.engine, budget)
         database.engine.disk.add_ticker(Ticker("memory", database.watch.budget.tick, database.engine.supervisor))
     database.engine.history.limit_bytes = size_bytes(section.history_limit) if section.history_limit else LIMIT_BYTES
-    if archive is None:
-        with database.engine.commit_lock:
-            database.engine.history.release(ARCHIVE)
-    database.start_archive(archive)
+    database.start_archive(archive, section.without_archive)
     return database
 
 

@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Final
 from urllib.parse import quote
 
+from exdbsql.backup.information import WithoutArchive
 from exdbsql.common.address import DEFAULT_SQL_PORT, Address, parse_address
 from exdbsql.daemon.config import NodeConfig
 from exdbsql.daemon.folder_options import FolderOptions, checked
@@ -44,12 +45,13 @@ def serve_folder(
     *,
     listen: str | None = None,
     archive: str | None = None,
+    without_archive: WithoutArchive | None = None,
     join: JoinOptions | None = None,
     initialize: Initializer | None = None,
     until_eof: bool = False,
 ) -> None:
     """Serve the database in `folder`, which is created if it is missing. Returns and raises like `serve`."""
-    options = FolderOptions(folder, listen, port, schema, archive)
+    options = FolderOptions(folder, listen, port, schema, archive, without_archive)
     join = (join or JoinOptions()).with_variables(os.environ)
     run = partial(_run, initialize=initialize, until_eof=until_eof)
     if join.founders:

@@ -34,9 +34,16 @@ from exdbsql.monitoring.certificates import CertificateWatch
 from exdbsql.monitoring.statistics import Statistics
 from exdbsql.replication.large.preparations import prepare_on_all_nodes
 from exdbsql.replication.system_keeper import SystemKeeper
-from exdbsql.schema.errors import CommitOutcomeUnknownError, IntegrityError, InterfaceError, NoQuorumError
+from exdbsql.schema.errors import (
+    CommitOutcomeUnknownError,
+    IntegrityError,
+    InterfaceError,
+    NoQuorumError,
+    OperationalError,
+)
 from exdbsql.schema.model.names.search_path import SearchPath
 from exdbsql.schema.model.objects.access import SUPERUSER
+from exdbsql.schema.sqlstate import OBJECT_NOT_IN_PREREQUISITE_STATE
 from exdbsql.schema.threads.locks import new_reentrant_lock
 from exdbsql.session.databases import CLOSE_WAIT_S
 from exdbsql.session.group_commit import GroupCommit
@@ -50,7 +57,7 @@ from exdbsql.session.system.setting_functions import SettingFunctions
 
 if TYPE_CHECKING:
     from exdbsql.archive.archiver import Archiver
-    from exdbsql.backup.information import ArchiveParams
+    from exdbsql.backup.information import ArchiveParams, WithoutArchive
     from exdbsql.dbapi.async_connection import AsyncConnection
     from exdbsql.engine.durability.storage import Storage
     from exdbsql.replication.durability.node_storage import NodeStorage
@@ -190,8 +197,18 @@ class Database:
             raise
         return session
 
-    def start_archive(self, params: ArchiveParams | None) -> None:
-        """Archive until the database closes, unless `params` is None."""
+    def start_archive(self, params: ArchiveParams | None, without_archive: WithoutArchive | None = None) -> None:
+        """Archive until the database closes, unless `params` is None.
+
+        Raises:
+            OperationalError: 55000, the directory has been archived, and both arguments are None. The database is closed.
+        """
+        if params is None and self._archiver is None and self.engine.history.is_archived:
+            if without_archive is None:
+                self.close()
+                raise _lacks_archive(self.name)
+            if without_archive == "end":
+                self.engine.history.end_archiving()
         if params is not None and self._archiver is None:
             from exdbsql.archive.archiver import Archiver
 
@@ -439,3 +456,13 @@ def _end_sessions(sessions: Collection[Session], name: str) -> None:
     for session in list(sessions):
         if session.path.database == name:
             session.end_later(CLOSE_WAIT_S)
+
+
+def _lacks_archive(name: str) -> OperationalError:
+    return OperationalError(
+        f"the database {name} has been archived, but this start names no archive",
+        sqlstate=OBJECT_NOT_IN_PREREQUISITE_STATE,
+        hint="To keep archiving, give the archive again: serve --archive URL, url in [archive], EXDBSQL_ARCHIVE_URL, or "
+        "archive= in Python. To let the commits wait for a later start with the archive, give --without-archive pause. "
+        "To stop archiving, give --without-archive end. In Python and in [database], that option is without_archive.",
+    )

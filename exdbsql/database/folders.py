@@ -8,7 +8,7 @@ import re
 from pathlib import Path
 from typing import Any, Final
 
-from exdbsql.backup.information import ArchiveParams
+from exdbsql.backup.information import ArchiveParams, WithoutArchive
 from exdbsql.common.address import parse_address
 from exdbsql.database.database import Database
 from exdbsql.dbapi.connection import Connection
@@ -48,7 +48,9 @@ _open: dict[Path, _FolderDatabase] = {}
 _guard = new_reentrant_lock()
 
 
-def connect_folder(target: str | Path, archive: ArchiveParams | None = None) -> Connection:
+def connect_folder(
+    target: str | Path, archive: ArchiveParams | None = None, without_archive: WithoutArchive | None = None
+) -> Connection:
     """A connection to the durable database in a folder, which is made where there is none.
 
     Raises:
@@ -59,8 +61,11 @@ def connect_folder(target: str | Path, archive: ArchiveParams | None = None) -> 
     with _guard:
         database = _open.get(path)
         if database is None:
-            database = _open[path] = _FolderDatabase(path)
-        database.start_archive(archive)
+            database = _FolderDatabase(path)
+            database.start_archive(archive, without_archive)
+            _open[path] = database
+        else:
+            database.start_archive(archive, without_archive or "pause")  # The first connection has decided.
         return database.connect()
 
 

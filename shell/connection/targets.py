@@ -20,6 +20,7 @@ from dataclasses import replace
 from urllib.parse import quote, urlencode
 
 import exdbsql
+from exdbsql.backup.information import WithoutArchive
 from exdbsql.common.address import (
     DEFAULT_SQL_PORT,
     Address,
@@ -39,7 +40,13 @@ MEMORY = "memory"
 _READ_ONLY = "SET SESSION CHARACTERISTICS AS TRANSACTION READ ONLY"
 
 
-def link_to(target: str | None, *, read_only: bool = False, database: str | None = None) -> Link:
+def link_to(
+    target: str | None,
+    *,
+    read_only: bool = False,
+    database: str | None = None,
+    without_archive: WithoutArchive | None = None,
+) -> Link:
     """A link to the target, not yet open. `database` chooses among those of a folder.
 
     Raises:
@@ -49,7 +56,7 @@ def link_to(target: str | None, *, read_only: bool = False, database: str | None
         return Link(MEMORY, lambda: _connect(None, read_only), embedded=True)
     if is_path(target):
         refuse_url("TARGET", target)
-        return Link(target, lambda: _prepared(connect_to(target, database), read_only), embedded=True)
+        return Link(target, lambda: _prepared(connect_to(target, database, without_archive), read_only), embedded=True)
     if is_remote_target(target):
         parsed = parse_target(target)
         return _remote_link(str(parsed), parsed.url, read_only)
@@ -142,10 +149,10 @@ def read_password(text: str) -> str:
             return ""
 
 
-def connect_to(place: str, database: str | None) -> exdbsql.Connection:
+def connect_to(place: str, database: str | None, without_archive: WithoutArchive | None = None) -> exdbsql.Connection:
     """Like `exdbsql.connect`. `database` chooses among those of a folder."""
     if database is None:
-        return exdbsql.connect(place)
+        return exdbsql.connect(place, without_archive=without_archive)
     from exdbsql.database.folders import checked_folder  # These load the engine, which a remote shell does not need.
     from exdbsql.session.databases import unknown_database
 
@@ -153,7 +160,7 @@ def connect_to(place: str, database: str | None) -> exdbsql.Connection:
     is_new = all(path.name == "lost+found" for path in folder.glob("*"))
     if is_new and database not in (folder.name, "postgres", "template1"):  # Connecting would create the files.
         raise unknown_database(folder.name, database)
-    with closing(exdbsql.connect(place)) as first:
+    with closing(exdbsql.connect(place, without_archive=without_archive)) as first:
         return _sibling(first.session, database)
 
 

@@ -27,6 +27,11 @@ _SAME_NODES = "copy the list `nodes` from the newest node's configuration to the
 
 identity_option = click.option("--identity", metavar="FILE", type=LocalPath(), help="Decrypt with this age key file.")
 replace_option = click.option("--replace", is_flag=True, help="Overwrite FILE although it has another database.")
+without_archive_option = click.option(
+    "--without-archive",
+    type=click.Choice(["pause", "end"]),
+    help="Open an archived directory without its archive: keep the commits for a later start with it, or stop archiving.",
+)
 timeline_option = click.option("--timeline", metavar="ID", help="Choose among the databases of an archive.")
 
 
@@ -53,7 +58,7 @@ def backup(
     from exdbsql.backup.places import name_of
 
     place = or_exit(lambda: locate(target), code=2)
-    with or_exit(lambda: exdbsql.connect(place), code=2) as connection:
+    with or_exit(lambda: exdbsql.connect(place, without_archive="pause"), code=2) as connection:
         info = run_with_progress(
             "backup",
             lambda progress: connection.backup(

@@ -35,6 +35,6 @@ def dump(target: str, file: Path | None, database: str | None = None) -> None:
         return warnings
 
     place = or_exit(lambda: locate(target), code=2)
-    with or_exit(lambda: connect_to(place, database), code=2) as connection:
+    with or_exit(lambda: connect_to(place, database, "pause"), code=2) as connection:
         for warning in run_with_progress("dump", work):
             warn(warning)

@@ -41,7 +41,7 @@ def status(target: str, as_json: bool, watch: bool, interval: float) -> None:
     from exdbsql.shell.connection.targets import link_to
     from exdbsql.shell.render.status import status_lines
 
-    with closing(or_exit(lambda: link_to(target))) as link:
+    with closing(or_exit(lambda: link_to(target, without_archive="pause"))) as link:
         try:
             if link.embedded and not any(Path(target).expanduser().glob("*")):  # connecting would create one
                 raise _Unavailable(f"there is no database in {target}", NO_CONNECTION)

@@ -185,7 +185,7 @@ def test_replay_and_restores_keep_the_rows_and_the_zone(tmp_path):
         exdbsql.restore(tmp_path / source, tmp_path / f"from {source}")
     for folder in ("data", "from backup", "from archive"):
         assert exdbsql.verify(tmp_path / folder).checked
-        with connect(tmp_path / folder) as con:
+        with connect(tmp_path / folder, without_archive="end") as con:
             assert follows_session(con, ROW, 2)
             assert con.execute("SELECT count(*) FROM t").fetchone() == (2,)
 

@@ -1,12 +1,15 @@
 """Archiving, listing and restoring a standalone database."""
 
+import os
 import re
 import shutil
 import threading
 import time
 from datetime import UTC, datetime, timedelta
+from functools import partial
 
 import pytest
+from click.testing import CliRunner
 
 import exdbsql
 from exdbsql.archive import archiver, restore, shipping
@@ -14,11 +17,14 @@ from exdbsql.archive.layout import list_series
 from exdbsql.archive.reading import parse_time
 from exdbsql.archive.retention import expired
 from exdbsql.backup.stores import ObjectStore, open_store
+from exdbsql.daemon.config import check_config
+from exdbsql.daemon.serve import open_configured
 from exdbsql.engine.durability import history_replay
 from exdbsql.engine.history import recorder, writer
 from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.metrics.prometheus import exposition
 from exdbsql.monitoring.status import database_status
+from exdbsql.shell.cli import main
 from waiting import eventually
 
 CREATE = "CREATE TABLE t (id serial PRIMARY KEY)"
@@ -64,13 +70,59 @@ def test_every_moment_is_listed_and_restored(archive, name):
 def test_a_series_continues_over_restarts_and_openings_without_the_setting(archive):
     with archive.connect() as con:
         archive.write(con, CREATE, INSERT)
-    with exdbsql.connect(archive.folder / "db") as con:
+    with exdbsql.connect(archive.folder / "db", without_archive="pause") as con, exdbsql.connect(archive.folder / "db"):
         con.execute(INSERT)
         con.commit()
     with archive.connect() as con:
         (last,) = con.execute("SELECT nextval('t_id_seq')").fetchone()
     assert len(archive.objects("backups")) == 1
     assert archive.restored("SELECT count(*), nextval('t_id_seq') FROM t") == [(2, last + 1)]
+
+
+def test_a_start_without_the_archive_needs_a_flag(archive):
+    def run(command, *words):
+        return CliRunner().invoke(main, [command, str(folder), *words], catch_exceptions=False)
+
+    def serve(**keys):
+        section = {"name": "db", "schema": os.devnull, "is_disk": True, "state_dir": str(folder), **keys}
+        open_configured(check_config({"database": section}, folder / "node.toml")).close()
+
+    folder = archive.folder / "db"
+    with archive.connect() as con:
+        archive.write(con, CREATE)
+    for start in (partial(exdbsql.connect, folder), serve):
+        with pytest.raises(exdbsql.OperationalError, match=r"(?s)To keep archiving.*--without-archive end") as caught:
+            start()
+        assert caught.value.sqlstate == "55000"
+    assert "names no archive" in run("shell", "-c", INSERT).output
+    for words in (
+        ["backup", str(archive.folder / "b")],
+        ["dump"],
+        ["status"],
+        ["shell", "--without-archive=pause", "-c", INSERT],
+    ):
+        assert run(*words).exit_code == 0
+    archive.connect().close()
+    assert archive.restored("SELECT count(*) FROM t") == [1]
+    serve(without_archive="end")
+    assert run("shell", "-c", INSERT).exit_code == 0
+    assert not (folder / "history").exists()
+
+
+def test_a_pause_beyond_the_limit_does_not_end_the_archiving(archive):
+    archive.connect(history_limit=1).close()
+    with exdbsql.connect(archive.folder / "db", without_archive="pause") as con:
+        history = con.session.engine.history
+        first = history.segments()[0]
+        con.autocommit = True
+        con.execute("CREATE TABLE wide (v text)")
+        for _ in range(3):
+            con.execute("INSERT INTO wide SELECT md5(i::text) FROM generate_series(1, 5000) i")
+            history.flush()
+            history.trim()
+        assert history.segments()[0].path != first.path
+    with pytest.raises(exdbsql.OperationalError, match="names no archive"):
+        exdbsql.connect(archive.folder / "db")
 
 
 @pytest.mark.sampled
