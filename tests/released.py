@@ -91,13 +91,9 @@ class MixedCluster(LocalCluster):
         return super().start(node)
 
     def start_all(self):
-        """Form the cluster with a released node, if there is one. It would otherwise begin at a level that they lack."""
-        first, second, last = sorted(range(3), key=lambda node: node in self.upgraded)
-        self.start(first)
-        self.start(second)
-        if len(self.upgraded) == 2:
-            self.wait_ready(second)
-        self.start(last)
+        """Start the released nodes first. The upgraded ones wait for all nodes, so the cluster has the lowest level."""
+        for node in sorted(range(3), key=lambda node: node in self.upgraded):
+            self.start(node)
         for node in range(3):
             self.wait_ready(node)
 

@@ -18,7 +18,9 @@ def described(con, name):
 
 @pytest.mark.slow
 def test_domains_and_collations_through_an_upgrade(tmp_path):
-    with released.running(tmp_path, SCHEMA, is_disk=True, upgraded={0, 1}, commit=released.LEVEL_4_COMMIT) as cluster:
+    with released.running(tmp_path, SCHEMA, is_disk=True, commit=released.LEVEL_4_COMMIT) as cluster:
+        cluster.upgrade(0)  # The release reads the schema differently, so it founds the cluster alone.
+        cluster.upgrade(1)
         with cluster.connect_consistent(0) as con, cluster.connect_consistent(2) as former:
             con.execute("INSERT INTO a VALUES (1, 'B'), (2, 'a')")
             con.execute("CREATE TABLE copied AS TABLE a")

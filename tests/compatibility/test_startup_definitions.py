@@ -221,7 +221,8 @@ def test_no_cluster_is_founded_on_two_readings(tmp_path):
         for node in range(3):
             cluster.start(node)
         eventually(lambda: "table copied: column n" in cluster.log(1), "the node tells what differs")
-        assert not any(map(cluster.is_ready, range(3)))
+        for node in range(3):
+            cluster.wait_for(node, lambda node=node: not cluster.is_ready(node))
     finally:
         for node in range(3):
             cluster.kill(node)

@@ -28,7 +28,9 @@ def warnings_of_definitions(con):
 
 @pytest.mark.slow
 def test_only_new_definitions_change_through_an_upgrade(tmp_path):
-    with released.running(tmp_path, SCHEMA, is_disk=True, upgraded={0, 1}, commit=released.LEVEL_4_COMMIT) as cluster:
+    with released.running(tmp_path, SCHEMA, is_disk=True, commit=released.LEVEL_4_COMMIT) as cluster:
+        cluster.upgrade(0)  # The release reads the schema differently, so it founds the cluster alone.
+        cluster.upgrade(1)
         with cluster.connect_consistent(0) as con, cluster.connect_consistent(2) as former:
             assert warnings_of_definitions(con) == 2
             assert con.execute(QUERY).fetchone() == former.execute(QUERY).fetchone() == RELEASED

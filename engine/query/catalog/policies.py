@@ -18,7 +18,7 @@ def policies_in(source: CatalogSource) -> dict[int, Policy]:
 
 
 def _role_oid(source: CatalogSource, name: str) -> int:
-    """A start-up schema can name a role that does not exist yet."""
+    """Canonical DDL has no roles, so a policy can name one that does not exist."""
     role = source.access.roles.get(name)
     return 0 if name == PUBLIC else derived_oid("role", name) if role is None else role.id
 
