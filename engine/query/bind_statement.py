@@ -12,7 +12,7 @@ from exdbsql.engine.query.binder.queries.query import QueryBinder, row_binder
 from exdbsql.engine.query.binder.queries.with_clause import CommonTables
 from exdbsql.engine.query.binder.routines import routine_calls
 from exdbsql.engine.query.binder.versions.version_check import Parts, may_read_versions
-from exdbsql.engine.query.definitions.code_privileges import index_requirements
+from exdbsql.engine.query.definitions.code_privileges import built_in_requirements, index_requirements
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import OneRow, OutputColumn, Plan, Project, output_columns, walk
 from exdbsql.engine.query.ir.setting_dependence import setting_changes
@@ -151,6 +151,7 @@ def _change(node: syntax.Change, queries: QueryBinder) -> Change:
         change = bind_merge(binder, node)
     if not isinstance(node, syntax.Delete):
         context.requirements += index_requirements(context.dictionary, change.row.table, assigned)
+        context.requirements += built_in_requirements(context.dictionary, change.row.table)
     return secured_change(queries, change, binder.target, binder.views.role, is_read=binder.views.is_read)
 
 

@@ -84,7 +84,10 @@ class ClusterSeed:
         """
         if self.dictionary.access.admissions and cluster_id != self._cluster_id:
             self._command, self._cluster_id = None, cluster_id
-        if (access := self.dictionary.access if engine.features.has_level_4() else self._basic_access) != self._access:
+        access = self.dictionary.access if engine.features.has_level_4() else self._basic_access
+        if (guarded := self.dictionary.guarded_built_ins) and not engine.features.has_level_6():
+            access = replace(access, objects=access.objects.without(set().union(*guarded.values())))
+        if access != self._access:
             self._command, self._access = None, access
         if (is_whole := engine.features.has_level_5()) != self._is_whole:
             self._command, self._is_whole = None, is_whole
@@ -98,8 +101,8 @@ class ClusterSeed:
         if self._command and cluster_id and access != self.dictionary.access and not self._has_warned:
             self._has_warned = True
             logging.getLogger("exdbsql.cluster").warning(
-                "the start-up schema's grants on columns and uses of predefined roles are skipped: "
-                "run them again after ALTER CLUSTER UPGRADE"
+                "the start-up schema's privileges that need a higher feature level are skipped, such as those on "
+                "built-in functions or columns: run them again after ALTER CLUSTER UPGRADE"
             )
         return self._command
 

@@ -26,6 +26,13 @@ def checked_definition(text: StoredText, dictionary: Dictionary) -> Definition:
     return found
 
 
+def authorized_text(role: str, text: StoredText, dictionary: Dictionary) -> str:
+    """The text. Raises 42501 unless a role may execute the built-in functions that it calls."""
+    for key in sorted(dictionary.binder.bind(text, dictionary).built_ins) if dictionary.guarded_built_ins else ():
+        dictionary.access.require(role, key, "EXECUTE")
+    return text.text
+
+
 def explicit_query(view: View | Table, dictionary: Dictionary) -> str:
     """The query of a view with qualified columns, and without ``*`` and NATURAL."""
     bound = checked_definition(StoredText(view.query or "", "query", view), dictionary)

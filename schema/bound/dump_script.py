@@ -19,7 +19,17 @@ from exdbsql.schema.model.entries.optional_parts import OPTIONAL_PARTS
 from exdbsql.schema.model.entries.parts import value_of
 from exdbsql.schema.model.entries.stored_texts import TEXT_PARTS
 from exdbsql.schema.model.names.search_path import Names, SearchPath
-from exdbsql.schema.model.objects.access import PUBLIC, ROUTINE_KINDS, SUPERUSER, Access, Grant, ObjectKey, initial_acl
+from exdbsql.schema.model.objects.access import (
+    BUILT_IN,
+    PUBLIC,
+    ROUTINE_KINDS,
+    SUPERUSER,
+    Access,
+    Grant,
+    ObjectKey,
+    initial_acl,
+)
+from exdbsql.schema.model.objects.built_ins import BuiltIn
 from exdbsql.schema.model.objects.event_triggers import event_trigger_sql
 from exdbsql.schema.model.objects.extensions import create_extension_sql
 from exdbsql.schema.model.objects.large_objects import PAGE_BYTES, LargeObject
@@ -189,6 +199,12 @@ class DumpScript:
 
     def _object_privileges(self, key: ObjectKey) -> Iterator[str]:
         owner, grants = self.names.dictionary.access.acl(key)
+        if key.kind == BUILT_IN:
+            extension, function, types = BuiltIn.of(key)
+            schema = self.names.extensions.get(extension, "pg_catalog")
+            target = f"FUNCTION {quote_name(schema)}.{quote_name(function)}({', '.join(types)})"
+            yield from _changes(target, initial_acl(key.kind, owner).grants, grants)
+            return
         kind = key.kind.upper()
         routines = self._dictionary.routines.get(key.stored_name, ()) if key.kind in ROUTINE_KINDS else ()
         routine = next((one for one in routines if one.key == key), None)

@@ -117,6 +117,8 @@ def removed(dictionary: Dictionary, gone: Collection[Ref]) -> Dictionary:
             made = _with_smaller_table(made, old, gone)
         else:
             values[part, key] = _remainder(part, key, old, gone) or None
+        if part == "extensions":
+            values |= {("objects", one): None for one in dictionary.structure.keys(("extension", key), "objects")}
         if part == "routines":
             values |= {("objects", one.key): None for one in old if routine_ref(one) in gone}
     values = {entry: value for entry, value in values.items() if value is not value_of(made, *entry)}

@@ -1,6 +1,7 @@
 """Applies the statements on extensions. Each function checks its own privileges."""
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.changes.built_in_privileges import with_default_privileges
 from exdbsql.schema.changes.drops import without_objects
 from exdbsql.schema.changes.entries import with_entry
 from exdbsql.schema.changes.extension_uses import duplicate_function
@@ -37,9 +38,10 @@ def create(dictionary: Dictionary, statement: ddl.CreateExtension) -> Dictionary
         error = denied(f'permission denied to create extension "{name}"')
         error.hint = "Must have CREATE privilege on current database to create this extension."
         raise error
+    made = Extension(name, statement.schema, version, manifest.comment)
+    access = with_default_privileges(dictionary, made, role)
     if role != SUPERUSER:
         access = access.with_acl(ObjectKey("extension", name), initial_acl("extension", role))
-    made = Extension(name, statement.schema, version, manifest.comment)
     return dictionary.changed(extensions=dictionary.extensions.set(name, made), access=access)
 
 

@@ -3,12 +3,12 @@
 from collections.abc import Mapping
 from typing import Any, Final
 
-from exdbsql.schema.lexer.stored_names import sibling_name, split_name
+from exdbsql.schema.lexer.stored_names import sibling_name, split_name, stored_name
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entries.entry_wire import key_to_wire
 from exdbsql.schema.model.entries.optional_parts import OPTIONAL_PARTS
 from exdbsql.schema.model.entries.parts import Entry, value_of, with_entries
-from exdbsql.schema.model.objects.access import Role, language_key
+from exdbsql.schema.model.objects.access import BUILT_IN, Role
 from exdbsql.schema.model.objects.row_types import relation_of, row_type_name
 from exdbsql.schema.model.objects.table import Column, CommentKey, IndexDef, Sequence, Table, View
 from exdbsql.schema.model.table_rules import with_constraint_names
@@ -68,9 +68,9 @@ class _Move:
         match part:
             case "comments":
                 key = self.comment(key)
-            case "objects" if key.kind == "language":
-                database, _, language = split_name(key.name)
-                key = language_key(self.name(database, "database"), language)
+            case "objects" if key.kind in ("language", BUILT_IN):
+                database, place, name = split_name(key.name)
+                key = key._replace(name=stored_name(self.name(database, "database"), place, name))
             case "objects":
                 key = key._replace(name=self.name(key.name, key.kind))
             case "defaults":

@@ -6,6 +6,7 @@ from typing import Final
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.catalogs.read_only import refuse_system_relation
+from exdbsql.schema.changes import built_in_privileges
 from exdbsql.schema.changes.drops import without_owned
 from exdbsql.schema.changes.entries import routines_in, with_policy_roles
 from exdbsql.schema.changes.ownership import members_of, relation_key, require_schema
@@ -13,7 +14,6 @@ from exdbsql.schema.changes.publication_changes import require_fitting_owner
 from exdbsql.schema.changes.role_changes import RoleChanges, with_roles_renamed
 from exdbsql.schema.changes.schema_objects import object_key
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
-from exdbsql.schema.extensions.manifests import listing
 from exdbsql.schema.lexer.stored_names import (
     PUBLIC_SCHEMA,
     SYSTEM_SCHEMAS,
@@ -22,7 +22,7 @@ from exdbsql.schema.lexer.stored_names import (
     stored_schema,
 )
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.names.routine_lookup import find_routine, matching
+from exdbsql.schema.model.names.routine_lookup import find_routine, matching, not_unique
 from exdbsql.schema.model.objects.access import (
     DATABASE,
     INITIAL_ACCESS,
@@ -44,6 +44,7 @@ from exdbsql.schema.model.objects.access import (
 from exdbsql.schema.model.objects.admissions import Admission
 from exdbsql.schema.model.objects.large_objects import missing_object
 from exdbsql.schema.model.objects.object_errors import undefined_column, undefined_relation, undefined_type
+from exdbsql.schema.model.objects.routines import RoutineName
 from exdbsql.schema.model.objects.schema_objects import PARTS
 from exdbsql.schema.model.statements import access_actions as actions
 from exdbsql.schema.model.statements.ddl_statements import (
@@ -200,7 +201,7 @@ class PrivilegeChanges(RoleChanges):
                 if not column or column in dict(action.columns):
                     self._warn_of_fewer(action, key, column, len(privileges), len(wanted))
                 grants = _changed_grants(grants, action, grantor, grantees, privileges, column)
-            kept = _derived_from(owner, grants)
+            kept = _derived_from(owner, _with_column_options(self.access.acl(key), grants))
             if kept != grants and not action.cascade:
                 raise ProgrammingError(
                     "dependent privileges exist",
@@ -242,23 +243,30 @@ class PrivilegeChanges(RoleChanges):
             self.notices.append(Notice(f"WARNING: {amount} privileges were {done} for {target}", code))
 
     def _routine_keys(self, action: actions.GrantPrivileges) -> list[ObjectKey]:
-        schemas = [require_schema(self.dictionary, name).name for name in action.schemas]
-        found = [one for one in routines_in(self.dictionary, schemas) if one.kind in _ROUTINE_WORDS[action.kind]]
+        known, kinds = self.dictionary, _ROUTINE_WORDS[action.kind]
+        system = [one for one in action.schemas if bare_name(one) in SYSTEM_SCHEMAS and not self.is_basic]
+        schemas = [require_schema(known, one).name for one in action.schemas if one not in system]
+        keys = [one.key for one in routines_in(known, schemas) if one.kind in kinds]
+        if "function" in kinds:
+            keys += built_in_privileges.in_schemas(known, self._database, [*system, *schemas])
         for name in action.routines:
-            if split_name(name.name)[1] in SYSTEM_SCHEMAS or (
-                not matching(self.dictionary, name) and self._is_registered(name.name)
-            ):
-                self.notices.append("WARNING: privileges on built-in functions are not supported, skipping")
+            is_own = "function" not in kinds or matching(known, name)
+            built_in = () if is_own else built_in_privileges.overloads(known, self._database, name.name)
+            if built_in or split_name(name.name)[1] in SYSTEM_SCHEMAS:
+                keys += self._built_in_keys(action, name)
             else:
-                found.append(find_routine(self.dictionary, name))
-        return [one.key for one in found]
+                keys.append(find_routine(known, name).key)
+        return keys
 
-    def _is_registered(self, function: str) -> bool:
-        database, _, own = split_name(function)
-        folders = (stored_schema(database, one.name) for one in listing("functions", own))
-        return self.dictionary.binder.is_built_in_function(own) or any(
-            one in self.dictionary.extensions for one in folders
-        )
+    def _built_in_keys(self, action: actions.GrantPrivileges, name: RoutineName) -> list[ObjectKey]:
+        """The key of a built-in function. A dump may grant one that only PostgreSQL has."""
+        found = built_in_privileges.meant_by(self.dictionary, self._database, name)
+        if not (found or action.revoke):
+            self.notices.append(f"WARNING: function {bare_name(name.name)} does not exist, skipping")
+            return []
+        if len(found) > 1 and name.arguments is None:
+            raise not_unique(name._replace(name=bare_name(name.name)))
+        return [one.key(self._database) for one in found] or [find_routine(self.dictionary, name).key]
 
     def _grantor(self, key: ObjectKey, column: str, wanted: Sequence[str]) -> tuple[str, Sequence[str]]:
         """The user's role with the most of the wanted grant options, and those options."""
@@ -405,6 +413,22 @@ def _changed_grants(
 
 def _merged(grants: frozenset[Grant]) -> frozenset[Grant]:
     return grants - {grant._replace(grantable=False) for grant in grants if grant.grantable}
+
+
+def _with_column_options(before: Acl, grants: frozenset[Grant]) -> frozenset[Grant]:
+    """The grants without those whose grantor has just lost its option on their column, even if it has one on the table."""
+
+    def options(among: frozenset[Grant]) -> set[tuple[str, str, str]]:
+        return {(g.grantee, g.privilege, g.column) for g in among if g.grantable and g.column}
+
+    while True:
+        lost = options(before.grants) - options(grants)
+        kept = frozenset(
+            g for g in grants if g.grantor == before.owner or (g.grantor, g.privilege, g.column) not in lost
+        )
+        if kept == grants:
+            return kept
+        grants = kept
 
 
 def _derived_from(owner: str, grants: frozenset[Grant]) -> frozenset[Grant]:

@@ -7,6 +7,8 @@ from exdbsql.schema.errors import Error
 from exdbsql.schema.extensions.manifests import Manifest
 from exdbsql.schema.model.entries.refs import Changes, Ref
 from exdbsql.schema.model.entries.stored_texts import StoredText
+from exdbsql.schema.model.objects.access import ObjectKey
+from exdbsql.schema.model.objects.built_ins import BuiltIn
 from exdbsql.schema.model.objects.routines import Routine
 from exdbsql.schema.model.objects.table import Check, Table, View
 from exdbsql.schema.types.sql_types import SqlType
@@ -31,6 +33,10 @@ class Definition(Protocol):
     def routines(self) -> dict[int, Routine]:
         """The routine of each call, by the offset of the call."""
 
+    @property
+    def built_ins(self) -> set[ObjectKey]:
+        """The keys of the built-in functions that it calls, as far as `Dictionary.guarded_built_ins` has their names."""
+
     def is_equivalent(self, other: Any, changes: Changes) -> bool:
         """Whether the names in another spelling of its tree mean the same after the changes."""
 
@@ -53,6 +59,7 @@ class Binder(NamedTuple, Generic[D]):
     same_expression: Callable[[str, str, Table, D], bool]
     result_type: Callable[[str, D], str]
     is_built_in_function: Callable[[str], bool]
+    built_ins: Callable[[str | None], list[BuiltIn]]
     built_in_inputs: Callable[[str], list[tuple[str, ...]]]
     with_checked_fields: Callable[[D, Any], Any]
     is_hidden: Callable[[Routine, Sequence[str]], bool]

@@ -17,9 +17,10 @@ from abc import ABC, abstractmethod
 from collections.abc import Container, Iterable, Iterator, Mapping
 from collections.abc import Set as AbstractSet
 from dataclasses import dataclass, field
+from itertools import groupby
 from typing import Any, Final, Self
 
-from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, stored_schema, without_prefixes
+from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, bare_name, stored_schema, without_prefixes
 from exdbsql.schema.model.binder import Binder
 from exdbsql.schema.model.entries.dependencies import structural_terms, textual_terms
 from exdbsql.schema.model.entries.layouts import NO_LAYOUTS, Layouts
@@ -27,7 +28,7 @@ from exdbsql.schema.model.entries.lookups import Lookup, Term
 from exdbsql.schema.model.entries.oids import RESERVED_DATABASES, Oids, SeedKey
 from exdbsql.schema.model.entries.optional_parts import OPTIONAL_PARTS, DatabaseFlags, described_entry, initial_flags
 from exdbsql.schema.model.entries.parts import Entry, changed_entries, changed_optional_entries, parts_of
-from exdbsql.schema.model.objects.access import INITIAL_ACCESS, Access
+from exdbsql.schema.model.objects.access import BUILT_IN, INITIAL_ACCESS, Access, ObjectKey
 from exdbsql.schema.model.objects.event_triggers import EventTrigger
 from exdbsql.schema.model.objects.extensions import Extension
 from exdbsql.schema.model.objects.object_errors import undefined_relation
@@ -146,6 +147,18 @@ class Dictionary(ABC):
         for part in (*_MAPS, *CODE_PARTS, "extensions", *OPTIONAL_PARTS):
             if type(entries := getattr(self, part)) is not PersistentMap:
                 object.__setattr__(self, part, persistent(entries))
+
+    @property
+    def guarded_built_ins(self) -> Mapping[str, frozenset[ObjectKey]]:
+        """The keys of the built-in functions that have a list of privileges, by the functions' own names."""
+        guarded: Mapping[str, frozenset[ObjectKey]]
+        lists, (former, guarded) = self.access.objects, self.shared_cache.get("built-ins", (INITIAL_ACCESS.objects, {}))
+        if former is not lists:
+            if changed := [key for key in former.changed_keys(lists) if key.kind == BUILT_IN]:
+                keys = sorted((key for key in set(changed).union(*guarded.values()) if key in lists), key=_own_name)
+                guarded = {name: frozenset(group) for name, group in groupby(keys, _own_name)}
+            self.shared_cache["built-ins"] = lists, guarded
+        return guarded
 
     @property
     def structure(self) -> Lookup:
@@ -421,3 +434,7 @@ class RelationNames(AbstractSet[str]):
     @classmethod
     def _from_iterable(cls, names: Iterable[Any]) -> set[Any]:
         return set(names)
+
+
+def _own_name(key: ObjectKey) -> str:
+    return bare_name(key.stored_name)

@@ -20,7 +20,7 @@ SCRIPTS = [
     Path(__file__).with_name(name)
     for name in (
         *("privileges.txt", "other_roles.txt", "row_security.txt", "implied_privileges.txt", "publications.txt"),
-        *("predefined_roles.txt", "column_privileges.txt"),
+        *("predefined_roles.txt", "column_privileges.txt", "built_in_privileges.txt"),
     )
 ]
 

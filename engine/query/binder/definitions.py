@@ -24,6 +24,7 @@ from exdbsql.engine.query.semantics.scope import table_source
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError, invalid_table
 from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.objects.access import BUILT_IN
 from exdbsql.schema.model.objects.domains import InheritedCheck, expanded_column
 from exdbsql.schema.model.objects.table import Check, IndexDef, Table, View
 from exdbsql.schema.model.table_rules import index_expressions
@@ -119,6 +120,13 @@ def bound_default(dictionary: Dictionary, table: Table, position: int) -> Expr:
     context, node, value = stored_expression(column.default, dictionary, None, ROW_REL, "DEFAULT", owner=table.name)
     value = with_any_digits(lambda: in_utc(operators.assigned, context, node, value, column.type, column.name))
     return with_definition_names(context, value)
+
+
+def require_default(context: StatementContext, table: Table, position: int) -> None:
+    """Record the privileges on built-in functions that a statement needs to evaluate a column's default."""
+    if context.dictionary.guarded_built_ins and (text := expanded_column(table.columns[position]).default):
+        inner = stored_expression(text, context.dictionary, None, ROW_REL, "DEFAULT", owner=table.name)[0]
+        context.requirements += [one for one in inner.requirements if one.key.kind == BUILT_IN]
 
 
 def bound_generated(dictionary: Dictionary, table: Table, position: int, rel: int) -> Expr:

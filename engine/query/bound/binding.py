@@ -26,6 +26,7 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entries.stored_texts import StoredText
 from exdbsql.schema.model.names.named_routines import own_path
 from exdbsql.schema.model.names.search_path import STORED_PATH, Names
+from exdbsql.schema.model.objects.access import BUILT_IN
 from exdbsql.schema.model.objects.domains import VALUE, as_table
 from exdbsql.schema.model.objects.routines import Routine
 from exdbsql.schema.model.objects.row_types import row_type
@@ -64,6 +65,7 @@ def bind_text(stored: StoredText, dictionary: Dictionary, log: NameLog) -> list[
         if log.author and (registered := log.author.functions):
             context.functions, context.aggregates = registered.functions, registered.aggregates
         _bind_statement(stored, parsed, context)
+        log.built_ins.update(one.key for one in context.requirements if one.key.kind == BUILT_IN)
     return statements
 
 

@@ -19,7 +19,7 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entries.refs import Changes, Ref, routine_ref
 from exdbsql.schema.model.entries.stored_texts import StoredText
 from exdbsql.schema.model.names.search_path import STORED_PATH, Names, SearchPath
-from exdbsql.schema.model.objects.access import SYSTEM_COLUMNS
+from exdbsql.schema.model.objects.access import SYSTEM_COLUMNS, ObjectKey
 from exdbsql.schema.model.objects.routines import Routine, user_type_name
 from exdbsql.schema.model.objects.row_types import relation_of
 from exdbsql.schema.model.text.canonical import canonical_text
@@ -80,6 +80,11 @@ class BoundDefinition:
         """The stored text after some edits."""
         text = replaced(self.text, edits)[self.offset :]
         return text if self.stored.place == "body" or text == self.stored.text else canonical_text(text)
+
+    @property
+    def built_ins(self) -> set[ObjectKey]:
+        """See `Definition`."""
+        return self.log.built_ins
 
     @cached_property
     def routines(self) -> dict[int, Routine]:

@@ -21,12 +21,13 @@ from exdbsql.engine.query.definitions.partition_keys import check_partition_key,
 from exdbsql.engine.query.definitions.time_zones import reads_zone
 from exdbsql.engine.query.functions.established_names import established_names
 from exdbsql.engine.query.functions.operator_functions import OPERATOR_FUNCTIONS
-from exdbsql.engine.query.functions.registry import REGISTRY
+from exdbsql.engine.query.functions.registry import REGISTRY, RoutineKind
 from exdbsql.engine.query.semantics.context import StatementContext
-from exdbsql.schema.extensions.manifests import Manifest
+from exdbsql.schema.extensions.manifests import Manifest, manifests
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.binder import Binder
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.objects.built_ins import BuiltIn
 from exdbsql.schema.model.objects.routines import Routine
 from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.syntax import nodes as syntax
@@ -45,6 +46,16 @@ def is_member(folder: Manifest, function: str, types: Sequence[str] | None) -> b
     wanted = types and tuple(text.removeprefix("pg_catalog.") for text in types)
     found = (one for owner, _, one in REGISTRY.named(function) if owner is folder)
     return any(wanted is None or one.args == tuple(wanted) for one in found)
+
+
+def built_ins(name: str | None) -> list[BuiltIn]:
+    """The functions of all folders that have a name. None stands for any name."""
+    if name is not None:
+        return [one.of(folder) for folder, _, one in REGISTRY.named(name)]
+    found = [one.of(None) for one in REGISTRY.signatures.values() if one.kind is not RoutineKind.OPERATOR]
+    for folder in manifests():  # No statement can call the functions that a manifest omits.
+        found += [one.of(folder) for one in REGISTRY.of(folder).signatures.values() if one.name in folder.functions]
+    return found
 
 
 def built_in_inputs(name: str) -> list[tuple[str, ...]]:
@@ -91,6 +102,7 @@ BINDER: Final[Binder[Dictionary]] = Binder(
     same_expression=same_expression,
     result_type=result_type,
     is_built_in_function=is_built_in_function,
+    built_ins=built_ins,
     built_in_inputs=built_in_inputs,
     with_checked_fields=field_domains.checked,
     is_hidden=is_hidden,

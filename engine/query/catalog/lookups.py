@@ -24,6 +24,7 @@ from exdbsql.schema.errors import ProgrammingError, invalid_argument
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import split_name
 from exdbsql.schema.model.entries.oids import FIRST_USER_OID, RESERVED_DATABASES
+from exdbsql.schema.model.objects.access import ObjectKey
 from exdbsql.schema.model.objects.publications import publication_name
 from exdbsql.schema.model.objects.row_types import system_columns
 from exdbsql.schema.model.objects.table import IndexDef, Table
@@ -137,9 +138,10 @@ class Lookups(PartitionLookups, ObjectFunctions):
         """Whether the search path finds a routine."""
         return self._of_routine(oid, lambda one: one in self._procedures.named((one.name,)))
 
-    def routine(self, routine: int | str) -> Procedure | None:
-        """The routine with an OID or a signature."""
-        return self._procedures.find(self.oid("regprocedure", routine) if isinstance(routine, str) else routine)
+    def routine_key(self, routine: int | str) -> ObjectKey | None:
+        """The key of the privileges of the routine with an OID or a signature."""
+        found = self._procedures.find(self.oid("regprocedure", routine) if isinstance(routine, str) else routine)
+        return None if found is None else self._procedures.acl_key(found)
 
     def pg_relation_is_updatable(self, relation: int | str, with_triggers: bool) -> int:
         """The changes that a relation accepts, as a bit mask."""

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 from exdbsql.engine.query.catalog.roles import SPELLINGS
 from exdbsql.engine.query.catalog.source import CatalogSource
 from exdbsql.engine.query.catalog.types import type_name
-from exdbsql.engine.query.functions.registry import Entries, RoutineKind, Signature
+from exdbsql.engine.query.functions.registry import Entries, RoutineKind, Signature, extension_at
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.identifiers import quote_name, quote_text, split_identifiers
@@ -16,6 +16,7 @@ from exdbsql.schema.lexer.stored_names import TEMPORARY_SCHEMA, bare_name
 from exdbsql.schema.model.entries.oids import built_in_type_oid
 from exdbsql.schema.model.names.routine_lookup import called_functions, support_calls
 from exdbsql.schema.model.objects.access import ObjectKey
+from exdbsql.schema.model.objects.built_ins import BuiltIn
 from exdbsql.schema.model.objects.routines import Argument, Routine, Volatility
 from exdbsql.schema.syntax.stored_forms import as_new
 
@@ -28,7 +29,7 @@ class Procedure(NamedTuple):
 
     Attributes:
         kind: the value of ``prokind``.
-        key: that of its owner and privileges. A built-in routine has none.
+        key: that of a user-defined routine. A built-in one has none.
     """
 
     oid: int
@@ -119,6 +120,13 @@ class Procedures:
 
     def _overloads(self, name: str) -> list[Procedure]:
         return self._source.about(name).once(Procedures)._by_name.get(name, [])
+
+    def acl_key(self, one: Procedure) -> ObjectKey:
+        """The key of a routine's privileges."""
+        if one.key is not None:
+            return one.key
+        types = tuple(argument.type for argument in one.routine.arguments)
+        return BuiltIn(extension_at(one.oid), one.name, types).key(self._source.names.path.database)
 
     def type_oid(self, one: Procedure, text: str) -> int:
         """The OID of a type in a routine's definition."""

@@ -36,7 +36,7 @@ def _operator_oids(source: CatalogSource) -> dict[tuple[str, ...], int]:
 
 def pg_proc(source: CatalogSource) -> Rows:
     """The rows of ``pg_proc``."""
-    procedures = Procedures(source)
+    procedures, guarded = Procedures(source), source.dictionary.guarded_built_ins
     for one in procedures.by_oid.values():
         routine, inputs = one.routine, procedures.input_oids(one)
         modes, names = [_MODES[a.mode] for a in routine.arguments], [a.name for a in routine.arguments]
@@ -56,7 +56,7 @@ def pg_proc(source: CatalogSource) -> Rows:
             proargdefaults=", ".join(defaults) or None, prosrc=one.source_text,
             prosqlbody=None if routine.body_form == "string" else routine.body,
             proconfig=array(map("=".join, one.settings)) or None,
-            proacl=one.key and roles.acl_items(source.access, one.key),
+            proacl=roles.acl_items(source.access, procedures.acl_key(one)) if one.key or one.name in guarded else None,
         )  # fmt: skip
 
 

@@ -5,11 +5,13 @@ from collections.abc import Iterable
 from exdbsql.engine.query.catalog import oids, roles
 from exdbsql.engine.query.catalog.dependencies import Address, address_of
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows
+from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.schema.bound.refs import owned_ref
 from exdbsql.schema.lexer.stored_names import is_temporary_name, split_name
 from exdbsql.schema.model.entries.oids import derived_oid
 from exdbsql.schema.model.entries.refs import Ref
-from exdbsql.schema.model.objects.access import INITIAL_ACCESS, Acl
+from exdbsql.schema.model.objects.access import BUILT_IN, INITIAL_ACCESS, Acl, ObjectKey
+from exdbsql.schema.model.objects.built_ins import BuiltIn
 
 
 def _on_roles(source: CatalogSource, database: int, address: Address | None, names: Iterable[str], kind: str) -> Rows:
@@ -30,11 +32,18 @@ def _database_of(source: CatalogSource, name: str) -> int:
     return source.oid_of.database(source.names.path.database if is_temporary_name(name) else split_name(name)[0])
 
 
+def _built_in_address(key: ObjectKey) -> Address | None:
+    wanted = BuiltIn.of(key)
+    found = (oid for folder, oid, one in REGISTRY.named(wanted.name) if one.of(folder) == wanted)
+    return next(((oids.CATALOGS["pg_proc"], oid, 0) for oid in found), None)
+
+
 def pg_shdepend(source: CatalogSource) -> Rows:
     """The objects of all databases that a role owns (o), or that name it in privileges (a) or as a policy (r)."""
     for key, acl in sorted(source.access.objects.items()):
         database = 0 if key.kind == "database" else _database_of(source, key.stored_name)
-        yield from _of_list(source, database, address_of(source, owned_ref(key)), acl)
+        address = _built_in_address(key) if key.kind == BUILT_IN else address_of(source, owned_ref(key))
+        yield from _of_list(source, database, address, acl)
     for table, security in sorted(source.dictionary.policies.items()):
         for policy in security.policies:
             address = address_of(source, Ref("policy", table, policy.name))

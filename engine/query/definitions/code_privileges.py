@@ -17,7 +17,7 @@ from exdbsql.schema.errors import Error
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.lexer.tokens import Token, scan
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.entries.stored_texts import StoredText
+from exdbsql.schema.model.entries.stored_texts import StoredText, texts_of
 from exdbsql.schema.model.names.named_routines import named_objects
 from exdbsql.schema.model.names.search_path import note_names
 from exdbsql.schema.model.objects.access import Requirement, schema_key
@@ -38,6 +38,18 @@ def index_requirements(dictionary: Dictionary, table: Table, assigned: Collectio
         for text, _ in index_expressions(index):
             if assigned is None or not {*assigned, *generated}.isdisjoint(referenced_columns(text)):
                 yield from expression_requirements(dictionary, table, text)
+
+
+def built_in_requirements(dictionary: Dictionary, table: Table) -> Iterator[Requirement]:
+    """The privileges on built-in functions for the checks, generated columns, indexes and conditions of triggers."""
+    if not dictionary.guarded_built_ins:
+        return
+    entries = [("tables", table), ("triggers", dictionary.triggers.get(table.name, ()))]
+    entries += [("indexes", one) for one in dictionary.indexes_of(table.name)]
+    for text in (text for part, value in entries for text in texts_of(part, value) if text.place != "default"):
+        yield from (Requirement(key, "EXECUTE", "") for key in dictionary.binder.bind(text, dictionary).built_ins)
+    for partition in partitions_of(dictionary, table):
+        yield from built_in_requirements(dictionary, partition)
 
 
 def expression_requirements(dictionary: Dictionary, table: Table, text: str) -> Iterator[Requirement]:

@@ -17,6 +17,7 @@ from functools import cached_property, lru_cache
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from exdbsql.schema.extensions.manifests import Manifest, listing, manifests
+from exdbsql.schema.model.objects.built_ins import BuiltIn
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.sql_types import SqlType
@@ -83,6 +84,10 @@ class Signature(NamedTuple):
     variadic: bool = False
     returns_set: bool = False
     direct_args: int = 0
+
+    def of(self, folder: Manifest | None) -> BuiltIn:
+        """The routine as an object with privileges, given its folder."""
+        return BuiltIn(folder.name if folder and folder.version else "", self.name, self.args)
 
 
 @lazy_dataclass(frozen=True)
@@ -160,6 +165,15 @@ def first_oid(folder: Manifest | None) -> int:
     alike = [one for one in manifests() if (one.version is None) == (folder.version is None)]
     start = _FIRST_FOLDER_OID if folder.version is None else _FIRST_EXTENSION_OID
     return start + sum(one.oid_count for one in alike[: alike.index(folder)])
+
+
+def _folder_at(oid: int) -> Manifest | None:
+    return next((one for one in manifests() if 0 <= oid - first_oid(one) < one.oid_count), None)
+
+
+def extension_at(oid: int) -> str:
+    """The name of the extension that has the routine with an OID, or "" if every database has it."""
+    return folder.name if (folder := _folder_at(oid)) and folder.version else ""
 
 
 def folder_of(kind: SqlType | None) -> Manifest | None:
@@ -244,8 +258,7 @@ class Registry(Entries):
 
     def signature(self, oid: int) -> Signature | None:
         """The routine or operator with an OID."""
-        owner = next((self.of(one) for one in manifests() if 0 <= oid - first_oid(one) < one.oid_count), self)
-        return owner.signatures.get(oid)
+        return (self.of(folder) if (folder := _folder_at(oid)) else self).signatures.get(oid)
 
     def named(self, name: str) -> Iterator[tuple[Manifest | None, int, Signature]]:
         """The routines of a name, each with its folder and its OID. The core ones come first."""

@@ -28,6 +28,7 @@ from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, is_temporary_name, 
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.names.search_path import ALL_NAMES, STORED_PATH, Names, note_names
 from exdbsql.schema.model.objects.access import ObjectKey, Requirement
+from exdbsql.schema.model.objects.built_ins import BuiltIn
 from exdbsql.schema.model.objects.routines import Routine
 from exdbsql.schema.model.objects.row_types import relation_of
 from exdbsql.schema.model.objects.table import Table, View
@@ -397,6 +398,11 @@ class StatementContext:
             raise self.error(None, f'cannot change materialized view "{relation.name}"', sqlstate.WRONG_OBJECT_TYPE)
         key = ObjectKey("view" if isinstance(relation, View) else "table", relation.name)
         self.requirements.append(Requirement(key, privilege, role, columns))
+
+    def require_built_in(self, function: BuiltIn) -> None:
+        """Record that the current role needs EXECUTE on a function, if its name has any list of privileges."""
+        if function.name in self.dictionary.guarded_built_ins:
+            self.requirements.append(Requirement(function.key(self.catalog_names.path.database), "EXECUTE", ""))
 
     def require_reads(self, relation: Table | View, names: Sequence[str]) -> Callable[[int | None], None]:
         """Require SELECT on a relation with the columns `names`. Return the `on_read` of its source."""

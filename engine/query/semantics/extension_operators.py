@@ -5,12 +5,21 @@ The binder asks here before it applies its own rules for an operator.
 This module answers only if an operand has a type from that package, or if no operand has a type.
 """
 
-from collections.abc import Container, Sequence
+from collections.abc import Container, Iterator, Sequence
 
 from exdbsql.engine.query.functions.conversions import can_convert_implicitly, convert
-from exdbsql.engine.query.functions.registry import REGISTRY
-from exdbsql.engine.query.functions.signatures import Resolved, is_extension_type, resolve, takes_extension_type
+from exdbsql.engine.query.functions.described import signature_of
+from exdbsql.engine.query.functions.registry import REGISTRY, RoutineKind
+from exdbsql.engine.query.functions.signatures import (
+    Function,
+    Resolved,
+    is_extension_type,
+    resolve,
+    takes_extension_type,
+)
 from exdbsql.engine.query.ir.expressions import Expr
+from exdbsql.schema.extensions.manifests import listing
+from exdbsql.schema.model.objects.built_ins import BuiltIn
 from exdbsql.schema.types.sql_types import TEXT, SqlType
 
 
@@ -31,6 +40,14 @@ def overload(op: str, types: Sequence[SqlType | None], installed: Container[str]
     alike = [(t or known).name for t in types]
     exact = [one for one in candidates if [kind.name for kind in one.args] == alike]
     return resolve(exact or candidates, types)
+
+
+def functions_of(operator: Function, installed: Container[str]) -> Iterator[BuiltIn]:
+    """The functions of the installed extensions that implement an operator."""
+    for folder in (one for one in listing("operators", operator.name) if one.version and one.name in installed):
+        for name, functions in REGISTRY.of(folder).functions.items():
+            for one in (one for one in functions if (one.template, one.args) == (operator.template, operator.args)):
+                yield signature_of(one, RoutineKind.FUNCTION)._replace(name=name).of(folder)
 
 
 def as_text(expr: Expr) -> Expr:

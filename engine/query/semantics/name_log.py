@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.schema.model.entries.refs import Ref
 from exdbsql.schema.model.names.search_path import Names
+from exdbsql.schema.model.objects.access import ObjectKey
 from exdbsql.schema.model.objects.routines import Routine
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax import nodes as syntax
@@ -74,6 +75,7 @@ class NameLog:
         keys: the primary keys that let GROUP BY omit columns.
         strings: each bound string with its offset, by its identity.
         inserted: the width of each row or query that is inserted without a list of columns.
+        built_ins: the built-in functions whose calls need a privilege.
     """
 
     author: Author | None = None
@@ -92,6 +94,7 @@ class NameLog:
     keys: set[str] = field(default_factory=set)
     strings: dict[int, tuple[Expr, int]] = field(default_factory=dict)
     inserted: dict[syntax.Node, int] = field(default_factory=dict)
+    built_ins: set[ObjectKey] = field(default_factory=set)
 
     def note_type(self, value: Expr, kind: SqlType) -> None:
         """Record the type of an untyped value."""

@@ -24,7 +24,7 @@ from exdbsql.engine.query.functions.signatures import Resolved, resolve
 from exdbsql.engine.query.functions.type_versions import are_versions, in_present_version, in_version
 from exdbsql.engine.query.ir.expressions import Call, Compare, Const, Expr, Param, slots
 from exdbsql.engine.query.library.json_values import RawJson
-from exdbsql.engine.query.semantics import interval_operations, vectors
+from exdbsql.engine.query.semantics import extension_operators, interval_operations, vectors
 from exdbsql.engine.query.semantics.context import ASSIGN, COMPARE, OPERAND, STRICT, StatementContext
 from exdbsql.engine.query.semantics.labels import is_label
 from exdbsql.engine.query.semantics.padding_keys import REPLACE_ELEMENTS
@@ -151,6 +151,9 @@ def overload(context: StatementContext, op: str, left: SqlType | None, right: Sq
 def call_of(context: StatementContext, node: syntax.Node, found: Resolved, args: Sequence[Expr]) -> Call:
     """The call of an overload with its arguments converted."""
     function = found.function
+    if context.dictionary.guarded_built_ins and not function.name.isidentifier():
+        for implementation in extension_operators.functions_of(function, context.names.extensions):
+            context.require_built_in(implementation)
     context.mixes_padding |= function.name in REPLACE_ELEMENTS and is_padded(found.result)
     converted = []
     for arg, target in zip(args, found.args, strict=True):

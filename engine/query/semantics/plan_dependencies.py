@@ -203,6 +203,7 @@ def _visible(names: Names) -> tuple[object, ...]:
         names.dictionary.search_configurations,
         names.dictionary.search_dictionaries,
         names.extensions,
+        names.dictionary.guarded_built_ins,
     )
 
 

@@ -400,12 +400,14 @@ def _condition(
         return None
     from exdbsql.engine.query.bound.literals import with_iso_dates
     from exdbsql.engine.query.definitions.row_functions import condition_function
+    from exdbsql.schema.bound.binder import authorized_text
     from exdbsql.schema.model.entries.stored_texts import StoredText
     from exdbsql.schema.model.text.expressions import check_expression
 
     names = [column.name for column in columns]
     text = check_expression(copy.where, table.name, table.column_names)
     text = with_iso_dates(StoredText(text, "check", table), session.dictionary)
+    authorized_text(session.settings.current_user, StoredText(text, "check", table), session.dictionary)
     try:
         return condition_function(text, session.catalog, _input_table(table, columns), uses_session_zone=True)
     except ProgrammingError as error:

@@ -37,6 +37,7 @@ from exdbsql.schema.lexer.stored_names import bare_name, is_temporary_name
 from exdbsql.schema.model.objects.schema_objects import Collation
 from exdbsql.schema.model.objects.table import REPLICATED
 from exdbsql.schema.model.published import published_as
+from exdbsql.schema.model.statements.access_actions import GrantPrivileges
 from exdbsql.schema.model.statements.ddl_statements import (
     AccessChange,
     AlterDatabase,
@@ -46,6 +47,7 @@ from exdbsql.schema.model.statements.ddl_statements import (
     AlterTable,
     CreateDatabase,
     CreateDomain,
+    CreateExtension,
     CreateIndex,
     CreateObject,
     CreatePartition,
@@ -138,6 +140,8 @@ def _execute(session: CommandSession, ddl: DdlText, trimming: list[AlterTable]) 
     if isinstance(statement, CreateObject) and isinstance(statement.definition, Collation):
         for tag in extensions_of(statement.definition.rule):
             session.database.require_level(LEVEL_6_FORMS, f"a collation with the subtag {tag}")
+    if not session.engine.features.has_level_6() and _guards_built_ins(session, statement):
+        session.database.require_level(LEVEL_6_FORMS, "a privilege on a function that is built in or of an extension")
     is_alone = session.block.autocommitting
     if session.block.is_implicit and session.settings.get("read_consistency") == "local":
         triggers = session.engine.dictionary.event_triggers
@@ -165,6 +169,13 @@ def _warn_of_node_local_tables(session: CommandSession, name: str) -> None:
         if table.kind is not REPLICATED and published_as(dictionary, dictionary.publications[name], table):
             subject = f'{table.kind.value} table "{bare_name(table.name)}"'
             session.notice(f"WARNING: changes of {subject} reach only slots with replication_slot_scope = node")
+
+
+def _guards_built_ins(session: CommandSession, statement: DdlStatement) -> bool:
+    is_grant = isinstance(statement, AccessChange) and isinstance(statement.action, GrantPrivileges)
+    if not (is_grant or isinstance(statement, CreateExtension)):
+        return False
+    return bool(session.permanent_dictionary.with_ddl(statement).guarded_built_ins)
 
 
 def _for_feature_level(session: CommandSession, statement: DdlStatement) -> DdlStatement:

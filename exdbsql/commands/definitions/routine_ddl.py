@@ -7,6 +7,7 @@ import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
+from functools import partial
 from typing import Final
 
 from exdbsql.cluster.features import LEVEL_5_FORMS
@@ -19,6 +20,8 @@ from exdbsql.engine.query.binder.changes.triggers import bound_condition
 from exdbsql.engine.query.definitions.code_privileges import expression_requirements
 from exdbsql.engine.query.definitions.expression_checks import check_defaults
 from exdbsql.engine.routines.compiler import validate_routine
+from exdbsql.schema.bound.binder import authorized_text
+from exdbsql.schema.bound.new_texts import with_new_texts
 from exdbsql.schema.changes.drops import Cascade
 from exdbsql.schema.changes.entries import current, find_policy
 from exdbsql.schema.changes.routine_changes import declared_routine
@@ -39,8 +42,10 @@ from exdbsql.schema.model.names.search_path import Names
 from exdbsql.schema.model.objects.access import INITIAL_ACCESS, ObjectKey, language_key
 from exdbsql.schema.model.objects.routines import RoutineName, shown_type, user_type_name
 from exdbsql.schema.model.statements.ddl_statements import (
+    AlterDomain,
     AlterRoutine,
     AlterTable,
+    CreateDomain,
     CreateIndex,
     CreateRoutine,
     CreateTrigger,
@@ -55,6 +60,8 @@ from exdbsql.schema.notices import Notice
 
 _UNKNOWN_NAME: Final = re.compile(r"function \w+ does not exist")
 """The error for a name that no function has. One for other argument types lists those."""
+_EVALUATING: Final = CreateIndex | AlterTable | CreateDomain | AlterDomain | CreateTrigger
+"""The statements whose expressions can run without the plan of a statement, which would list their privileges."""
 
 
 def with_session_settings(session: CommandSession, ddl: DdlText) -> DdlText:
@@ -84,6 +91,8 @@ def check_code(session: CommandSession, statement: DdlStatement, text: str) -> N
 
     The expressions of a new index or generated column need their privileges.
     """
+    if session.dictionary.guarded_built_ins and isinstance(statement, _EVALUATING):
+        with_new_texts(statement, session.dictionary, partial(authorized_text, statement.role))
     if isinstance(statement, CreateIndex | AlterTable):
         _authorize_expressions(session.dictionary, statement)
     elif isinstance(statement, CreateRoutine) and statement.routine.operation is None:

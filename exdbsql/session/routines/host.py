@@ -46,7 +46,7 @@ from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
 from exdbsql.schema.lexer.statements import first_keywords
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.names.search_path import Names
-from exdbsql.schema.model.objects.access import language_key
+from exdbsql.schema.model.objects.access import INITIAL_ACCESS, language_key
 from exdbsql.schema.model.objects.routines import Routine
 from exdbsql.schema.notices import Notice
 from exdbsql.schema.syntax.stored_forms import as_new
@@ -77,6 +77,8 @@ class SessionHost:
         self._functions: dict[RoutineCall | TriggerCall, SessionFunction] = {}
         self._by_identity: dict[int, tuple[object, SessionFunction]] = {}
         self.linked: dict[object, Any] = {}
+        self._access = INITIAL_ACCESS
+        self._guarded: Mapping[str, object] = {}
         self.plans: CatalogHolder = session.plans
         self.executed_ddl = self.stack.executed_ddl
         self.ddl_event: DdlEvent | None = None
@@ -105,6 +107,8 @@ class SessionHost:
 
     def _function(self, call: RoutineCall | TriggerCall) -> SessionFunction:
         """Plans keep their calls, whose identity is much cheaper to look up than their value."""
+        if self.session.dictionary.access is not self._access:
+            self._follow_privileges()
         known = self._by_identity.get(id(call))
         if known is not None:
             return known[1]
@@ -120,6 +124,13 @@ class SessionHost:
             )
         self._functions[call], self._by_identity[id(call)] = function, (call, function)
         return function
+
+    def _follow_privileges(self) -> None:
+        """Compiled code has no checks for the built-in functions that every role could execute when it was compiled."""
+        known = self.session.dictionary
+        if known.guarded_built_ins != self._guarded:
+            self.forget()
+        self._access, self._guarded = known.access, known.guarded_built_ins
 
     def _owner(self, routine: Routine, former: str) -> str:
         """The present owner of this very definition, or `former` if DDL has renamed, replaced or dropped it."""

@@ -45,7 +45,7 @@ from exdbsql.schema.model.entries.oids import derived_oid, relations_of
 from exdbsql.schema.model.entries.optional_parts import OPTIONAL_PARTS
 from exdbsql.schema.model.entries.search_constants import search_constants
 from exdbsql.schema.model.entries.stored_texts import CODE_PARTS, texts_of
-from exdbsql.schema.model.objects.access import PUBLIC, ROUTINE_KINDS, SUPERUSER, Grant
+from exdbsql.schema.model.objects.access import BUILT_IN, PUBLIC, ROUTINE_KINDS, SUPERUSER, Grant
 from exdbsql.schema.model.objects.extensions import mentioned_extensions, providers, required_by
 from exdbsql.schema.model.objects.routines import Routine, user_type_name
 from exdbsql.schema.model.objects.row_types import relation_of
@@ -129,8 +129,11 @@ def structural_terms(part: str, key: Any, value: Any) -> Iterator[Term]:
         case "objects" if key.kind in PARTS:
             yield PARTS[key.kind], key.name
             yield from _role_terms(value.owner, value.grants)
-        case "objects" if key.kind == "language":
-            yield "database", split_name(key.name)[0]
+        case "objects" if key.kind in ("language", BUILT_IN):
+            database, place, _ = split_name(key.name)
+            yield "database", database
+            if place != "pg_catalog":
+                yield "extension", stored_schema(database, place)
             yield from _role_terms(value.owner, value.grants)
         case "objects":
             yield key.kind if key.kind in ("schema", "database", "extension") else "name", key.name

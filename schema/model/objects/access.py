@@ -34,6 +34,7 @@ DATABASE_OWNER: Final = "pg_database_owner"
 """The role whose only member is the owner of the database in which it is used."""
 
 LARGE_OBJECT: Final = "large object"
+BUILT_IN: Final = "built-in function"
 ROUTINE_KINDS: Final = ("function", "procedure", "aggregate", "operator")
 SIGNATURE_SEPARATOR: Final = "\x00"
 """In the key of a routine, stands between its stored name and its signature. No name contains it."""
@@ -53,12 +54,12 @@ PRIVILEGES: Final[Mapping[str, tuple[str, ...]]] = {
     **dict.fromkeys(("text search configuration", "text search dictionary"), ()),
     "schema": ("USAGE", "CREATE"),
     "database": ("CREATE", "TEMPORARY", "CONNECT"),
-    **dict.fromkeys(ROUTINE_KINDS, ("EXECUTE",)),
+    **dict.fromkeys((*ROUTINE_KINDS, BUILT_IN), ("EXECUTE",)),
 }
 _PUBLIC_PRIVILEGES: Final = {
     **dict.fromkeys(("type", "schema", "language"), ("USAGE",)),
     "database": ("TEMPORARY", "CONNECT"),
-    **dict.fromkeys(ROUTINE_KINDS, ("EXECUTE",)),
+    **dict.fromkeys((*ROUTINE_KINDS, BUILT_IN), ("EXECUTE",)),
 }
 VIEW_OPTIONS: Final = ("security_barrier", "security_invoker")
 ATTRIBUTES: Final = ("superuser", "inherit", "createrole", "createdb", "login", "replication", "bypassrls")
@@ -71,6 +72,8 @@ class ObjectKey(NamedTuple):
     name: str
 
     def __str__(self) -> str:
+        if self.kind == BUILT_IN:
+            return f"function {bare_name(self.stored_name)}"
         return f"{self.kind} {self.stored_name}".rstrip()
 
     @property

@@ -259,7 +259,7 @@ def test_the_privileges_on_a_language_follow_their_database(database, admin):
 
 def test_what_has_no_effect_gives_a_warning(admin):
     for sql in (
-        "REVOKE EXECUTE ON FUNCTION pg_sleep FROM PUBLIC",
+        "GRANT EXECUTE ON FUNCTION pg_catalog.pg_ls_dir(text) TO PUBLIC",
         "ALTER DEFAULT PRIVILEGES GRANT USAGE ON TYPES TO PUBLIC",
     ):
         assert [notice.partition(":")[0] for notice in admin.execute(sql).notices] == ["WARNING"], sql

@@ -70,6 +70,14 @@ def restrict_columns(g):
 
 
 @feature(0.3)
+def restrict_built_in(g):
+    role, function = g.choice(ROLES), g.choice(["sha224(bytea)", "sha384(bytea)"])
+    yield f"REVOKE EXECUTE ON FUNCTION {function} FROM PUBLIC"
+    yield f"GRANT EXECUTE ON FUNCTION {function} TO {g.choice(ROLES)}"
+    yield from [f"SET ROLE {role}", f"SELECT length({function.replace('bytea', repr('a'))})", "RESET ROLE"]
+
+
+@feature(0.3)
 def work_as_predefined_role(g):
     """It grants no membership, because concurrent runs share the roles."""
     return work_as_role(g, g.choice(["pg_read_all_data", "pg_write_all_data"]))

@@ -8,7 +8,7 @@ from itertools import groupby, takewhile
 from typing import Any, NamedTuple
 
 from exdbsql.engine.query.binder.clause import ExpressionBinder
-from exdbsql.engine.query.binder.definitions import bound_default
+from exdbsql.engine.query.binder.definitions import bound_default, require_default
 from exdbsql.engine.query.binder.queries.select_list import expanded
 from exdbsql.engine.query.binder.scalars import records, rows, structures
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr, null, python_call
@@ -75,6 +75,11 @@ class InsertedRows:
 
     def defaults(self) -> list[Expr]:
         """The row of DEFAULT VALUES."""
+        for position in range(len(self._table.columns)):
+            require_default(self._binder.context, self._table, position)
+        return self._all_defaults()
+
+    def _all_defaults(self) -> list[Expr]:
         dictionary = self._binder.context.dictionary
         return [bound_default(dictionary, self._table, i) for i in range(len(self._table.columns))]
 
@@ -104,7 +109,7 @@ class InsertedRows:
         context, table = self._binder.context, self._table
         if context.name_log is not None and not self._columns:
             context.name_log.inserted[node] = len(values)
-        new = self.defaults()
+        new = list(defaults := self._all_defaults())
         for position in (p for p, column in zip(self.positions, self._columns, strict=False) if column.path):
             new[position] = null(table.columns[position].type)
         for i, (position, value) in enumerate(zip(self.positions, values, strict=False)):
@@ -117,6 +122,9 @@ class InsertedRows:
                 _require_writable(context, value.node, table, position, inserting=True)
             if column.identity is None or self._overriding != "user":
                 new[position] = expr
+        for position in range(len(new)) if context.dictionary.guarded_built_ins else ():
+            if new[position] is defaults[position]:
+                require_default(context, table, position)
         return new
 
     def _check_count(self, node: syntax.Node, count: int) -> None:
@@ -139,6 +147,7 @@ def updated_row(binder: ExpressionBinder, assignments: Sequence[syntax.Assignmen
                 raise context.error(column, message, sqlstate.UNDEFINED_COLUMN, "remove the table name")
             position = _position(context, table, column)
             if value.expr is None and not column.path:
+                require_default(context, table, position)
                 new[position] = bound_default(context.dictionary, table, position)
             else:
                 _require_writable(context, value.node, table, position, inserting=False)

@@ -14,7 +14,7 @@ from exdbsql.engine.query.binder.functions import (
     special_functions,
     variadic,
 )
-from exdbsql.engine.query.binder.routines import routine_calls, routine_lookup
+from exdbsql.engine.query.binder.routines import built_in_calls, routine_calls, routine_lookup
 from exdbsql.engine.query.binder.scalars import casts, conditional, field_domains, records, texts, whole_rows
 from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES, WINDOW_FUNCTIONS, is_aggregate_name
 from exdbsql.engine.query.functions.registry import REGISTRY
@@ -68,6 +68,8 @@ def bind(binder: ExpressionBinder, node: syntax.Call) -> Expr:
         return cast
     if match is None:
         node = named_arguments.positional(context, identified(context, node))
+        if not _is_registered_by_user(context, node):
+            built_in_calls.require_execute(binder, node)
     if node.over is not None:
         if binder.add_window is None:
             raise context.error(node, f"window functions are not allowed in {clause}", sqlstate.WINDOWING_ERROR)

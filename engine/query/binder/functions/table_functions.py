@@ -7,6 +7,7 @@ from itertools import zip_longest
 from typing import Any
 
 from exdbsql.engine.query.binder.clause import ExpressionBinder
+from exdbsql.engine.query.binder.routines.built_in_calls import require_execute
 from exdbsql.engine.query.binder.scalars.casts import base_type, declared_type
 from exdbsql.engine.query.binder.scalars.field_domains import value_test
 from exdbsql.engine.query.binder.scalars.value_domains import domain_of, field_domains_of
@@ -164,6 +165,7 @@ class FunctionsInFrom:
         if len(node.args) != 1:
             message = f"function {node.name} takes one document, not {len(node.args)}"
             raise self.context.error(node, message, sqlstate.UNDEFINED_FUNCTION)
+        require_execute(self._binder, node)
         name, names, types = node.name, shape.names, shape.types
         is_json = name.startswith("json_")
         arg = operators.cast(self.context, node, self._binder.bind(node.args[0]), JSON if is_json else JSONB)

@@ -95,4 +95,5 @@ def applied(
         if isinstance(value, Call) and value.routine is not None and value.routine.routine is routine:
             value = replace(value, routine=value.routine._replace(is_support=True))
         return value, routine.is_strict
+    binder.context.requirements += [one._replace(role=owner) for one in context.requirements]
     return value, operator is not None or (isinstance(value, Call) and value.strict)

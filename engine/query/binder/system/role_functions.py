@@ -71,10 +71,7 @@ class PrivilegeInquiry:
                 name, ObjectKey(system.kind, self._names.stored(system)), "SELECT"
             )
             return access.is_superuser(name) or (("SELECT", False) in wanted and reads)
-        routine = self._lookups.routine(target) if self._kind == "function" else None
-        if routine is not None and routine.key is None:
-            return access.is_superuser(name) or ("EXECUTE", False) in wanted
-        key = routine and routine.key if self._kind == "function" else self._object(target)
+        key = self._lookups.routine_key(target) if self._kind == "function" else self._object(target)
         on = columns if self._kind == "column" else None
         return (
             None
