@@ -167,5 +167,5 @@ except exdbsql.NotSupportedError as error:
     print(error)
 """
     paths = tmp_path / "backup", tmp_path / "to"
-    assert "has format 4" in released.run(code, server, *paths, commit=commit)
+    assert "has format 5" in released.run(code, server, *paths, commit=commit)
     exdbsql.restore(*paths)

@@ -41,6 +41,24 @@ def test_a_directory_and_its_backups(tmp_path):
         assert (sees_table(tmp_path / name, "postgres"), sees_table(tmp_path / name, "template1")) == (True, False)
 
 
+ARCHIVE = f"""
+import exdbsql, pathlib, time
+exdbsql.init_runtime(is_disk=True)
+folder, schema = sys.argv[1], exdbsql.load_dictionary("{SCHEMA}")
+with exdbsql.open_database("db", schema, is_disk=True, state_dir=folder + "/data", archive=folder + "/archive") as db:
+    while not any(pathlib.Path(folder, "archive").rglob("*.backup")):
+        time.sleep(0.05)
+    with db.connect() as con:
+        con.execute("CREATE TABLE later (a integer)")
+"""
+
+
+def test_an_archive(tmp_path):
+    released.run(ARCHIVE, tmp_path, commit=released.LEVEL_5_COMMIT)
+    exdbsql.restore(tmp_path / "archive", tmp_path / "restored")
+    assert sees_table(tmp_path / "restored", "postgres")
+
+
 def test_new_data_has_no_alias(tmp_path):
     with nodes(tmp_path, (1, 1), SCHEMA, is_disk=True, start=False) as made:
         early = made.start(0).connect("postgres")

@@ -71,8 +71,8 @@ print(json.dumps([failed, made.digest(), codec.pack(dictionary.dictionary_to_wir
 
 
 def without_references(dictionary):
-    """The wire form without the key that the release ignores."""
-    return {key: value for key, value in dictionary_to_wire(dictionary).items() if key != "references"}
+    """The wire form without the keys that the release ignores."""
+    return {key: value for key, value in dictionary_to_wire(dictionary).items() if key not in ("references", "aliases")}
 
 
 def test_a_replay_rejects_the_statements_that_the_release_rejects():

@@ -41,7 +41,7 @@ def native(service, user):
 
 def postgresql(service, user):
     with psycopg.connect(
-        f"host=127.0.0.1 port={service.address.port} user={user} password=sesame dbname=postgres"
+        f"host=127.0.0.1 port={service.address.port} user={user} password=sesame dbname={service.database.name}"
     ) as con:
         return con.execute("SELECT current_user").fetchone()[0]
 
