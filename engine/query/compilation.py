@@ -15,7 +15,7 @@ from exdbsql.engine.query.batches import compile_batch
 from exdbsql.engine.query.bind_statement import bind_statement
 from exdbsql.engine.query.binder import literal_lists
 from exdbsql.engine.query.binder.queries.locking_clauses import locked_tables
-from exdbsql.engine.query.binder.system.system_relations import reads_definitions
+from exdbsql.engine.query.binder.system.system_relations import READS_LARGE_OBJECTS, reads_definitions
 from exdbsql.engine.query.codegen.change_steps import (
     final_checks,
     given_rows,
@@ -133,6 +133,7 @@ def compile_source(source: Source, catalog: Catalog, states: NameStates, planner
         read = fast_path(_read_of_variants, variants, placeholders, context.slots, count, database)
     routines = list(called_routines(evaluated_parts(bound))) if database.dictionary.routines else []
     uses_system_tables = bound.uses_system_tables
+    has_system_rows = uses_system_tables or READS_LARGE_OBJECTS in context.made
     calls_volatile = uses_system_tables or any(routine.volatility == "volatile" for routine in routines)
     returns_rows = bound.query is not None or bound.columns
     is_query = bound.kind == "select" and not bound.changes
@@ -152,7 +153,7 @@ def compile_source(source: Source, catalog: Catalog, states: NameStates, planner
         tables=tuple(table.name for table in with_partitions(database.dictionary, context.tables.values())),
         requirements=tuple(context.requirements),
         dependencies=dependencies,
-        kinds=frozenset([t.kind for t in context.tables.values()] + [REPLICATED] * uses_system_tables),
+        kinds=frozenset([t.kind for t in context.tables.values()] + [REPLICATED] * has_system_rows),
         written_table=_written(bound, context),
         converters=tuple(converter(slot) for slot in context.slots[count:]),
         generic_converters=tuple(map(generic_converter, context.slots[count:])),

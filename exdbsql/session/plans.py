@@ -52,6 +52,7 @@ class SessionPlans:
         planned: the cached plans that the session may run, by text.
         path: the database and search path.
         authorization: the session's roles.
+        after_planning: see `Consistency.after_planning`.
     """
 
     def __init__(
@@ -78,6 +79,7 @@ class SessionPlans:
         self._is_provisional = False
         self.log_in_again: Callable[[], None] | None = None
         """Chooses the session's database once the node has joined. Statements that depend on it wait until then."""
+        self.after_planning: Callable[[str, object, Catalog], bool] = lambda *_: False
         self._old: SnapshotCatalog | None = None
         self._private: dict[tuple[SearchPath, int, int], tuple[Catalog, StatementCache]] = {}
         block.definitions_changed = self.choose_catalog
@@ -298,8 +300,21 @@ class SessionPlans:
 
     def prepare(self, sql: str, parameters: Any = None) -> PlannedStatement | Control | DdlText:
         """Look up or plan; an error here fails the transaction just as one of the running statement does."""
-        found: PlannedStatement | Control | DdlText = self._guard.run_guarded(self._look_up_authorized, sql, parameters)
+        found: PlannedStatement | Control | DdlText = self._guard.run_guarded(self._look_up_current, sql, parameters)
         return found
+
+    def _look_up_current(self, sql: str, parameters: Any) -> PlannedStatement | Control | DdlText:
+        """A session may have postponed its wait for the newest definitions. A plan is checked again when it runs."""
+        try:
+            found = self._look_up_authorized(sql, parameters)
+        except Error:
+            self._guard.running.shield()
+            if not self.after_planning(sql, None, self.catalog):
+                raise
+        else:
+            if isinstance(found, PlannedStatement) or not self.after_planning(sql, found, self.catalog):
+                return found
+        return self._look_up_authorized(sql, parameters)
 
     def _look_up(
         self, sql: str, parameters: Any, has_waited: bool = False, locked: tuple[int, ...] = ()

@@ -39,7 +39,6 @@ from exdbsql.schema.values.date_style import DateStyle
 from exdbsql.schema.values.date_style import current as current_date_style
 from exdbsql.schema.values.object_names import Resolver
 from exdbsql.session.commits import Committer
-from exdbsql.session.current_plans import CurrentPlans
 from exdbsql.session.databases import (
     CLOSE_WAIT_S,
     VoterSessions,
@@ -145,7 +144,7 @@ class Session:
         self.restriction = None if restriction.is_met() else restriction
         guard = self._guard = ConcurrencyGuard(block, self.cancellation, self.restriction, in_cluster=in_cluster)
         self.consistency: Consistency = Consistency(database, block, guard)
-        plans = CurrentPlans(database, self.settings, block, guard, self.notice)
+        plans = SessionPlans(database, self.settings, block, guard, self.notice)
         plans.after_planning = self.consistency.after_planning
         self.plans: SessionPlans = plans
         timer = self.timer = StatementTimer(
@@ -444,6 +443,7 @@ class Session:
     def import_snapshot(self, identifier: str) -> None:
         """Execute SET TRANSACTION SNAPSHOT."""
         exporters = [other.snapshots for other in self._database.sessions()]
+        self._guard.run_guarded(self.consistency.before_snapshot, True, None)  # It may serve replicated tables.
         self._guard.run_guarded(self.snapshots.adopt, identifier, exporters)
 
     def receive_notifications(self, timeout_s: float) -> list[Notification]:

@@ -18,7 +18,7 @@ from exdbsql.cluster.locks.table import Space
 from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.engine.txn.lock_needs import rows_of
 from exdbsql.engine.txn.sequences import Position, exhausted
-from exdbsql.schema.errors import ClusterError, Error, ProgrammingError
+from exdbsql.schema.errors import ClusterError, Error, NoQuorumError, ProgrammingError
 from exdbsql.schema.model.objects.table import REPLICATED, Sequence
 from exdbsql.schema.sqlstate import UNDEFINED_TABLE
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
@@ -172,16 +172,19 @@ class OrderedSequences:
                     self._call(SequenceCall(self._locks.owner, sequence_id, unused, draw.ticket))
 
     def position(self, sequence: Sequence) -> Position | None:
-        """The leader's position of a sequence. It is None without a quorum, so that a dump works."""
+        """The leader's position of a sequence. Without a quorum, it is None for a session that reads locally."""
         cluster = self._locks.manager.cluster
         if cluster is None or not self._is_ordered(sequence):
             return None
-        with suppress(ClusterError):
+        try:
             cluster.require_quorum()
             self._give_back()
             answer = self._call(SequenceCall(self._locks.owner, sequence.id, 0))
-            return answer if isinstance(answer, tuple) else None
-        return None
+        except ClusterError as error:
+            if isinstance(error, NoQuorumError) and not self._locks.reads_locally:
+                raise
+            return None
+        return answer if isinstance(answer, tuple) else None
 
     def _call(self, wanted: SequenceCall) -> Any:
         locks, cluster = self._locks, self._locks.manager.cluster

@@ -21,7 +21,7 @@ from exdbsql.schema import sqlstate as states
 from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.errors import NotSupportedError, OperationalError, ProgrammingError, invalid_argument
 from exdbsql.schema.model.names.search_path import Names
-from exdbsql.schema.model.objects.table import Check, Table
+from exdbsql.schema.model.objects.table import Check, Table, TableKind
 from exdbsql.schema.model.row_security import require_unrestricted
 from exdbsql.schema.model.text.expressions import check_expression
 from exdbsql.schema.threads.preemption import blocking
@@ -66,6 +66,8 @@ class SegmentFunctions:
             raise NotSupportedError("segments of a partitioned table are not supported", hint="Read its partitions.")
         if form not in (None, form_of(store, self._database.engine.dictionary)):
             raise altered(stored)
+        if store.kind is TableKind.REPLICATED:
+            self._session.consistency.require_current()
         return store
 
     def _ranges(self, store: StoredTable) -> KeyRanges:

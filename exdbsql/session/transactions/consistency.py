@@ -251,6 +251,12 @@ class Consistency:
                 return None
         return self._wait()
 
+    def require_current(self) -> None:
+        """Catch up for a read of replicated rows, unless the session reads locally. Raises NoQuorumError."""
+        is_due = self.catches_up and not (self._is_current or self.is_ahead)
+        if is_due and (error := self._barrier(None, awaits_start=True)):
+            raise _refusal(error)
+
     def _confirm_snapshot(self, transaction: Transaction, planned: PlannedStatement | None) -> None:
         """Make a snapshot that lags fit for a statement on replicated tables.
 
@@ -258,8 +264,7 @@ class Consistency:
             NoQuorumError: the node is cut off.
             ConflictError: the snapshot lacks commits that the statement may see, and cannot be renewed.
         """
-        if not (self._is_current or self.is_ahead) and (error := self._barrier(None, awaits_start=True)):
-            raise _refusal(error)
+        self.require_current()
         engine = self._database.engine
         # Under READ COMMITTED, the caller is a routine that must share the snapshot of the running statement.
         may_renew = transaction.isolation != READ_COMMITTED

@@ -24,6 +24,7 @@ OBJECTS = (
     "CREATE LOCAL TABLE job (id serial PRIMARY KEY, note text)",
     "CREATE DISTRIBUTED TABLE sale (id bigserial PRIMARY KEY, n integer)",
     "CREATE TABLE other (id integer PRIMARY KEY)",
+    "CREATE SEQUENCE counter",
     (
         "CREATE FUNCTION logged() RETURNS trigger LANGUAGE plpgsql AS "
         "$$ BEGIN INSERT INTO job (note) VALUES ('sale'); RETURN NEW; END $$"
@@ -166,6 +167,16 @@ def test_a_snapshot_that_cannot_be_renewed_serves_only_unchanged_tables(made, co
         assert con.execute("SELECT id FROM t").fetchall() == [(1,)]
 
 
+def test_an_imported_snapshot_serves_replicated_tables_after_node_local_work(made, con):
+    with closing(made.databases[LAGGING].connect()) as exporter, closing(made.connect(0)) as writer:
+        (exported,) = exporter.execute("SELECT pg_export_snapshot()").fetchone()
+        writer.execute("INSERT INTO t VALUES (1)")
+        con.execute("TABLE l")
+        con.commit()
+        con.execute(f"SET TRANSACTION SNAPSHOT '{exported}'")
+        assert con.execute("TABLE t").fetchall() == []
+
+
 def test_sequence_values_are_in_order(made, con):
     with closing(made.connect(0)) as other:
         other.execute("CREATE TABLE numbered (id serial)")
@@ -187,6 +198,7 @@ def test_without_a_quorum_only_replicated_rows_are_refused(tmp_path, monkeypatch
         assert earlier.execute("SELECT id FROM t").fetchall() == [(1,)]
         url = f"exdb://{made.service.address}/"
         refused = ("TABLE t", "SELECT counted()", "SELECT recounted()", "DO $$ BEGIN PERFORM FROM t; END $$")
+        refused += ("TABLE pg_largeobject", "SELECT exdb_segment('t')", "SELECT last_value FROM counter")
         allowed = ("SELECT 1", "TABLE l", "INSERT INTO sale (n) VALUES (1)", "TABLE pg_tables", "SHOW CLUSTER")
         for autocommit in False, True:
             with closing(exdbsql.connect(url)) as driver, connect(made, autocommit=autocommit) as psql:
@@ -205,6 +217,11 @@ def test_without_a_quorum_only_replicated_rows_are_refused(tmp_path, monkeypatch
             with pytest.raises(exdbsql.NoQuorumError) as caught:
                 con.cursor().copy_expert("COPY t TO STDOUT", io.StringIO())
             assert "read_consistency = local" in caught.value.hint
+            (exported,) = earlier.execute("SELECT pg_export_snapshot()").fetchone()
+            con.execute("BEGIN")
+            with pytest.raises(exdbsql.NoQuorumError):
+                con.execute(f"SET TRANSACTION SNAPSHOT '{exported}'")
+            con.rollback()
             earlier.rollback()
             con.detach()
             assert con.execute("SELECT id FROM t").fetchall() == [(1,)]

@@ -31,6 +31,8 @@ from exdbsql.schema.versioning.overrides import overridable
 
 _Reader = Callable[[Any], Iterable[tuple[Any, ...]]]
 _OF_DEFINITIONS: Final = "system_rows(txn)"
+READS_LARGE_OBJECTS: Final = "reads large objects"
+"""A key of `StatementContext.made`. These catalogs show replicated rows."""
 
 
 def reads_definitions(bound: BoundStatement) -> bool:
@@ -88,6 +90,8 @@ def _catalog_scan(scope: Scope, node: syntax.TableRef, alias: str, rel: int, rel
     context = scope.context
     stored, catalog, used = context.names.stored(relation), catalog_source(context), set[int]()
     read = context.per_dictionary(f"reader {id(used)}", lambda known: CatalogReader(catalog.at(known), relation, used))
+    if relation.name in ("pg_largeobject", "pg_largeobject_metadata"):
+        context.made[READS_LARGE_OBJECTS] = True
     if relation.is_restricted:
         context.requirements.append(Requirement(ObjectKey(relation.kind, stored), "SELECT"))
     source = _add(scope, node, alias, rel, relation.oid, system_columns(relation))
