@@ -12,10 +12,12 @@ from exdbsql.schema.model.objects.object_errors import required_by, undefined_co
 from exdbsql.schema.model.objects.routines import RoutineName
 from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.model.objects.triggers import BUILT_IN_TRIGGER_FUNCTIONS, Trigger
+from exdbsql.schema.model.partitioning.partition_tree import keys_from_rows, keys_to_rows
 from exdbsql.schema.model.statements import ddl_statements as ddl
 from exdbsql.schema.model.statements.ddl_actions import SetFiring
 from exdbsql.schema.model.text.expressions import row_references
 from exdbsql.schema.structures.copies import replace
+from exdbsql.schema.versioning.overrides import has_current_rules
 
 
 def _relation_key(dictionary: Dictionary, name: str, role: str) -> ObjectKey:
@@ -200,4 +202,6 @@ def set_firing(dictionary: Dictionary, table: Table, action: SetFiring) -> Dicti
     made = [replace(one, firing=action.firing) if action.name in (None, one.name) else one for one in triggers]
     dictionary = with_triggers(dictionary, table.name, made)
     enforces = action.firing != "disabled" if action.includes_keys else table.enforces_references
+    if has_current_rules() and not (keys_from_rows(dictionary, table) or keys_to_rows(dictionary, table.name)):
+        enforces = True  # There is no key to disable, and a later one is enforced.
     return with_entry(dictionary, "tables", table.name, replace(table, enforces_references=enforces))

@@ -24,7 +24,7 @@ from exdbsql.schema.syntax.queries import read_statement
 from exdbsql.schema.syntax.reader import END, Departure, Edit, Reader, syntax_error
 from exdbsql.schema.versioning.overrides import has_current_rules
 
-_MAY_DEPART: Final = re.compile(r"~|\b(?:join|union|intersect|except|set)\b", re.IGNORECASE)
+_MAY_DEPART: Final = re.compile(r"~|\b(?:join|union|intersect|except|set(?! (?:null|default|not)\b))\b", re.IGNORECASE)
 _STATEMENT_WORDS: Final = frozenset({"select", "with", "values", "table", "insert", "update", "delete", "merge"})
 _BEFORE_EXPRESSIONS: Final = frozenset(
     {"return", "if", "elsif", "elseif", "while", "assert", "default", "reverse", "by"}

@@ -15,8 +15,10 @@ from exdbsql.commands.copy.writing import RowWriter
 from exdbsql.commands.syntax.copy_options import CopyOptions
 from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.query.binder.catalog_source import BoundSource
+from exdbsql.engine.query.bound.refused_expressions import CHECKS_EXPRESSIONS, has_refused_expressions
 from exdbsql.engine.query.catalog.object_names import ObjectNames
 from exdbsql.schema.bound.dump_script import DumpScript, large_object_script
+from exdbsql.schema.bound.dump_settings import DUMP_HEADER
 from exdbsql.schema.lexer.identifiers import quote_names
 from exdbsql.schema.model.objects.system_tables import LARGE_OBJECT_PAGES, LARGE_OBJECTS
 from exdbsql.schema.model.objects.table import Table, TableKind
@@ -39,7 +41,10 @@ def write_dump(connection: Connection, write: Callable[[bytes], object], progres
             dictionary = backup.manifest.dictionary
             database = name if dictionary.has_database(name) else ""
             script = DumpScript(dictionary, database)
-            _write_statements(write, script.before_rows())
+            definitions = list(script.before_rows())
+            if is_unchecked := has_refused_expressions(dictionary):
+                definitions.insert(len(DUMP_HEADER), f"SET {CHECKS_EXPRESSIONS} = off;")
+            _write_statements(write, definitions)
             waiting = _WaitingRows(FileSpool(Path(folder)))
             for data in _rows(backup, script, waiting):
                 write(data)
@@ -47,6 +52,7 @@ def write_dump(connection: Connection, write: Callable[[bytes], object], progres
             oid = dictionary.oid_of.database_key(database)
             _write_statements(write, large_object_script(dictionary.access, oid, metadata, pages))
             _write_statements(write, script.after_rows(dict(backup.manifest.sequences)))
+            _write_statements(write, [f"RESET {CHECKS_EXPRESSIONS};"] * is_unchecked)
     used = (one for one in sorted(dictionary.databases) if not is_initial(dictionary, one))
     others = [other or info.database for other in used if other != database]
     warnings = [f"other databases are not included: {', '.join(others)}"] if others else []

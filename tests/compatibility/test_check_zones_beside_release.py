@@ -34,8 +34,9 @@ def zone_of(con, table):
 def test_checks_from_before_level_5_keep_utc(tmp_path):
     with released.running(tmp_path, SCHEMA, is_disk=True, upgraded={0, 1}, commit=released.LEVEL_4_COMMIT) as cluster:
         with cluster.connect_consistent(0) as con, cluster.connect_consistent(2) as former:
-            con.execute(f"CREATE TABLE mixed {COLUMNS} PARTITION BY LIST (day)")
-            assert "computes in UTC" in con.take_notices()[0]
+            with pytest.raises(exdbsql.ProgrammingError, match="must not depend on the time zone"):
+                con.execute(f"CREATE TABLE mixed {COLUMNS} PARTITION BY LIST (day)")
+            former.execute(f"CREATE TABLE mixed {COLUMNS} PARTITION BY LIST (day)")
             con.execute("CREATE TABLE part PARTITION OF mixed DEFAULT")
             assert {zone_of(one, table) for one in (con, former) for table in ("first", "own", "mixed")} == {"UTC"}
         cluster.upgrade(2)

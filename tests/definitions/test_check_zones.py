@@ -9,6 +9,7 @@ import exdbsql
 from exdbsql.shell.execution.dump import write_dump
 
 BERLIN = "SET TIME ZONE 'Europe/Berlin'"
+UNCHECKED = "SET exdbsql.check_new_expressions = off"
 MOMENT = "'2024-05-02 00:30+02'"
 SCHEMA = """
 CREATE DOMAIN night AS timestamptz CONSTRAINT early CHECK (extract(hour FROM VALUE) = 0);
@@ -224,14 +225,31 @@ def test_a_schema_file_matches_the_statements_that_a_session_ran(con):
         ("ALTER TABLE x ADD CHECK (at > '2020-01-01'), ADD CHECK (at::date <= current_date)", None),
     ],
 )
-def test_a_definition_in_utc_gets_one_warning(con, sql, subject):
+def test_a_new_definition_in_utc_is_refused(con, sql, subject):
     run_script(con, SCHEMA + "CREATE DISTRIBUTED TABLE x (id int PRIMARY KEY, at timestamptz, day date)")
-    run_script(con, f"{sql}; ALTER TABLE x ALTER id TYPE bigint; ALTER TABLE x RENAME at TO moment")
-    found = [one.partition(' of "x" computes in UTC')[0] for one in con.take_notices()]
-    assert found == [f"WARNING: {subject}"] * bool(subject)
+    if subject:
+        with pytest.raises(exdbsql.ProgrammingError, match=f'{subject} of "x" must not depend on the time zone'):
+            run_script(con, sql)
+        run_script(con, f"{UNCHECKED}; {sql.rpartition(';')[2]}; RESET exdbsql.check_new_expressions")
+    else:
+        run_script(con, sql)
+    run_script(con, "ALTER TABLE x ALTER id TYPE bigint, ADD extra int; ALTER TABLE x RENAME at TO moment")
 
 
-def test_a_distributed_table_keeps_utc(con):
+def test_a_distributed_table_gets_no_such_check_from_another_definition(con):
+    run_script(
+        con, SCHEMA + "CREATE DOMAIN moment AS timestamptz; CREATE DISTRIBUTED TABLE y (id int PRIMARY KEY, at moment)"
+    )
+    for sql in (
+        "CREATE DISTRIBUTED TABLE x (LIKE t INCLUDING ALL)",
+        "ALTER DOMAIN moment ADD CHECK (VALUE::date > '2000-01-01')",
+    ):
+        with pytest.raises(exdbsql.ProgrammingError, match="must not depend on the time zone"):
+            con.execute(sql)
+
+
+def test_a_restored_distributed_table_keeps_utc(con):
+    con.execute(UNCHECKED)
     run_script(con, SCHEMA + "CREATE DISTRIBUTED TABLE x (LIKE t INCLUDING ALL)")
     assert accepts(con, f"INSERT INTO x VALUES (1, {MOMENT}, '2024-05-01', '2024-05-02 00:30+00')")
     for change in ("day = '2024-05-02'", f"n = {MOMENT}", f"ns = ARRAY[timestamptz {MOMENT}]", f"s = ROW({MOMENT})"):

@@ -66,7 +66,8 @@ def test_what_other_nodes_evaluate_again_has_no_clock(con, member):
         con.execute("INSERT INTO event VALUES ('today')")
 
 
-def test_a_default_with_a_cast_follows_the_clock_as_released(con):
+def test_a_restored_default_with_a_cast_follows_the_clock(con):
+    con.execute("SET exdbsql.check_new_expressions = off")
     con.execute("CREATE TABLE event (at timestamptz DEFAULT 'now'::timestamptz)")
     con.commit()
     assert con.execute("INSERT INTO event DEFAULT VALUES RETURNING at = now()").fetchall() == [(True,)]

@@ -14,12 +14,10 @@ from exdbsql.engine.query.semantics.collation_derivation import (
 )
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.single_evaluation import evaluated_once
-from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import IntegrityError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.names.named_routines import reached_by_definitions
 from exdbsql.schema.model.names.search_path import ALL_NAMES, note_names
-from exdbsql.schema.model.objects.domains import InheritedCheck, as_table
+from exdbsql.schema.model.objects.domains import InheritedCheck, as_table, domain_violation
 from exdbsql.schema.model.objects.table import Check
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.collations import CODE_POINT_COLLATIONS
@@ -74,9 +72,8 @@ def _applied(check: Check, condition: Expr, value: Expr) -> Expr:
 
 def _in_domain(not_null: bool, value: Any, domain: str, *checks: Any) -> Any:
     if not_null and value is None:
-        raise IntegrityError(f"domain {domain} does not allow null values", sqlstate=sqlstate.NOT_NULL_VIOLATION)
+        domain_violation(domain)
     for name, holds in zip(checks[::2], checks[1::2], strict=True):
         if holds is False:
-            message = f'value for domain {domain.removesuffix("[]")} violates check constraint "{name}"'
-            raise IntegrityError(message, sqlstate=sqlstate.CHECK_VIOLATION, constraint=name)
+            domain_violation(domain, name)
     return value

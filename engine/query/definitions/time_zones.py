@@ -1,4 +1,4 @@
-"""Finds the definitions whose results may depend on the time zone, and warns of those that compute in UTC."""
+"""Finds the definitions whose results may depend on the time zone, and refuses new ones that would compute in UTC."""
 
 from collections.abc import Iterator
 
@@ -11,15 +11,17 @@ from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.objects.domains import as_table, expanded
+from exdbsql.schema.model.objects.domains import expanded
 from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.model.table_rules import index_expressions
-from exdbsql.schema.types.domain_types import Domain
+from exdbsql.schema.sqlstate import INVALID_OBJECT_DEFINITION
 from exdbsql.schema.types.nested_types import user_types
 from exdbsql.schema.types.sql_types import SqlType
 
 
-def reads_zone(dictionary: Dictionary, table: Table, text: str, target: SqlType | None = None) -> bool:
+def reads_zone(
+    dictionary: Dictionary, table: Table, text: str, target: SqlType | None = None, *, trusts_routines: bool = False
+) -> bool:
     """Whether the zone that a definition chooses may change an expression, or its conversion to `target`.
 
     An expression that reads the clock always uses the session's zone. DDL reports an invalid expression later.
@@ -29,31 +31,44 @@ def reads_zone(dictionary: Dictionary, table: Table, text: str, target: SqlType 
         value = value if target is None else assigned(context, node, value, target, "")
     except (DataError, NotSupportedError, ProgrammingError):
         return False
-    return converts_zone(value) and not any(isinstance(part, Clock) for part in walk(value))
+    return converts_zone(value, trusts_routines=trusts_routines) and not any(
+        isinstance(part, Clock) for part in walk(value)
+    )
 
 
-def utc_warnings(before: Dictionary, made: Dictionary, owner: str | None = None) -> Iterator[str]:
-    """A warning for each definition that computes in UTC and may read the zone, unless it did so before.
+def refuse_zone_readers(before: Dictionary, made: Dictionary, owner: str) -> None:
+    """Raise 42P17 for a definition that computes in UTC and may read the zone, unless it did so before.
 
-    `owner` limits them to one table, or to a domain and the tables that have it.
+    `owner` is a table, or a domain, which includes the tables that have it.
     """
-    pairs = [(old, new) for old, new in changed_tables(before, made) if new]
-    for name in before.types.changed_keys(made.types):
-        if isinstance(domain := made.types.get(name), Domain):
-            former = before.types.get(name)
-            pairs.append((as_table(former) if isinstance(former, Domain) else None, as_table(domain)))
-    for old, new in pairs:
-        if owner not in (None, new.name, *(one.name for c in new.columns for one in user_types(c.domain or c.type))):
-            continue
-        known = set(_expressions(before, old)) if old else set()
-        is_retyped = old is not None and any(a.type != b.type for a, b in zip(old.columns, new.columns, strict=False))
-        found = (one for one in _expressions(made, new) if is_retyped or one not in known)
-        for subject in dict.fromkeys(subject for subject, text, kind in found if reads_zone(made, new, text, kind)):
-            if not (old and any(reads_zone(before, old, text, kind) for one, text, kind in known if one == subject)):
-                yield (
-                    f'{subject} of "{bare_name(new.name)}" computes in UTC, and not in the time zone of the session; '
-                    "name a zone with AT TIME ZONE"
+    for old, new in changed_tables(before, made):
+        if new and owner in (new.name, *(one.name for c in new.columns for one in user_types(c.domain or c.type))):
+            parent = new.partition_of and before.tables.get(new.partition_of.parent)
+            if subject := next(_new_zone_readers(before, old or parent, made, new), None):
+                raise ProgrammingError(
+                    f'{subject} of "{bare_name(new.name)}" must not depend on the time zone',
+                    sqlstate=INVALID_OBJECT_DEFINITION,
+                    detail="All sessions and nodes must compute the same value.",
+                    hint="Name a zone with AT TIME ZONE.",
                 )
+
+
+def has_zone_readers(dictionary: Dictionary, table: Table) -> bool:
+    """Whether `refuse_zone_readers` would refuse a stored table as a new one."""
+    return any(_new_zone_readers(dictionary, None, dictionary, table))
+
+
+def _new_zone_readers(before: Dictionary, old: Table | None, made: Dictionary, new: Table) -> Iterator[str]:
+    former = list(_expressions(before, old)) if old else []
+    keeps_types = old is None or all(a.type == b.type for a, b in zip(old.columns, new.columns, strict=False))
+    for subject, text, kind in _expressions(made, new):
+        if keeps_types and (subject, text, kind) in former:
+            continue
+        if reads_zone(made, new, text, kind, trusts_routines=True):
+            is_copy = old is not None and old.id != new.id  # A partition copies its parent's, under other names.
+            same = (one for one in former if (one[1] == text if is_copy else one[0] == subject))
+            if not (old and any(reads_zone(before, old, *one[1:], trusts_routines=True) for one in same)):
+                yield subject
 
 
 def _expressions(dictionary: Dictionary, table: Table) -> Iterator[tuple[str, str, SqlType | None]]:

@@ -127,6 +127,7 @@ _HONOURED: Final = {
     ),
     "default_transaction_read_only": boolean("off"),
     "exdbsql.check_implied_operators": boolean("on"),  # With a dot, earlier releases accept it in a dump.
+    "exdbsql.check_new_expressions": boolean("on"),
     "exdbsql.default_on_conflict": text(DEFAULT_VALUES["on_conflict"], lambda _, value: str(parse_policy(value))),
     "exdbsql.default_on_error": enum(DEFAULT_VALUES["on_error"], *get_args(ErrorAction)),
     "exdbsql.default_strict_conflicts": boolean(DEFAULT_VALUES["strict_conflicts"]),

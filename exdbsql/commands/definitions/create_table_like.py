@@ -6,6 +6,8 @@ from functools import partial
 from exdbsql.commands.configuration.table_defaults import with_table_defaults
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.definitions.create_table_as import column_for
+from exdbsql.commands.definitions.new_definitions import check_new_definition
+from exdbsql.engine.ddl.transactional import with_history
 from exdbsql.engine.query.bound.creation import with_bound_definitions
 from exdbsql.engine.query.semantics.name_log import Author
 from exdbsql.engine.txn.transaction import Transaction
@@ -81,7 +83,9 @@ def _create(
             if isinstance(made, CreateTable):
                 made = with_table_defaults(made, session.settings)
                 made = with_bound_definitions(made, Author(session.names), copied)
-            transaction.execute_ddl(replace(made, role=session.settings.current_user))
+            made = with_history(session.engine, replace(made, role=session.settings.current_user))
+            check_new_definition(session, transaction.dictionary, made)
+            transaction.execute_ddl(made)
     except BaseException:
         transaction.rollback_to(mark)
         raise

@@ -11,12 +11,12 @@ from exdbsql.commands.context import CommandSession
 from exdbsql.commands.definitions.create_table_like import create_table_like
 from exdbsql.commands.definitions.database_copy import copy_contents
 from exdbsql.commands.definitions.large_objects import follow_ddl
+from exdbsql.commands.definitions.new_definitions import check_new_definition
 from exdbsql.commands.definitions.partition_bounds import with_constant_bound
 from exdbsql.commands.definitions.restored_tables import for_restore, with_marked_kind
 from exdbsql.commands.definitions.routine_ddl import check_code, with_session_settings
 from exdbsql.commands.planning.statement_cache import DdlText, DefinitionsChanged
 from exdbsql.commands.stored_settings import with_checked_setting
-from exdbsql.engine.ddl.definition_changes import only_renames
 from exdbsql.engine.ddl.padded_columns import trimming_steps
 from exdbsql.engine.ddl.table_locks import (
     implied_locks,
@@ -28,7 +28,6 @@ from exdbsql.engine.ddl.table_locks import (
 )
 from exdbsql.engine.ddl.temporary import for_temporary, split_by_sort
 from exdbsql.engine.ddl.transactional import with_history
-from exdbsql.engine.query.definitions.time_zones import utc_warnings
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.changes.ownership import authorize_ddl
 from exdbsql.schema.changes.skipped_clauses import without_skipped_clauses
@@ -41,16 +40,12 @@ from exdbsql.schema.model.statements.access_actions import GrantPrivileges
 from exdbsql.schema.model.statements.ddl_statements import (
     AccessChange,
     AlterDatabase,
-    AlterDomain,
     AlterPolicy,
     AlterPublication,
     AlterTable,
     CreateDatabase,
-    CreateDomain,
     CreateExtension,
-    CreateIndex,
     CreateObject,
-    CreatePartition,
     CreatePolicy,
     CreateTable,
     CreateTableLike,
@@ -64,28 +59,6 @@ from exdbsql.schema.types.collations import extensions_of
 
 def execute_ddl(session: CommandSession, ddl: DdlText) -> None:
     """Run a DDL statement. In autocommit it is a transaction like any other."""
-    before = session.dictionary
-    _execute_any(session, ddl)
-    if owner := _owner_of_expressions(ddl.statement):
-        for warning in utc_warnings(before, session.dictionary, owner):
-            session.notice(f"WARNING: {warning}")
-
-
-def _owner_of_expressions(statement: DdlStatement) -> str | None:
-    """The table or domain that may get a check, a generated column or an index."""
-    match statement:
-        case CreateTable(table) | CreatePartition(table):
-            return table.name
-        case AlterTable(name) if not only_renames(statement):
-            return name
-        case CreateIndex(index):
-            return index.table
-        case CreateDomain(domain) | AlterDomain(_, domain):
-            return domain.name
-    return None
-
-
-def _execute_any(session: CommandSession, ddl: DdlText) -> None:
     if isinstance(ddl.statement, SetSchema) and is_temporary_name(ddl.statement.name):
         raise NotSupportedError("cannot move objects into or out of temporary schemas")
     if isinstance(ddl.statement, CreateTableLike):
@@ -127,7 +100,8 @@ def _execute(session: CommandSession, ddl: DdlText, trimming: list[AlterTable]) 
     if for_temporary(statement, session.permanent_dictionary) is not None:  # It needs no quorum and no log.
         if ddl.tag.startswith("CREATE"):
             session.require_create(temporary=True)
-        check_code(session, with_history(session.engine, statement), text)
+        check_code(session, annotated := with_history(session.engine, statement), text)
+        check_new_definition(session, session.dictionary, annotated)
         session.perform(partial(_execute_in_block, with_constant_bound(session, statement)), replicated=False)
         return
     if not isinstance(statement, AccessChange):
@@ -156,6 +130,7 @@ def _execute(session: CommandSession, ddl: DdlText, trimming: list[AlterTable]) 
         if is_concurrent(statement):
             _await_writers(session, statement)
     check_code(session, statement, text)
+    check_new_definition(session, session.dictionary, statement)
     work = partial(_execute_alone, session, statement) if is_alone else partial(_execute_in_block, statement)
     session.perform(partial(_cancellably, session, work))
     if isinstance(statement, AlterPublication) and session.engine.in_cluster:

@@ -4,27 +4,20 @@ IF EXISTS and IF NOT EXISTS cause a notice for each object that the statement le
 that differs from what the user may expect.
 """
 
-from collections import Counter
 from collections.abc import Container, Iterable, Iterator, Sequence
 
 from exdbsql.commands.definitions.routine_ddl import routine_notices
 from exdbsql.engine.ddl.definition_changes import only_renames
-from exdbsql.engine.query.bound.definition import BoundDefinition
 from exdbsql.engine.query.functions.registry import REGISTRY
-from exdbsql.engine.query.functions.relative_dates import has_dates, stays_relative
-from exdbsql.engine.query.semantics.name_log import Author
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.changes.schema_objects import described_object
 from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, bare_name, split_name, without_prefixes
-from exdbsql.schema.lexer.tokens import TokenKind, scan
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entries.optional_parts import OPTIONAL_PARTS
-from exdbsql.schema.model.entries.stored_texts import StoredText
 from exdbsql.schema.model.names.routine_lookup import support_functions
-from exdbsql.schema.model.names.search_path import STORED_PATH, Names
 from exdbsql.schema.model.objects.routines import Routine
 from exdbsql.schema.model.objects.schema_objects import PARTS
-from exdbsql.schema.model.objects.table import Column, Table
+from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.model.statements import ddl_actions as actions
 from exdbsql.schema.model.statements import ddl_statements as ddl
 from exdbsql.schema.notices import Notice
@@ -124,9 +117,9 @@ def _difference_warnings(statement: ddl.DdlStatement, before: Dictionary, after:
     """Warn of DDL after which a table stores other data than in PostgreSQL (docs/reference/stored-data.md)."""
     match statement:
         case ddl.CreateTable(Table(name=name)):
-            retyped = Counter[str]()
+            retyped = set[str]()
         case ddl.AlterTable(name, steps) if not only_renames(statement):
-            retyped = Counter(one.name for one in steps if isinstance(one, actions.SetType))
+            retyped = {one.name for one in steps if isinstance(one, actions.SetType)}
         case ddl.CreateRoutine(routine):
             for made in after.routines.get(routine.name, ()):
                 if made not in before.routines.get(routine.name, ()):
@@ -137,23 +130,10 @@ def _difference_warnings(statement: ddl.DdlStatement, before: Dictionary, after:
     if (table := after.tables.get(name)) is None:
         return
     old = before.tables.get(name)
-    columns = {one.name: one for one in old.columns} if old else {}
+    columns = old.column_names if old else ()
     for column in table.columns:
-        subject, former = f'column "{column.name}"', columns.get(column.name)
-        if retyped[column.name] > 1:
-            yield _warning(f"the second change of {subject} has read the result of the first", "Use one USING clause.")
-        if (column.type.element or column.type).trimmed and (former is None or retyped[column.name]):
-            yield _warning(f"{subject} does not keep trailing spaces", "Use text, or char with a length.")
-        if (former is None or former.default != column.default) and (word := _relative_date(after, table, column)):
-            hint = "Write now() or current_date for this, and a date for a fixed value."
-            yield _warning(f"the default of {subject} reads '{word}' at each use", hint)
-    keys = {key.name for key in old.foreign_keys} if old else ()
-    for key in table.foreign_keys:
-        for side in (table, after.tables.get(key.parent, table)):
-            if key.name not in keys and not side.enforces_references:
-                text = f'foreign key "{bare_name(key.name)}" is not enforced for changes of "{bare_name(side.name)}"'
-                yield _warning(text, "Run ENABLE TRIGGER ALL on that table.")
-                break
+        if (column.type.element or column.type).trimmed and (column.name not in columns or column.name in retyped):
+            yield _warning(f'column "{column.name}" does not keep trailing spaces', "Use text, or char with a length.")
 
 
 def _ambiguous_functions(dictionary: Dictionary, routine: Routine) -> Iterator[Notice]:
@@ -168,13 +148,3 @@ def _ambiguous_functions(dictionary: Dictionary, routine: Routine) -> Iterator[N
 
 def _warning(text: str, hint: str) -> Notice:
     return Notice(f"WARNING: {text}, unlike in PostgreSQL", hint=hint)
-
-
-def _relative_date(dictionary: Dictionary, table: Table, column: Column) -> str | None:
-    text = column.default or ""
-    if not any(one.kind is TokenKind.STRING and stays_relative(one.value) for one in scan(text)):
-        return None
-    stored = StoredText(text, "default", table, column.name)
-    bound = BoundDefinition(stored, dictionary, Author(Names(dictionary, STORED_PATH)))
-    dates = (bound.token(start).value for start, kind in bound.log.constants.items() if has_dates(kind))
-    return next(filter(stays_relative, dates), None)

@@ -11,6 +11,7 @@ import pytest
 import exdbsql
 
 EVENING = datetime(2025, 3, 4, 20, tzinfo=UTC)
+RESTORING = "SET exdbsql.check_new_expressions = off"
 TOKYO = "SET TIME ZONE 'Asia/Tokyo'"
 
 
@@ -21,7 +22,8 @@ def con():
         yield connection
 
 
-def test_generated_columns_use_utc_unlike_checks(con):
+def test_restored_generated_columns_use_utc_unlike_checks(con):
+    con.execute(RESTORING)
     con.execute(
         "CREATE TABLE t (at timestamptz CHECK (extract(hour FROM at) = 5), day date GENERATED ALWAYS AS (at) STORED, "
         "since text GENERATED ALWAYS AS ((at - '2025-03-04')::text) STORED, first timestamptz DEFAULT '2025-03-04 20:00')"
@@ -47,6 +49,7 @@ def test_generated_columns_use_utc_unlike_checks(con):
 )
 def test_an_index_does_not_change_results(con, index, condition, in_tokyo, in_utc):
     con.execute("CREATE TABLE t (n int, at timestamptz)")
+    con.execute(RESTORING)
     con.execute(f"CREATE INDEX ON t {index}")
     con.execute(TOKYO)
     con.execute("INSERT INTO t VALUES (1, ?)", (EVENING,))

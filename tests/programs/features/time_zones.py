@@ -24,6 +24,7 @@ def _step(g, checks):
         f"ALTER TABLE zoned {g.choice(['VALIDATE', 'DROP'])} CONSTRAINT {g.choice(checks)}": 1,
         f"ALTER TABLE zoned ADD {name} integer DEFAULT 1 CHECK ({name} > 0)": 1,
         f"ALTER TABLE zoned ADD {name} date DEFAULT '2024-05-02' CHECK ({name} <= at)": 1,
+        f"CREATE INDEX ON zoned (id) WHERE {g.choice(CHECKS)}": 1,
     }
     [step] = g.choices(list(options), options.values())
     checks += [name] * ("ADD CONSTRAINT" in step)

@@ -13,6 +13,15 @@ def create_view(g):
     return f"CREATE VIEW {g.name('v')}{g.maybe(' WITH (security_invoker)', 0.3)} AS {query}"
 
 
+@feature(0.3)
+def replace_view(g):
+    name, table = g.name("v"), g.table()
+    columns = [f"{g.column(table)} AS {label}" for label in "abc"]
+    yield f"CREATE VIEW {name} AS SELECT {', '.join(columns[:2])} FROM {table}"
+    columns[g.randrange(3)] = f"{g.column(table)} AS {g.choice('abc')}"
+    yield f"CREATE OR REPLACE VIEW {name} AS SELECT {', '.join(columns[: g.choice([1, 2, 3, 3])])} FROM {table}"
+
+
 @feature(0.4)
 def create_materialized_view(g):
     table = g.table()

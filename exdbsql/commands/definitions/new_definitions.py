@@ -1,0 +1,122 @@
+"""Refuses DDL that would silently give other results than its author expects.
+
+Only the origin of a statement runs these checks, so stored definitions and logged DDL are not subject to them.
+"""
+
+from collections import Counter
+from typing import Final
+
+from exdbsql.commands.context import CommandSession
+from exdbsql.engine.ddl.definition_changes import only_renames
+from exdbsql.engine.query.binder.queries.view_rules import view_row_type
+from exdbsql.engine.query.bound.refused_expressions import CHECKS_EXPRESSIONS, relative_default
+from exdbsql.engine.query.definitions.time_zones import refuse_zone_readers
+from exdbsql.schema import sqlstate
+from exdbsql.schema.bound.new_texts import with_new_texts
+from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError, invalid_table
+from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.entries.stored_texts import StoredText
+from exdbsql.schema.model.objects.table import ForeignKey, View
+from exdbsql.schema.model.partitioning.partition_tree import subtree_of
+from exdbsql.schema.model.statements import ddl_statements as ddl
+from exdbsql.schema.model.statements.ddl_actions import AddColumn, AddConstraint, SetType
+from exdbsql.schema.values.session_zone import in_utc
+from exdbsql.schema.versioning.overrides import bind_stored, has_current_rules
+
+_REPLACE_HINT: Final = "Drop the view and create it again."
+
+
+def check_new_definition(session: CommandSession, before: Dictionary, statement: ddl.DdlStatement) -> None:
+    """Raise 42P16, 42P17 or 0A000. The execution reports all other errors of the statement."""
+    owner = _owner(statement)
+    if owner is None or not has_current_rules():
+        return
+    try:
+        made = before.preview(statement)
+    except (Error, RecursionError):
+        return
+    if made is before:
+        return
+    if isinstance(statement, ddl.CreateView):
+        _require_same_columns(before, before.views.get(owner), made)
+        return
+    if isinstance(statement, ddl.AlterTable):
+        _refuse_second_type(statement)
+    _refuse_disabled_keys(before, statement, owner)
+    if session.settings.get(CHECKS_EXPRESSIONS) == "on":
+        refuse_zone_readers(before, made, owner)
+        with_new_texts(statement, before, _fixed_default)
+
+
+def _owner(statement: ddl.DdlStatement) -> str | None:
+    match statement:
+        case ddl.CreateTable(table) | ddl.CreatePartition(table):
+            return table.name
+        case ddl.AlterTable(name) if not only_renames(statement):
+            return name
+        case ddl.CreateIndex(index):
+            return index.table
+        case ddl.CreateDomain(domain) | ddl.AlterDomain(_, domain):
+            return domain.name
+        case ddl.CreateView(view) if statement.or_replace:
+            return view.name
+    return None
+
+
+def _require_same_columns(before: Dictionary, old: View | None, made: Dictionary) -> None:
+    """A replaced view may only add columns at its end. A view that no longer binds can be replaced by any."""
+    if old is None:
+        return
+    try:
+        former = in_utc(bind_stored, view_row_type, before, old).members
+        new = in_utc(view_row_type, made, made.views[old.name]).members
+    except Error:
+        return
+    if len(new) < len(former):
+        raise invalid_table("cannot drop columns from view", hint=_REPLACE_HINT)
+    for was, now in zip(former, new, strict=False):
+        if was.name != now.name:
+            message = f'cannot change name of view column "{was.name}" to "{now.name}"'
+            raise invalid_table(message, hint="Use ALTER VIEW ... RENAME COLUMN, or drop the view and create it again.")
+        for what, first, second in (
+            ("data type", was.domain or was.type, now.domain or now.type),
+            ("collation", was.collation or "default", now.collation or "default"),
+        ):
+            if first != second:
+                message = f'cannot change {what} of view column "{was.name}" from {first} to {second}'
+                raise invalid_table(message, hint=_REPLACE_HINT)
+
+
+def _refuse_second_type(statement: ddl.AlterTable) -> None:
+    for name, count in Counter(one.name for one in statement.actions if isinstance(one, SetType)).items():
+        if count > 1:
+            raise NotSupportedError(f'cannot alter type of column "{name}" twice', hint="Use one USING clause.")
+
+
+def _refuse_disabled_keys(before: Dictionary, statement: ddl.DdlStatement, owner: str) -> None:
+    """PostgreSQL would enforce a new key. Here all keys of a table are disabled together."""
+    steps = statement.actions if isinstance(statement, ddl.AlterTable | ddl.CreatePartition) else ()
+    added = [one for step in steps for one in (step.constraints if isinstance(step, AddColumn) else [step])]
+    keys = [
+        one.constraint for one in added if isinstance(one, AddConstraint) and isinstance(one.constraint, ForeignKey)
+    ]
+    keys += statement.table.foreign_keys if isinstance(statement, ddl.CreateTable) else ()
+    for side in filter(None, (before.tables.get(name) for key in keys for name in (owner, key.parent))):
+        for table in subtree_of(before, side):
+            if not table.enforces_references:
+                raise NotSupportedError(
+                    f'cannot add a foreign key while those of table "{bare_name(table.name)}" are disabled',
+                    hint="Run ENABLE TRIGGER ALL on that table first.",
+                )
+
+
+def _fixed_default(new: StoredText, known: Dictionary) -> str:
+    """PostgreSQL would read the word once, and exdbsql at each use."""
+    if word := relative_default(new, known):
+        raise ProgrammingError(
+            f"cannot use '{word}' in the expression of a default",
+            sqlstate=sqlstate.INVALID_OBJECT_DEFINITION,
+            hint="Write now() or current_date for the time of each use, and a date for a fixed value.",
+        )
+    return new.text
