@@ -57,6 +57,8 @@ def test_the_key_of_a_local_table_cannot_change(sessions):
 
 def test_a_sequence_continues_from_its_last_value(sessions):
     one, other = sessions
+    for session in sessions:
+        run(session, "SET sequence_allocation = blocks")
     run(one, "CREATE SEQUENCE s; SELECT nextval('s'); ALTER SEQUENCE s INCREMENT 10")
     assert run(one, "SELECT nextval('s'); SELECT last_value FROM s") == [(11,)]
     assert run(one, "SELECT nextval('s') FROM generate_series(1, 2)") == [(21,), (31,)]
