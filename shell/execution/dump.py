@@ -29,13 +29,18 @@ COPY_BYTES: Final = 4 << 20
 """A COPY into a replicated table ends after this much text, because a cluster limits the size of a transaction."""
 
 
-def write_dump(connection: Connection, write: Callable[[bytes], object], progress: Progress) -> list[str]:
-    """Dump the connection's database, and return warnings about what the dump lacks."""
+def write_dump(
+    connection: Connection, write: Callable[[bytes], object], progress: Progress, *, allow_stale: bool = False
+) -> list[str]:
+    """Dump the connection's database, and return warnings about what it lacks. `allow_stale` is that of a backup."""
     name, _ = connection.target_description
     with tempfile.TemporaryDirectory(prefix="exdbsql-dump-") as folder:
         path = Path(folder) / "backup"
         info = connection.backup(
-            path, all_nodes=False, allow_stale=True, progress=lambda done, total: progress(done, total and 2 * total)
+            path,
+            all_nodes=False,
+            allow_stale=allow_stale,
+            progress=lambda done, total: progress(done, total and 2 * total),
         )
         with open_backup(path, lambda done, total: progress(info.rows + done, 2 * info.rows)) as backup:
             dictionary = backup.manifest.dictionary

@@ -5,10 +5,12 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 
 import pytest
+from click.testing import CliRunner
 
 import exdbsql
 from exdbsql.cluster.host import current_reads
 from exdbsql.cluster.host.read_calls import ReadCalls
+from exdbsql.shell.cli import main
 from exdbsql.shell.connection.targets import link_to
 from waiting import DEADLINE_S, eventually
 
@@ -225,6 +227,19 @@ def test_without_a_quorum_only_replicated_rows_are_refused(tmp_path, monkeypatch
             earlier.rollback()
             con.detach()
             assert con.execute("SELECT id FROM t").fetchall() == [(1,)]
+
+
+def test_a_dump_without_a_quorum_needs_a_flag(tmp_path):
+    with served(tmp_path) as made:
+        made.connect(LAGGING).execute("INSERT INTO t VALUES (1, 'kept')")
+        made.crash(0)
+        eventually(lambda: made.node(LAGGING).reads.is_cut_off)
+        target, runner = str(made.service.address), CliRunner()
+        for before, after_flag in (["dump", target], []), (["shell", target, "-c"], ["\\dump"]):
+            refused = runner.invoke(main, [*before, *after_flag])
+            assert refused.exit_code and "--allow-stale" in refused.stderr and "kept" not in refused.stdout
+            done = runner.invoke(main, [*before, " ".join([*after_flag, "--allow-stale"])])
+            assert "kept" in done.stdout and "may lack recent commits" in done.stderr
 
 
 def test_after_a_start_a_read_waits_for_a_quorum(tmp_path, monkeypatch):
