@@ -21,6 +21,10 @@ CREATE INDEX printed ON t (shown(r));
 CREATE INDEX no_word ON t (id) WHERE code !~ '^\w';
 CREATE INDEX parts ON t USING gin (regexp_match(name, '^(Mr|Mrs)'));
 CREATE VIEW names AS SELECT DISTINCT name FROM t ORDER BY name COLLATE "C";
+CREATE TABLE p (code text COLLATE "C") PARTITION BY LIST (lower(code));
+CREATE TABLE accented PARTITION OF p FOR VALUES IN ('é');
+CREATE TABLE others PARTITION OF p DEFAULT;
+INSERT INTO p VALUES ('É');
 INSERT INTO t SELECT n, 'Mr ' || n, 'c' || n, n FROM generate_series(10, 500) n;
 INSERT INTO t VALUES (1, 'Mrs Ames', 'É', 2500000), (2, 'Mr Ames', 'é', 1)
 """
@@ -58,6 +62,7 @@ def test_the_indexes_are_rebuilt_and_duplicates_stay(tmp_path, storage, end):
                 query = f"SELECT id FROM t WHERE {condition}"
                 assert index in str(con.execute(f"EXPLAIN {query}").fetchall())
                 assert sorted(row[0] for row in con.execute(query)) == expected, condition
+            assert con.execute("SELECT * FROM p WHERE lower(code) = 'É'").fetchall() == [("É",)]
             assert con.execute("SELECT count(*) FROM names").fetchall() == [(493,)]
             assert con.execute("UPDATE t SET code = code WHERE id < 3").rowcount == 2
             with pytest.raises(exdbsql.IntegrityError):

@@ -1,6 +1,7 @@
 """Generated regular expressions find the same matches and groups as in the server that EXDBSQL_POSTGRESQL names.
 
-``python tests/differential/test_generated_patterns.py FIRST LAST`` compares further seeds.
+``python tests/differential/test_generated_patterns.py FIRST LAST`` compares further seeds. A few of them differ, because
+PostgreSQL 15 can miss an empty match with a back reference at the end of the text.
 """
 
 import os

@@ -58,8 +58,8 @@ def _regexp_replace_from(current: AnyFunction, text: str, pattern: str, new: str
 
 @LEVEL_1.replaces(regex_values.regexp_count)
 def _regexp_count(current: AnyFunction, text: str, pattern: str, start: int = 1, flags: str = "") -> Any:
-    """A start after the end of the text is its end."""
-    return current(text, pattern, min(start, len(text) + 1), flags)
+    """A start outside the text is its nearest end."""
+    return current(text, pattern, max(1, min(start, len(text) + 1)), flags)
 
 
 @LEVEL_1.replaces(regex_values.regexp_instr)

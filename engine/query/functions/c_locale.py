@@ -17,8 +17,15 @@ _PATTERN_FUNCTIONS: Final = ("ilike", "regexp_", "similar_to", "substring")
 
 def depends_on_locale(call: Call) -> bool:
     """Whether a built-in function converts case, or matches a pattern that can have classes or ignore case."""
-    if call.template in _CASE_TEMPLATES:
-        return True
+    return call.template in _CASE_TEMPLATES or _matches_pattern(call)
+
+
+def was_corrected(call: Call) -> bool:
+    """Whether stored rows may have had another result of a call, because it matches a pattern or is in the locale C."""
+    return call.template in _CASE_TEMPLATES.values() or _matches_pattern(call)
+
+
+def _matches_pattern(call: Call) -> bool:
     if not call.name.lower().startswith(_PATTERN_FUNCTIONS) or call.name == "similar_to_escape":
         return False
     if call.name == "substring" and len(call.args) == 3:  # With SIMILAR, PostgreSQL uses the default collation.

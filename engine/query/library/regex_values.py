@@ -96,7 +96,8 @@ def regexp_split_to_table(text: str, pattern: str, flags: str = "") -> list[tupl
 
 def regexp_count(text: str, pattern: str, start: int = 1, flags: str = "") -> int:
     """``regexp_count``."""
-    matches = regular_expression(pattern, flags).matches(text, max(0, start - 1))
+    _require_at_least("start", start, 1)
+    matches = regular_expression(pattern, flags).matches(text, start - 1)
     return 0 if _is_past_end(text, start) else sum(1 for _ in matches)
 
 

@@ -26,6 +26,7 @@ AMBIGUOUS = {
     f"substring({YEARS} FROM '(?=(a|aa)+c)(a|aa)*c')": "aa",
     f"""jsonb_path_exists(to_jsonb({YEARS}), '$ ? (@ like_regex "^(a|aa)+$")')""": False,
     "length(regexp_replace(repeat('x', 100000) || 'w', 'x*x*[yz]', ''))": 100001,
+    "regexp_replace(repeat('ab', 9001), repeat('ab', 9000), '')": "ab",
     "regexp_replace(repeat('a', 3000), '(a|aa)*', '\\1')": "aa",
     r"repeat('ab', 50) ~ '^([^a]+.??)*?\1$'": False,
 }

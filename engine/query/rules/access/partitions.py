@@ -14,6 +14,7 @@ from exdbsql.engine.mvcc.tables.catalog import Catalog
 from exdbsql.engine.partitions.bounds import is_padded
 from exdbsql.engine.partitions.indexes import common_signatures, counterparts, signatures
 from exdbsql.engine.partitions.tree import Leaf, PartitionTree
+from exdbsql.engine.query.functions.c_locale import was_corrected
 from exdbsql.engine.query.ir import plan as p
 from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Const, Expr, InArray, InList, Logical, Not
 from exdbsql.engine.query.ir.leakproof import without_barrier
@@ -83,10 +84,16 @@ def _on_columns(scan: p.Scan, tree: PartitionTree) -> tuple[Expr, ...]:
 def _pruning(conditions: Conditions, parts: Sequence[KeyPart]) -> p.Pruning:
     if any(isinstance(one, Const) and not one.value for one in conditions.filters):
         return _NO_LEAF
-    tests = [test for at, part in enumerate(parts) for test in _tests(conditions, at, part)]
-    tests += [test for at, part in enumerate(parts) for test in _exclusions(conditions, at, part)]
+    reliable = [(at, part) for at, part in enumerate(parts) if _is_reliable(part)]
+    tests = [test for at, part in reliable for test in _tests(conditions, at, part)]
+    tests += [test for at, part in reliable for test in _exclusions(conditions, at, part)]
     ors = [tuple(_pruning(arm, parts) for arm in arms) for _, arms in conditions.disjunctions]
     return p.Pruning(tuple(tests), tuple(arms for arms in ors if p.Pruning() not in arms))
+
+
+def _is_reliable(part: KeyPart) -> bool:
+    """Whether a key tells the partition of each row. A row stays where a former result of its key has placed it."""
+    return not any(isinstance(one, Call) and was_corrected(one) for one in p.walk(part.expr))
 
 
 def _tests(conditions: Conditions, at: int, part: KeyPart) -> Iterator[p.KeyTest]:

@@ -23,6 +23,9 @@ _UNROLLED_STEPS: Final = 2**24
 _LONGEST_TEXT: Final = 2**31
 _MAX_COMPARED: Final = 100
 """The number of alternatives up to which each pair is compared."""
+_LONGEST_STRING: Final = 100
+_BREAK: Final = r"(?!\Z.)"
+"""It always holds, and divides a long string. `regex` can take cubic time to prepare one, and cannot be interrupted."""
 _END: Final = ANY_CHARACTER + 1
 """Among the bits of the characters that can follow a node: the match can end there."""
 _REFERENCES: Final = {"": ("(?:", "(?:"), "ascii": ("(?ai:", "(?i-f:"), "unicode": ("(?i:", "(?i-f:")}
@@ -38,9 +41,10 @@ def source(node: Node) -> Source:
         return Source(narrow, wide)
     opening, separator, closing = _punctuation(node)
     parts = [source(child) for child in node.children]
+    wide = (part.wide + _BREAK * (at % _LONGEST_STRING == 0) for at, part in enumerate(parts, 1))
     return Source(
         opening + separator.join(part.narrow for part in parts) + closing,
-        opening + separator.join(part.wide for part in parts) + closing,
+        opening + separator.join(wide) + closing,
         any(part.needs_unicode for part in parts),
     )
 

@@ -45,6 +45,7 @@ _CLASS: Final = re.compile(r"\[:(.*?):\]|\\([dswDSW])")
 _COLLATING: Final = re.compile(r"\[([.=])(.*?)\1\]", re.DOTALL)
 _RANGE: Final = re.compile(r"-(?=[^]])")
 _NUMBER: Final = re.compile(r"\\([1-9][0-9]{0,8})")
+_DIGIT_ESCAPE: Final = re.compile(r"\\[1-9](?![0-9])")
 _CODE: Final = re.compile(
     r"\\(?:(x[0-9a-fA-F]+|u[0-9a-fA-F]{4}|U[0-9a-fA-F]{8})|([0-3][0-7]{2}|[0-7]{1,2})|c(.))", re.DOTALL
 )
@@ -211,7 +212,7 @@ class _Parser:
         """The code of an ordinary character or of an escape."""
         if found := self._take(_CODE):
             code = int(found[1][1:], 16) if found[1] else int(found[2], 8) if found[2] else ord(found[3]) & 31
-            if code > 0x10FFFF or re.fullmatch(r"\\[1-7]", found[0]):
+            if code > 0x10FFFF or _DIGIT_ESCAPE.match(self._text, found.start()):
                 raise invalid_pattern("invalid escape \\ sequence")
             return code
         is_escape = self._skip("\\")
