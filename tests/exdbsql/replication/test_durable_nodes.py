@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 import exdbsql as exdb
+from crash_images import copy_at_one_moment
 from exdbsql.cluster.host.node import ClusterNode
 from exdbsql.cluster.replica.replica import ReplicaConfig
 from exdbsql.engine.log.wal import CheckpointFile
@@ -442,7 +443,7 @@ def test_own_rows_of_a_node_that_took_over_a_state_and_waits_for_others(tmp_path
         with made.connect(1) as con:
             con.execute("INSERT INTO l VALUES (1)")
             con.execute("INSERT INTO l VALUES (2)")
-            shutil.copytree(tmp_path / "1", tmp_path / "killed")
+            copy_at_one_moment(tmp_path / "1", tmp_path / "killed")
         kill(made, 1, tmp_path / "killed")
         made.start(1)
         with made.connect(1) as con:
