@@ -11,7 +11,7 @@ automata take over, so the result never depends on it.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from functools import cached_property
 from itertools import islice
@@ -110,14 +110,14 @@ class Expression:
 
     def _backtracked(self, text: str, start: int) -> re.Match[str] | None:
         """The first match by backtracking. Raises TimeoutError if that is slow or unreliable."""
-        find: Callable[..., re.Match[str] | None]
+        found: re.Match[str] | None
         if (library := self._library(text)) is not None:
-            find = library.search
-            return find(text, start)
-        if not self._may_backtrack:
+            found = library.search(text, start)
+        elif self._may_backtrack:
+            found = self._wide.search(text, start, timeout=_attempt_s(text), concurrent=True)
+        else:
             raise TimeoutError
-        find = self._wide.search
-        return find(text, start, timeout=_attempt_s(text), concurrent=True)
+        return found
 
     def is_found_in(self, text: str) -> bool:
         """Whether there is a match."""

@@ -41,10 +41,10 @@ def source(node: Node) -> Source:
         return Source(narrow, wide)
     opening, separator, closing = _punctuation(node)
     parts = [source(child) for child in node.children]
-    wide = (part.wide + _BREAK * (at % _LONGEST_STRING == 0) for at, part in enumerate(parts, 1))
+    pieces = (part.wide + _BREAK * (at % _LONGEST_STRING == 0) for at, part in enumerate(parts, 1))
     return Source(
         opening + separator.join(part.narrow for part in parts) + closing,
-        opening + separator.join(wide) + closing,
+        opening + separator.join(pieces) + closing,
         any(part.needs_unicode for part in parts),
     )
 

@@ -9,7 +9,7 @@ The automata tell which divisions are possible, so nothing is tried twice. Only 
 afterwards, which takes exponential time in the worst case, as in PostgreSQL.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import lru_cache
 from typing import Final
 
@@ -23,7 +23,7 @@ from exdbsql.schema.threads.recursion import recursive
 Spans = dict[int, tuple[int, int]]
 """The start and end of each group that has matched. The whole match is group 0."""
 
-_FOLDS: Final = {"": str, "ascii": ascii_lower, "unicode": lower_case}
+_FOLDS: Final[dict[str, Callable[[str], str]]] = {"": str, "ascii": ascii_lower, "unicode": lower_case}
 
 
 def possible_starts(root: Node, subject: Subject, start: int) -> bytearray:
