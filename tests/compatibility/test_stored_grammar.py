@@ -87,6 +87,12 @@ def test_a_directory_keeps_its_readings_through_ddl(folder):
         check(con)
 
 
+def test_a_backup_keeps_its_readings(folder):
+    exdbsql.restore(folder / "backup", folder / "restored")
+    with exdbsql.connect(str(folder / "restored")) as con:
+        check(con)
+
+
 def test_printed_definitions_have_the_stored_meaning(folder):
     with exdbsql.connect(str(folder / "data")) as con, exdbsql.connect() as loaded:
         con.autocommit = loaded.autocommit = True

@@ -64,7 +64,7 @@ def _domain_checks(
     event: str,
 ) -> list[str]:
     module = streams.module
-    tests = [
+    tests: list[tuple[int, str, str, str | None]] = [
         (at, f"row[{at}] is None", domain, None)
         for at, domain in row.required
         if at in positions and (not nullable or nullable[at])
