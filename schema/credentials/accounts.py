@@ -45,12 +45,14 @@ def is_own(account: int | None) -> bool:
 
 def peer_account(connected: Any) -> int | None:
     """The user ID at the other end of a socket. It is None if the peer is remote or gone, or the system cannot tell."""
-    if connected is None or not can_name_accounts():
+    if connected is None or not hasattr(socket, "SO_PEERCRED"):
         return None
     try:
         if connected.family == socket.AF_UNIX:
             data = connected.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size)
             return int(_CREDENTIALS.unpack(data)[1])
+        if not can_name_accounts():
+            return None
         peer = connected.getpeername()
         found = _find_socket(peer, connected.getsockname())
         if found is None or found.state == _LISTEN:  # The kernel answers with a listener if the connection is gone.
@@ -79,7 +81,7 @@ def _find_socket(own: tuple[Any, ...], other: tuple[Any, ...]) -> _TcpSocket | N
 
 @cache
 def can_name_accounts() -> bool:
-    """Whether `peer_account` works on this system."""
+    """Whether `peer_account` works for all local connections on this system."""
     if sys.platform != "linux" or not (hasattr(socket, "AF_NETLINK") and hasattr(socket, "SO_PEERCRED")):
         return False
     try:
