@@ -102,21 +102,19 @@ class Expression:
         self.root.check_size()
         return compiled_wide(self._source)
 
-    def _library(self, text: str) -> Any:
+    def _library(self, text: str) -> re.Pattern[str] | None:
         """The compiled pattern that certainly searches a text quickly, if any."""
         if len(text) > self._ascii_length:
             return None
         return self._plain if len(text) <= self._plain_length or text.isascii() else self._wide
 
-    def _backtracked(self, text: str, start: int) -> re.Match[str] | None:
+    def _backtracked(self, text: str, start: int) -> Match | None:
         """The first match by backtracking. Raises TimeoutError if that is slow or unreliable."""
-        found: re.Match[str] | None
         if (library := self._library(text)) is not None:
-            found = library.search(text, start)
-        elif self._may_backtrack:
-            found = self._wide.search(text, start, timeout=_attempt_s(text), concurrent=True)
-        else:
+            return library.search(text, start)
+        if not self._may_backtrack:
             raise TimeoutError
+        found: Match | None = self._wide.search(text, start, timeout=_attempt_s(text), concurrent=True)
         return found
 
     def is_found_in(self, text: str) -> bool:
