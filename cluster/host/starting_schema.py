@@ -31,6 +31,7 @@ GRACE_S: Final = 2.0
 """A node without a schema stops this much later. The other founders hear of it meanwhile, and unlisted members can dial."""
 
 _ANSWER_MS: Final = 10_000
+_MANY_LINES: Final = 20
 
 
 class StartingSchema(NamedTuple):
@@ -55,7 +56,7 @@ class SchemaAdmission:
     """
 
     def __init__(self, schema: StartingSchema, text: str, params: ClusterParams) -> None:
-        self.presented = text
+        self.presented = self._text = text
         self._schema = schema
         self._params = params
         self._runs_cluster: dict[int, bool] = {}
@@ -67,9 +68,8 @@ class SchemaAdmission:
         if refusal is not None and refusal.reason != "dictionary":
             return refusal
         self._runs_cluster[hello.node_id] = hello.running
-        if (error := self._schema.refusal) is not None and not (own.running or hello.running):
-            message = f"the start-up schema of node {own.node_id} cannot found a cluster"
-            return Refusal("dictionary", message, (error.message,), refused_by=own.node_id)
+        if not (own.running or hello.running):
+            return self._refuse_founder(hello, own, refusal)
         if own.running:
             is_excused = self._schema.is_cluster_old()
         else:
@@ -78,6 +78,19 @@ class SchemaAdmission:
             return refusal
         log.warning("%s; the cluster's definitions apply:\n%s", refusal.message, "\n".join(refusal.lines))
         return None
+
+    def _refuse_founder(self, hello: Hello, own: Hello, refusal: Refusal | None) -> Refusal | None:
+        """Founders need equal texts. The comparison of definitions omits some clauses, more so in earlier releases."""
+        if (error := self._schema.refusal) is not None:
+            message = f"the start-up schema of node {own.node_id} cannot found a cluster"
+            return Refusal("dictionary", message, (error.message,), refused_by=own.node_id)
+        is_durable_member = dict(own.modes)["disk"] and hello.cluster_id == own.cluster_id != 0
+        if refusal is not None or is_durable_member or hello.dictionary == self._text:
+            return refusal
+        ours, theirs = set(self._text.split("\n\n")), set(hello.dictionary.split("\n\n"))
+        lines = tuple(f"only on node {(own if one in ours else hello).node_id}: {one}" for one in sorted(ours ^ theirs))
+        message = f"the dictionary of node {hello.node_id} differs from the one of node {own.node_id}"
+        return Refusal("dictionary", message, lines[:_MANY_LINES], refused_by=own.node_id)
 
     def may_overcome(self, refusal: Refusal, addr: str) -> bool:
         """Note that the peer at `addr` has refused this node's dictionary. Return whether another attempt may succeed."""

@@ -51,7 +51,7 @@ FULL, IDENTITY = "ALTER TABLE t REPLICA IDENTITY FULL", "SELECT relreplident FRO
 @pytest.mark.slow
 def test_they_are_refused_beside_the_release_and_work_after_the_upgrade(tmp_path):
     cluster = released.MixedCluster(tmp_path)
-    cluster.commit, cluster.upgraded = released.LEVEL_3_COMMIT, {0, 1}
+    cluster.commit = released.LEVEL_3_COMMIT
     cluster.initialize(
         loopback.free_ports(6).start,
         SCHEMA + ";".join(("CREATE ROLE ann", *GRANTS, FULL, *SKIPPED)).format("first"),
@@ -66,6 +66,8 @@ def test_they_are_refused_beside_the_release_and_work_after_the_upgrade(tmp_path
 
     try:
         cluster.start_all()
+        cluster.upgrade(0)
+        cluster.upgrade(1)
         run(0, "CREATE SCHEMA s", "CREATE TABLE s.t (n int)", "CREATE VIEW nested AS SELECT (TABLE s.t) FROM t")
         run(0, "CREATE FUNCTION one(anyelement) RETURNS int LANGUAGE sql AS 'SELECT 1'")
         run(0, "CREATE OPERATOR ## (rightarg = anyelement, function = one)", "CREATE VIEW generic AS SELECT ## 1")

@@ -213,14 +213,19 @@ def test_a_node_returns_to_a_cluster_without_a_quorum(tmp_path):
         assert write(cluster, 0) == 1
 
 
-def test_no_cluster_is_founded_on_two_readings(tmp_path):
+@pytest.mark.parametrize(
+    ("schema", "difference"),
+    [(DIFFERENT, "table copied: column n"), (f"{TABLE} CREATE INDEX ON notes USING hash (id);", "USING hash")],
+    ids=["domain", "index method"],
+)
+def test_no_cluster_is_founded_on_two_readings(tmp_path, schema, difference):
     cluster = released.MixedCluster(tmp_path)
     cluster.commit, cluster.upgraded = COMMIT, {1, 2}
-    cluster.initialize(loopback.free_ports(6).start, DIFFERENT, False)
+    cluster.initialize(loopback.free_ports(6).start, schema, False)
     try:
         for node in range(3):
             cluster.start(node)
-        eventually(lambda: "table copied: column n" in cluster.log(1), "the node tells what differs")
+        eventually(lambda: difference in cluster.log(1), "the node tells what differs")
         for node in range(3):
             cluster.wait_for(node, lambda node=node: not cluster.is_ready(node))
     finally:
