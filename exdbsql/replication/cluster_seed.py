@@ -47,7 +47,7 @@ def _with_ids_of(base: Dictionary, dictionary: Dictionary) -> Dictionary:
         (part, key): replace(new, id=old.id) if part in ("tables", "sequences") else new
         for part, key, old, new in changed_entries(parts_of(base), parts_of(dictionary))
     }
-    return replace(base, **with_entries(base, values) | {"access": dictionary.access}).indexed()
+    return replace(replace(base, **with_entries(base, values)), access=dictionary.access).indexed()
 
 
 class ClusterSeed:

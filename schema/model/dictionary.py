@@ -311,7 +311,7 @@ class Dictionary(ABC):
     def difference(self, other: "Dictionary", sides: Sides = SIDES, *, all_clauses: bool = False) -> list[str]:
         """One line for each difference from `other`. The list is empty if the digests are equal.
 
-        `sides` names the two dictionaries in those lines. The clauses that earlier releases skipped are compared only
+        `sides` names the two dictionaries in those lines. The clauses of `without_skipped_clauses` are compared only
         with `all_clauses` or a publication, so the list can also be empty if the digests differ.
         """
         schemas = [f"schema {name} exists on one side only" for name in sorted(self.schemas ^ other.schemas)]

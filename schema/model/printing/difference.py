@@ -67,7 +67,7 @@ def differences(mine: Definitions, theirs: Definitions, sides: Sides) -> list[st
 
 
 def _indexes(definitions: Definitions) -> dict[str, IndexDef]:
-    """The indexes without their methods and key rules. Earlier releases may lack a method or the padding rule."""
+    """The indexes without their methods and key rules. Stored indexes may lack a method or the padding rule."""
 
     def declared(index: IndexDef) -> IndexDef:
         columns = tuple(replace(one, key_rule=None, ignores_padding=False) for one in index.columns)
