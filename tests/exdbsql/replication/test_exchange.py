@@ -13,7 +13,7 @@ from paused_node import paused
 import exdbsql as exdb
 from waiting import DEADLINE_S, eventually
 
-from ..real_nodes import nodes
+from ..real_nodes import Nodes, nodes
 
 SCHEMA = """
 CREATE DISTRIBUTED TABLE x (id text PRIMARY KEY, v integer);
@@ -23,6 +23,13 @@ CREATE DISTRIBUTED TABLE y (id text PRIMARY KEY, v integer);
 
 def rows(con: exdb.Connection, sql: str) -> list[tuple[Any, ...]]:
     return con.execute(sql).fetchall()
+
+
+def reading_locally(made: Nodes) -> exdb.Connection:
+    """A connection to node 0 whose statements begin although node 1 is paused."""
+    con = made.connect(0)
+    con.execute("SET read_consistency = local")
+    return con
 
 
 def test_the_worked_example_with_the_rows_that_travel(tmp_path: Path) -> None:
@@ -120,7 +127,7 @@ def test_an_exchange_that_waits_for_a_silent_node_can_be_cancelled(
 ) -> None:
     """Also while it waits for the tables to be everywhere."""
     with nodes(tmp_path, (1, 1), SCHEMA) as made:
-        con, other = made.connect(0), made.connect(1)
+        con, other = reading_locally(made), made.connect(1)
         con.execute("INSERT INTO x VALUES ('a', 1)")
         other.execute("INSERT INTO x VALUES ('b', 2)")
         caught: list[exdb.Error] = []
@@ -138,7 +145,7 @@ def test_an_exchange_that_waits_for_a_silent_node_can_be_cancelled(
                 lambda: made.node(0)._listener.runtime.coordinator._own if has_begun else session.cluster._waiting
             )
             active = "SELECT query, wait_event FROM pg_stat_activity WHERE state = 'active'"
-            assert (statement, None) in rows(made.connect(0), active)
+            assert (statement, None) in rows(reading_locally(made), active)
             con.cancel()
             exchanging.join(DEADLINE_S)
         assert [error.sqlstate for error in caught] == ["57014"]
@@ -155,7 +162,7 @@ def test_a_cancellation_that_comes_late_leaves_the_next_exchange_alone(
 ) -> None:
     """The same thread may carry it out: for another client, at a server."""
     with nodes(tmp_path, (1, 1), SCHEMA) as made, ThreadPoolExecutor(1) as thread:
-        con, listener = made.connect(0), made.node(0)._listener
+        con, listener = reading_locally(made), made.node(0)._listener
         late: list[Any] = []
 
         def begin(key: str) -> Future[object]:
@@ -181,7 +188,7 @@ def test_a_cancellation_that_comes_late_leaves_the_next_exchange_alone(
 def test_ctrl_c_in_a_program_ends_its_exchange(tmp_path: Path) -> None:
     """Rows that travelled behind its back would be a surprise."""
     with nodes(tmp_path, (1, 1), SCHEMA) as made:
-        con, other, coordinator = made.connect(0), made.connect(1), made.node(0)._listener.runtime.coordinator
+        con, other, coordinator = reading_locally(made), made.connect(1), made.node(0)._listener.runtime.coordinator
         con.execute("INSERT INTO x VALUES ('a', 1)")
 
         def interrupt() -> None:
