@@ -56,7 +56,10 @@ def command(cluster, node, line):
 @contextmanager
 def loaded_cluster(folder, is_disk, upgraded=()):
     """Yield a cluster under load and a function that waits for commits of each client. Then check all rows."""
-    with released.running(folder, SCHEMA, is_disk=is_disk, upgraded=upgraded) as cluster, ExitStack() as stack:
+    with (
+        released.running(folder, SCHEMA, is_disk=is_disk, upgraded=upgraded, commit=released.LATEST_COMMIT) as cluster,
+        ExitStack() as stack,
+    ):
         query(cluster, 0, "INSERT INTO account SELECT g, 0 FROM generate_series(0, 49) g")
         for node in NODES:
             query(cluster, node, CACHE)
@@ -164,7 +167,9 @@ def test_downgrade_before_the_activation(tmp_path, is_disk):
     ],
 )
 def test_downgrade_after_the_activation_is_refused_and_loses_nothing(tmp_path, stored, message):
-    with released.running(tmp_path, SCHEMA, is_disk=stored != "nothing", upgraded=NODES) as cluster:
+    with released.running(
+        tmp_path, SCHEMA, is_disk=stored != "nothing", upgraded=NODES, commit=released.LATEST_COMMIT
+    ) as cluster:
         query(cluster, 0, "CREATE TABLE branch (id integer) WITH (fillfactor = 90)")
         query(cluster, 0, "INSERT INTO branch VALUES (1)")
         if stored == "checkpoint":  # the receiver of a large exchange writes one when it stops

@@ -336,7 +336,7 @@ def test_nodes_consumers_and_restores_have_every_acknowledged_write(tmp_path):
         final = ledger.tables(len(ledger.requests))
         for node in chain.nodes:
             wait_for_rows(chain, node, final)
-            assert chain.status(node)["cluster"]["feature_level"] == 5
+            assert chain.status(node)["cluster"]["feature_level"] == 6
         for consumer in consumers:
             eventually(partial(consumer.has_reached, len(ledger.requests)), f"slot {consumer.slot}", TIMEOUT_S)
             consumer.check(ledger.requests)

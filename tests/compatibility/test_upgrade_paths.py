@@ -5,7 +5,7 @@ from contextlib import closing
 
 import pytest
 import released
-from released import COMMIT, LEVEL_1_COMMIT, LEVEL_2_COMMIT, LEVEL_3_COMMIT, LEVEL_4_COMMIT
+from released import COMMIT, LEVEL_1_COMMIT, LEVEL_2_COMMIT, LEVEL_3_COMMIT, LEVEL_4_COMMIT, LEVEL_5_COMMIT
 
 import exdbsql
 
@@ -106,7 +106,9 @@ def test_a_rolling_upgrade_through_the_third_release_at_level_1(tmp_path, is_dis
 
 
 @soak
-@pytest.mark.parametrize("commit", [COMMIT, LEVEL_1_COMMIT, LEVEL_2_COMMIT, LEVEL_3_COMMIT, LEVEL_4_COMMIT])
+@pytest.mark.parametrize(
+    "commit", [COMMIT, LEVEL_1_COMMIT, LEVEL_2_COMMIT, LEVEL_3_COMMIT, LEVEL_4_COMMIT, LEVEL_5_COMMIT]
+)
 @pytest.mark.parametrize("commits", [True, False])
 def test_a_killed_cluster_resolves_its_in_doubt_transaction(tmp_path, commit, commits):
     """Only the leader has the entry. It commits if that node is part of the first quorum after the upgrade."""

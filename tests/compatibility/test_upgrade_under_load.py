@@ -177,8 +177,8 @@ def check_ordered_keys(cluster):
 @pytest.mark.parametrize(
     ("is_disk", "choose", "old_rows", "visits", "commit"),
     [
-        pytest.param(False, max, 1000, 6, released.LEVEL_4_COMMIT, marks=pytest.mark.soak, id="memory"),
-        pytest.param(True, min, 1000, 6, released.LEVEL_4_COMMIT, marks=pytest.mark.slow, id="disk"),
+        pytest.param(False, max, 1000, 6, released.LATEST_COMMIT, marks=pytest.mark.soak, id="memory"),
+        pytest.param(True, min, 1000, 6, released.LATEST_COMMIT, marks=pytest.mark.slow, id="disk"),
         pytest.param(True, min, 1000, 6, released.LEVEL_3_COMMIT, marks=pytest.mark.soak, id="level-3"),
         pytest.param(True, max, 1000, 6, released.LEVEL_2_COMMIT, marks=pytest.mark.soak, id="level-2"),
         *(
@@ -187,7 +187,7 @@ def check_ordered_keys(cluster):
                 choose,
                 100_000,
                 40,
-                released.LEVEL_4_COMMIT,
+                released.LATEST_COMMIT,
                 marks=pytest.mark.soak,
                 id=f"long-{medium}-{order}",
             )
@@ -220,7 +220,7 @@ def test_no_acknowledged_row_is_lost_or_missed(tmp_path, is_disk, choose, old_ro
             migrate(cluster, 4)
             wait_for_commits()
         check_nodes(cluster, keys, old_rows, 5)
-        assert cluster.status(0)["cluster"]["feature_level"] == (4 if commit == released.LEVEL_4_COMMIT else 3)
+        assert cluster.status(0)["cluster"]["feature_level"] == (5 if commit == released.LATEST_COMMIT else 3)
         check_ordered_keys(cluster)
         if is_disk:  # the logs now have entries of both versions
             for node in NODES:

@@ -26,6 +26,7 @@ RELEASES = (
     released.LEVEL_2_COMMIT,
     released.LEVEL_3_COMMIT,
     released.LEVEL_4_COMMIT,
+    released.LEVEL_5_COMMIT,
 )
 WRITERS = [
     f"\\release {commit} {mode} {end}"

@@ -114,7 +114,7 @@ def _exists(what: str, sqlstate: str) -> Notice:
 
 
 def _difference_warnings(statement: ddl.DdlStatement, before: Dictionary, after: Dictionary) -> Iterator[Notice]:
-    """Warn of DDL after which a table stores other data than in PostgreSQL (docs/reference/stored-data.md)."""
+    """Warn of DDL after which a table stores other data than in PostgreSQL (docs/reference/wrong-results.md)."""
     match statement:
         case ddl.CreateTable(Table(name=name)):
             retyped = set[str]()

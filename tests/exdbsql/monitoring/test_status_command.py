@@ -11,7 +11,7 @@ from typing import get_args, get_origin, get_type_hints
 
 import pytest
 from click.testing import CliRunner
-from released import LATEST_VERSION, MixedCluster
+from released import LATEST_COMMIT, LATEST_VERSION, MixedCluster
 
 import loopback
 from exdbsql.backup.information import ArchiveStatus, ScheduleStatus
@@ -113,6 +113,7 @@ def test_a_cluster_with_a_released_member(tmp_path):
         return [member[field] for member in read(cluster.address(node))["cluster"]["members"]]
 
     cluster = MixedCluster(tmp_path)
+    cluster.commit = LATEST_COMMIT
     cluster.initialize(loopback.free_ports(6).start, "CREATE TABLE t (k integer PRIMARY KEY);", is_disk=False)
     cluster.upgraded = {0, 1}
     with (tmp_path / "node1.toml").open("a") as config:
