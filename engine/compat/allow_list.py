@@ -29,7 +29,7 @@ AddLabel(if_not_exists,neighbour,before) AlterDatabase(setting,value,new_name) A
 AlterIndex(if_exists) AlterMaterializedView(if_exists,is_populated) AlterSchema AlterSequence(if_exists,new_name)
 AlterTable(if_exists) AlterType AlterView(if_exists) Check(is_valid)
 Column(not_null,default,generated,identity,domain,collation) CommentOn ConfigureRole CreateDomain
-CreateDatabase(owner,ignored,template)
+CreateDatabase(owner,ignored)
 CreateIndex(if_not_exists,concurrently) CreateMaterializedView(if_not_exists,sequences)
 CreateSchema(owner,if_not_exists) CreateSequence(if_not_exists,is_temporary) CreateTable(if_not_exists,sequences)
 CreateTableLike(if_not_exists,sequences,clauses,elements,head,tail) CreateType CreateView(or_replace,options)

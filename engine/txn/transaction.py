@@ -583,8 +583,8 @@ class Transaction(Reads):
     def refresh(self) -> None:
         """Take a new snapshot, for the next statement under READ COMMITTED; own writes stay.
 
-        If others have changed a table that this transaction has altered, emptied or dropped, it keeps its snapshot, so
-        that its commit finds the change.
+        If others have changed a table that this transaction has altered, emptied or dropped, it keeps its snapshot. Its
+        commit needs that snapshot to find those changes.
 
         Raises:
             ConflictError: a row that this transaction has written was changed by another commit meanwhile, or an

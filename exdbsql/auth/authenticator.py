@@ -68,6 +68,7 @@ class AuthPolicy:
         max_pending: the untrusted connections that may be logging in at once.
         mock_key: the secret from which the salts of unknown users are derived.
         use_stored_roles: whether a node that starts without a quorum admits the roles on its disk.
+        is_open: whether "auto" treats every client like the server's own account.
     """
 
     method: Literal["auto", "password", "trust"] = "auto"
@@ -78,6 +79,7 @@ class AuthPolicy:
     max_pending: int = 256
     mock_key: bytes = field(default_factory=secrets.token_bytes, repr=False)
     use_stored_roles: bool = True
+    is_open: bool = False
 
 
 class Authenticator:
@@ -113,7 +115,7 @@ class Authenticator:
 
     def trusts(self, peer: Peer) -> bool:
         """Whether a client may log in without a password, at least as a role that has none."""
-        return self.policy.method == "trust" or (self.policy.method == "auto" and peer.is_own)
+        return self.policy.method == "trust" or (self.policy.method == "auto" and (peer.is_own or self.policy.is_open))
 
     def check_encryption(self, peer: Peer, user: str | None, *, is_encrypted: bool) -> None:
         """Raise OperationalError 28000 if the client must use TLS and does not."""

@@ -28,7 +28,8 @@ def auth_policy(config: NodeConfig) -> AuthPolicy:
         certificate = ServerCertificate(config.resolve(sql.ssl_cert_file), config.resolve(sql.ssl_key_file))
     is_exposed = not parse_address(sql.listen, lowest_port=0).is_loopback
     policy = AuthPolicy(
-        method=sql.auth or ("trust" if is_exposed and sql.allow_remote and verifier is None else "auto"),
+        method=sql.auth or "auto",
+        is_open=is_exposed and sql.allow_remote and sql.auth is None and verifier is None,
         initial_verifier=verifier,
         certificate=certificate,
         require_ssl=sql.require_ssl,
@@ -38,7 +39,7 @@ def auth_policy(config: NodeConfig) -> AuthPolicy:
         use_stored_roles=sql.use_stored_roles,
     )
     if is_exposed:
-        if policy.method == "trust":
+        if policy.method == "trust" or policy.is_open:
             log.warning(
                 "every host that can reach %s has full access without a password: "
                 'set auth = "password" and admin_password_file under [sql]',

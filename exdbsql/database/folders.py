@@ -4,12 +4,11 @@ Only one process can open a directory at a time. Its connections share one datab
 A missing directory is created. A directory with unrelated contents is rejected, because the path is probably mistyped.
 """
 
-import re
 from pathlib import Path
 from typing import Any, Final
 
 from exdbsql.backup.information import ArchiveParams, WithoutArchive
-from exdbsql.common.address import parse_address
+from exdbsql.common.address import parse_address, refuse_connection_string
 from exdbsql.database.database import Database
 from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.durability.storage import Storage
@@ -76,13 +75,8 @@ def checked_folder(target: str | Path) -> Path:
         raise InterfaceError(f"{text!r} is not a directory", hint="connect() opens a database in memory")
     if not text.strip():
         raise InterfaceError("the target is empty", hint=TARGETS)
-    if isinstance(target, str) and re.match(
-        r"\s*\w+\s*=", text
-    ):  # The message omits it, because it may have a password.
-        raise InterfaceError(
-            "the target is a connection string of the form keyword=value, which is not supported",
-            hint="Write a URL, such as postgresql://user:password@host:port/database. Write a folder as ./name.",
-        )
+    if isinstance(target, str):
+        refuse_connection_string(target)
     try:
         path = local_path("target", target).expanduser().resolve()
         if not path.exists():

@@ -81,7 +81,7 @@ class HttpService:
                 hint="Stop the process that uses the address, or change http.listen.",
             ) from error
         close_in_children(self)
-        if not address.is_loopback and authenticator.policy.method == "trust":
+        if not address.is_loopback and (authenticator.policy.method == "trust" or authenticator.policy.is_open):
             log.warning("every host that can reach %s can read table names and statements without a password", self.url)
 
     @property

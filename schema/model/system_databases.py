@@ -2,10 +2,10 @@
 
 1. Stored forms and canonical DDL omit them while they are as they began. The data of any release therefore has them,
    and the digest of a start-up schema does not depend on them.
-2. A change to one of them needs feature level 6, because a node of level 5 lacks its entries.
+2. A node without them lacks their entries, so a change to one needs all members to have them.
 3. A name in `Dictionary.aliases` stands for the default database, and hides the unchanged database of that name. Data
-   from before level 6 has the alias ``postgres``, under which applications have created their tables. A default
-   database with a reserved name has that alias too. No alias is ever removed.
+   from before their introduction has the alias ``postgres``, under which applications have created their tables. A
+   default database with a reserved name has that alias too. No alias is ever removed.
 """
 
 from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, stored_schema

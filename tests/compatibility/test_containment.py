@@ -105,6 +105,7 @@ def test_the_optional_fields_that_level_1_lacks():
         "SortKey.using",
         "SortKey.schema",
         "Access.admissions",
+        "GrantRoles.grantors",
         *(
             "ConfigureRole.database",
             "ConfigureRole.for_all",

@@ -119,13 +119,27 @@ def test_two_emptied_nodes_found_no_second_cluster(tmp_path):
 
 
 @pytest.mark.parametrize(
-    "target", ["", " ", "host=db1 password=sesame", "dbname=shop", " host = /run/db password=sesame"]
+    "target",
+    [
+        "",
+        " ",
+        "host=db1 password=sesame",
+        "dbname=shop",
+        "User ID=a;Password=sesame",
+        "ann:sesame@db1/shop",
+        " host = /run/db password=sesame",
+    ],
 )
 def test_a_mistaken_target_creates_nothing(tmp_path, monkeypatch, target):
     monkeypatch.chdir(tmp_path)
-    with pytest.raises(exdbsql.InterfaceError, match=r"is empty|keyword=value") as raised:
+    with pytest.raises(exdbsql.InterfaceError, match=r"is empty|connection string") as raised:
         exdbsql.connect(target)
     assert "sesame" not in str(raised.value) and not list(tmp_path.iterdir())
+
+
+def test_the_shell_prints_no_password_of_a_connection_string():
+    refused = command("shell", "host=db1 password=sesame", "-c", "SELECT 1")
+    assert "connection string" in refused.output and "sesame" not in refused.output
 
 
 def test_a_folder_can_have_an_equals_sign(tmp_path, monkeypatch):

@@ -18,6 +18,7 @@ from exdbsql.schema.model.statements.ddl_statements import (
     AlterIndex,
     AlterTable,
     AlterType,
+    CreateDatabase,
     CreateIndex,
     CreateTable,
     CreateView,
@@ -63,6 +64,8 @@ def _read_ddl(current: AnyFunction, reader: UtilityReader) -> DdlStatement:
         if statement.index.method not in BUILT_IN_METHODS:
             LEVEL_1.refuse(f"the index method {statement.index.method}")
         statement = replace(statement, index=statement.index.as_btree())
+    if isinstance(statement, CreateDatabase) and statement.template in ("template0", "template1"):
+        statement = replace(statement, template=None)  # Both were empty.
     for part in _parts(statement):
         kind = getattr(part, "type", None)
         if isinstance(kind, SqlType) and any(one.is_composite for one in user_types(kind)):

@@ -284,12 +284,12 @@ class Consistency:
         """Let an optimistic transaction see the commits of a lock's former holder, or raise ConflictError."""
         if (error := self._wait()) is not None:
             raise error
-        if transaction.isolation == READ_COMMITTED:  # Its next statement takes a new snapshot.
-            return
+        if transaction.isolation == READ_COMMITTED and transaction.catalog is None and not transaction.emptied:
+            return  # Its next statement takes a new snapshot. After DDL or TRUNCATE, it may keep the present one.
         if not transaction.renew_snapshot():
             raise ConflictError(
                 "could not serialize access because the snapshot may lack the commits of an advisory lock's last holder",
-                detail="Tables that the transaction has read before the lock have changed since.",
+                detail="The transaction has exported its snapshot, or tables that it used before the lock have changed.",
                 hint="Run the transaction again, or take the lock in its first statement.",
             )
         self._snapshot_lags = False

@@ -1,7 +1,7 @@
 """The built-in functions and those of extensions, as objects with privileges.
 
-The superuser owns them, and every role may execute them unless `Access.objects` has a list for one. Such a list needs
-feature level 6. Few databases have any, so the binder records a requirement only for the names that have one.
+The superuser owns them, and every role may execute them unless `Access.objects` has a list for one. Few databases have
+such lists, so the binder records a requirement only for the names that have one.
 """
 
 from typing import NamedTuple

@@ -199,3 +199,11 @@ def test_only_the_role_of_an_initialization_keeps_remote_clients_out(database, s
         assert failure(auth.check_initialized, REMOTE).sqlstate == "57P03"
     else:
         auth.check_initialized(REMOTE)
+
+
+def test_an_open_server_still_asks_for_a_stored_password(database):
+    logins = authenticator(database, is_open=True)
+    assert logins.trusted_role(REMOTE, "exdb") == "exdb"
+    with database.connect() as con:
+        con.execute("ALTER ROLE exdb PASSWORD 'sesame'")
+    assert logins.trusted_role(REMOTE, "exdb") is None

@@ -28,7 +28,7 @@ def policy(folder, **sql):
     ("sql", "method", "warning"),
     [
         ({"listen": "127.0.0.1:1"}, "auto", None),
-        ({"allow_remote": True}, "trust", "full access"),
+        ({"allow_remote": True}, "auto", "full access"),
         ({"auth": "trust"}, "trust", "full access"),
         ({"allow_remote": True, "admin_password": "sesame"}, "auto", "not encrypted"),
         ({"auth": "password", "ssl_cert_file": "node.crt", "ssl_key_file": "node.key"}, "password", None),

@@ -162,3 +162,13 @@ def test_random_transactions_on_two_nodes_number_without_repetition(made, seed):
         con.execute("DELETE FROM invoice")
         [*pool.map(client, range(4))]
         assert [no for (no,) in con.execute("SELECT no FROM invoice ORDER BY no")] == [*range(1, 21)]
+
+
+@pytest.mark.parametrize("ddl", ["CREATE INDEX ON log (x)", "ALTER TABLE log ADD y int", "TRUNCATE log"])
+def test_read_committed_after_ddl_fails_if_it_must_keep_its_snapshot(con, other, ddl):
+    other.execute("CREATE TABLE log (x int)")
+    con.execute("SET TRANSACTION ISOLATION LEVEL READ COMMITTED")
+    con.execute(ddl)
+    other.execute("INSERT INTO log VALUES (1)")
+    with pytest.raises(exdbsql.ConflictError, match="advisory lock"):
+        con.execute("SELECT pg_advisory_xact_lock(1)")
