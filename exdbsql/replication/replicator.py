@@ -60,6 +60,7 @@ from exdbsql.engine.txn.transaction import Transaction, goes_through_log
 from exdbsql.replication import commit_ids
 from exdbsql.replication.detached.detachment import Detachment, KeptTables
 from exdbsql.replication.detached.discarded_rows import DiscardedRows, report_losses, saved_scripts
+from exdbsql.replication.detached.local_changes import LocalChange
 from exdbsql.replication.detached.unshipped_rows import Receivers
 from exdbsql.replication.durability.in_doubt_recovery import InDoubtRecovery
 from exdbsql.replication.durability.node_local_writes import with_local_writes
@@ -209,11 +210,12 @@ class Replication:
 
         Args:
             node: a `ClusterNode`, or the model of a test.
-            detached: it starts outside of its cluster.
+            detached: it starts outside of its cluster. So does a node with changes that joining would discard.
             send_early: send rows of large transactions while they run.
             awaits_seed: the log on the disk does not have the seed rows yet.
         """
         self.node = self._stages.node = node
+        former: list[LocalChange] = []
         self._send_early(send_early)
         self._engine.history.cluster_id = lambda: int(self.node.status().cluster)
         if self.storage is not None:
@@ -228,11 +230,23 @@ class Replication:
             else:
                 with self._engine.commit_lock:
                     review_tables(self._engine)
+                former = self.storage.take_former_changes()
+            if (former or self.storage.has_detached_changes) and not detached:
+                logging.getLogger("exdbsql").warning(
+                    "node %d stays detached, because it has changed replicated tables; "
+                    "ALTER CLUSTER ATTACH DISCARD LOCAL CHANGES saves the changes to a file and rejoins",
+                    self.node_id,
+                )
+                self.node.detach()
+                self._engine.exchange.drop_kept()
+                detached = True
             if self.storage.is_alone and not detached:
                 self.node.begin_anew(self._save_for_another)
         if detached:
             self._has_former_changes = self.storage is not None and self.storage.has_detached_changes
-            self._set_detachment(Detachment(self._engine))
+            self._set_detachment(detachment := Detachment(self._engine))
+            if former:
+                detachment.resume(former)
 
     def save_rows_in(self, folder: pathlib.Path, voters: set[int]) -> None:
         """Choose the folder for discarded rows, before recovery applies DDL. `voters` counts until `attach_node`."""

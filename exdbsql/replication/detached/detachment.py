@@ -82,6 +82,18 @@ class Detachment:
                     self._keep_originals(store, writes)
             transaction.commit()
 
+    def resume(self, changes: Iterable[LocalChange]) -> None:
+        """Apply changes from before a restart, which are on disk already."""
+        engine = self._engine
+        writes: dict[StoredTable, dict[Key, Row | None]] = {}
+        for change in changes:
+            writes.setdefault(change.store, {})[change.key] = change.after
+        for store, rows in writes.items():
+            self._keep_originals(store, rows)
+        with engine.commit_lock:
+            engine.publish(list(writes.items()), engine.head[1], is_written=True)
+            engine.history.restart()
+
     def _keep_originals(self, store: StoredTable, writes: Writes) -> None:
         """The original rows of a table on disk are on disk too."""
         before = self._before.setdefault(store, {})

@@ -313,6 +313,11 @@ class NodeRecovery:
                         if is_recorded:
                             engine.history.add((), [(store, made[part])])
 
+    @property
+    def has_former_changes(self) -> bool:
+        """Whether a member has changed replicated tables while it was detached, and no attach has followed."""
+        return bool(self._former_changes)
+
     def take_former_changes(self) -> list[LocalChange]:
         """Return and forget the changes to replicated tables that a member made while it was detached."""
         tables = self._engine.tables_by_id

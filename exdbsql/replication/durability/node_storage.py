@@ -12,8 +12,8 @@ In three cases the replicated log does not describe the engine's contents:
   synchronising; if it crashes first, it restarts with only its old node-local rows (R6, diskless recovery). Node-local
   commits wait for the write in `settle`. If the lack of a quorum prevents it, everything is written as if the node were
   detached.
-- A node starts as a member with unresolved detached changes. They are saved as a SQL file, and the log takes
-  precedence.
+- *Detached without a quorum*: the node keeps its log, and its changes of replicated tables follow as the engine's
+  records. A start applies them again and stays detached, until an attach resolves them.
 """
 
 import logging
@@ -42,8 +42,7 @@ from exdbsql.engine.mvcc.base.empty_stack import with_room
 from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.query.dictionary import new_dictionary
 from exdbsql.engine.txn.commits import PreparedCommit
-from exdbsql.replication.detached.discarded_rows import save_replicated, write_script
-from exdbsql.replication.detached.local_changes import script_of
+from exdbsql.replication.detached.local_changes import LocalChange
 from exdbsql.replication.durability.node_records import (
     detached_records,
     member_records,
@@ -274,7 +273,6 @@ class NodeStorage:
             self.engine.exchange.drop_kept()
         elif self.engine.health.unreadable is None:  # a damaged node ships no rows before its next checkpoint
             self._recovery.write_new_dots(self._redo)
-            self._save_former_changes()
         self._checkpoints.start_thread()
 
     def check_schema(self) -> None:
@@ -296,18 +294,12 @@ class NodeStorage:
             raise mismatch
         log.warning("the start-up schema differs from the cluster's definitions and is ignored:\n%s", mismatch.detail)
 
-    def _save_former_changes(self) -> None:
-        """What was changed alone, and no attach has dealt with, is not lost without a word."""
-        folder, path = self._log.folder.parent, None
-        if self.has_detached_changes:
-            path = save_replicated(self.engine, folder)
-            self.has_detached_changes = False
-            self._checkpoints.write_whole(self._without_log)
-        if changes := self._recovery.take_former_changes():
-            path = write_script(folder, "local changes", script_of(changes, self.engine.dictionary))
-            self.joined()
-        if path is not None:
-            log.warning("changes made to replicated tables while this node was detached are saved in %s", path)
+    def take_former_changes(self) -> list[LocalChange]:
+        """After `start`, return the changes that a member made while it was detached. The replay has not applied them."""
+        has_records = self._recovery.has_former_changes
+        if not (changes := self._recovery.take_former_changes()) and has_records:
+            self.joined()  # They were undone, and must not be compared with the rows of later entries.
+        return changes
 
     def joined(self) -> None:
         """Record that an attach has resolved the detached changes."""

@@ -248,26 +248,65 @@ def test_checkpoints_beside_commits(tmp_path: Path, monkeypatch: pytest.MonkeyPa
             assert con.execute("SELECT count(*) FROM x").fetchone() == (302,)
 
 
-def test_what_a_detached_node_changed_alone_is_saved_before_it_joins(tmp_path: Path) -> None:
+@pytest.mark.parametrize("has_quorum", [True, False])
+def test_changes_that_were_undone_while_detached_stay_undone(tmp_path: Path, has_quorum: bool) -> None:
     with nodes(tmp_path, is_disk=True) as made:
-        fill(made)
-        with made.connect(1) as con:
-            con.detach()
-            con.execute("INSERT INTO t VALUES (7, 'alone')")
-            con.execute("INSERT INTO l VALUES (201)")
-        made.crash(1)
-        made.start(1)
+        con = detached_node(made, has_quorum)
+        con.execute("INSERT INTO t VALUES (7, 'alone')")
+        con.execute("DELETE FROM t WHERE id = 7")
+        if has_quorum:
+            con.attach()
+        for count in range(2):
+            made.crash(1)
+            made.start(1)
+            made.ready()
+            con = made.connect(1)
+            assert con.execute("SELECT count(*) FROM t WHERE id = 7").fetchone() == (count,)
+            con.execute("INSERT INTO t VALUES (7, 'member') ON CONFLICT DO NOTHING")
+        assert not list(tmp_path.rglob("discarded-*.sql"))
+
+
+def detached_node(made, has_quorum):
+    fill(made)
+    if not has_quorum:
+        made.crash(0)
+        eventually(lambda: not made.node(1).quorum_report().has_quorum)
+    (con := made.connect(1)).detach()
+    if not has_quorum:
+        made.start(0)
+    return con
+
+
+@pytest.mark.parametrize("has_quorum", [True, False])
+def test_a_detached_node_keeps_its_changes_until_they_are_discarded(tmp_path: Path, has_quorum: bool) -> None:
+    with nodes(tmp_path, is_disk=True) as made:
+        con = detached_node(made, has_quorum)
+        con.execute("INSERT INTO t VALUES (7, 'alone')")
+        con.execute("INSERT INTO l VALUES (201)")
+        for count in (1, 2, 3):
+            if count == 2:  # a clean stop, which would write a checkpoint on a member
+                made.databases[1].engine.exchange.log.has_logged_pieces = True
+                made.databases.pop(1).close()
+            else:
+                made.crash(1)
+            made.start(1)
+            con = made.connect(1)
+            assert con.execute("SELECT count(*) FROM t WHERE id >= 7").fetchone() == (count,)
+            with pytest.raises(exdb.ClusterError, match="attaching would lose"):
+                con.attach()
+            con.execute("INSERT INTO t VALUES (?, 'later')", [7 + count])
+        assert not list(tmp_path.rglob("discarded-*.sql"))
+        con.attach(on_local_changes="discard")
         made.ready()
-        with made.connect(1) as con:
-            assert con.execute("SELECT count(*) FROM t WHERE id = 7").fetchone() == (0,)
-            assert con.execute("SELECT count(*) FROM l").fetchone() == (2,)
+        assert con.execute("SELECT count(*) FROM t WHERE id >= 7").fetchone() == (0,)
+        assert con.execute("SELECT count(*) FROM l").fetchone() == (2,)
         saved = list(tmp_path.rglob("discarded-*.sql"))
-        assert len(saved) == 1 and "'alone'" in saved[0].read_text()
+        assert any("'alone'" in one.read_text() for one in saved)
         assert len(digests(made)) == 1
         made.crash(1)
         made.start(1)
         made.ready()
-        assert len(list(tmp_path.rglob("discarded-*.sql"))) == 1
+        assert len(list(tmp_path.rglob("discarded-*.sql"))) == len(saved)
 
 
 def test_attaching_again_and_ending(tmp_path: Path) -> None:
