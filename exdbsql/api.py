@@ -498,6 +498,7 @@ def restore(
     is_disk: bool = True,
     token: str = "",
     node: int | None = None,
+    allow_partial: bool = False,
     progress: Progress | None = None,
     identity: PathName | None = None,
     to: str | datetime | None = None,
@@ -512,17 +513,20 @@ def restore(
             the result is a directory for `connect`.
         token: for a cluster, a text that is the same on all nodes and differs from that of every earlier restore.
         node: for a standalone database, the node whose LOCAL and DISTRIBUTED rows it gets. The default is the node that
-            wrote the backup.
+            wrote the backup, unless other nodes have further rows.
+        allow_partial: accept that LOCAL and DISTRIBUTED rows are missing, left out or from another moment.
         progress: receives the number of rows written and the total.
         identity: the file with the age secret key of an encrypted backup.
         to, before: the time to restore from an archive, or the commit before which to stop. The default is its end.
         timeline: chooses among the databases of an archive.
 
     Raises:
-        OperationalError: the backup is damaged (XX001), the directory has data (55000), or a disk operation failed.
+        OperationalError: the backup is damaged (XX001), the directory has data or the result would be partial
+            (55000), or a disk operation failed.
         InvalidParameterError: an argument is invalid.
     """
     check_bool("is_disk", is_disk)
+    check_bool("allow_partial", allow_partial)
     if not isinstance(clusterParams, ClusterParams | None):
         raise InvalidParameterError(f"clusterParams: expected ClusterParams, got {type(clusterParams).__name__}")
     if (dictionary is not None or clusterParams is not None) and not isinstance(dictionary, Dictionary):
@@ -532,8 +536,8 @@ def restore(
     from exdbsql.archive.restore import restore_place
     from exdbsql.archive.targets import Moment
 
-    moment = Moment(to, before, timeline)
-    return restore_place(path, moment, Keys(identity=identity), [destination], token, node, progress).info
+    moment, keys = Moment(to, before, timeline), Keys(identity=identity)
+    return restore_place(path, moment, keys, [destination], token, node, progress, allow_partial=allow_partial).info
 
 
 def verify(

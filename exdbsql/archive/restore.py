@@ -22,7 +22,7 @@ from exdbsql.backup.file_format import MANIFEST, REPLICATED, BackupFile, Manifes
 from exdbsql.backup.files import file_errors
 from exdbsql.backup.information import BackupInfo, Place, Progress
 from exdbsql.backup.initial_state import image_of
-from exdbsql.backup.restore import Destination, check_destination, restore_backup
+from exdbsql.backup.restore import Destination, check_destination, incomplete_restore, restore_backup, restored_nodes
 from exdbsql.backup.trial_recovery import SMALL
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.history_replay import Player
@@ -54,21 +54,28 @@ def restore_place(
     node: int | None,
     progress: Progress | None,
     warn: Warn = log.warning,
+    *,
+    allow_partial: bool = False,
 ) -> Manifest:
     """Create the destinations from an archive or a single backup. `progress` starts again in each phase."""
     is_folder = isinstance(place, str | Path) and os.path.isdir(place)
     if (store := archive_at(place, keys, is_required=is_folder or moment != Moment())) is None:
-        return restore_backup(place, destinations, token, node, progress, keys)
+        return restore_backup(place, destinations, token, node, progress, keys, allow_partial=allow_partial)
     for destination in destinations:
         check_destination(destination, token, node)
     line, target = choose(store, moment, warn)
     default = (target.series or min(line, key=lambda one: one.node)).node if node is None else node
     wanted = {default if one.params is None else one.params.nodeId for one in destinations}
+    kept = restored_nodes(destinations, default) if node is None and not allow_partial else None
+    left_out = {one.node for one in line} - kept if kept else set()  # `restore_backup` looks at their rows.
     with TemporaryDirectory(prefix="exdbsql-restore-") as folder:
-        builder, path = _Builder(Path(folder), progress or (lambda done, total: None), warn), Path(folder, "backup")
-        with closing(builder.records(line, target, wanted)) as records, file_errors(path), path.open("wb") as file:
+        builder = _Builder(Path(folder), progress or (lambda done, total: None), warn, allow_partial)
+        path, records = Path(folder, "backup"), builder.records(line, target, wanted, left_out)
+        with closing(records), file_errors(path), path.open("wb") as file:
             file.writelines(encode(records))
-        return restore_backup(path, destinations, token, node, progress, state_id=builder.state_id)
+        return restore_backup(
+            path, destinations, token, node, progress, state_id=builder.state_id, allow_partial=allow_partial
+        )
 
 
 @dataclass
@@ -96,14 +103,16 @@ class _Replay:
 class _Builder:
     """Makes the backup of a moment. `state_id` is equal on all machines that arrive at the same replicated state."""
 
-    def __init__(self, folder: Path, progress: Progress, warn: Warn) -> None:
+    def __init__(self, folder: Path, progress: Progress, warn: Warn, allow_partial: bool) -> None:
         self.state_id = b""
-        self._folder, self._progress, self._warn = folder, progress, warn
+        self._folder, self._progress, self._warn, self._allows_partial = folder, progress, warn, allow_partial
         self._damage: dict[str, None] = {}
         self._doubt = ""
         self._rows = 0
 
-    def records(self, line: list[Series], target: Target, wanted: set[int]) -> Generator[tuple[int, bytes], None, None]:
+    def records(
+        self, line: list[Series], target: Target, wanted: set[int], left_out: set[int]
+    ) -> Generator[tuple[int, bytes], None, None]:
         in_cluster, timeline = line[0].in_cluster, line[0].timeline
         with self._replayed(line, target, ALL - OWN if in_cluster else ALL) as main:
             if main is not None and in_cluster:
@@ -116,9 +125,10 @@ class _Builder:
             if not in_cluster:
                 yield from self._section(main.engine, main.series.node)
         del main
-        nodes = sorted({one.node for one in line})
+        nodes, missing = sorted({one.node for one in line}), set[int]()
         if in_cluster and any(table.kind in OWN for table in dictionary.tables.values()):
-            for node in sorted(wanted.intersection(nodes)):
+            missing = set(manifest.info.missing_nodes).difference(nodes)
+            for node in sorted(wanted.intersection(nodes) | left_out):
                 own = [one for one in line if one.node == node]
                 yield from self._own_rows(own, target._replace(entry=point.entry), dictionary)
         for problem in self._damage:
@@ -127,7 +137,15 @@ class _Builder:
             self._warn("the passwords are sealed, and work only with the former cluster secret")
         self.state_id = repr((timeline, point.entry if in_cluster else point, sequences)).encode()
         place = manifest.info.cluster_id, point.entry, min(wanted.intersection(nodes) or nodes)
-        info = BackupInfo(manifest.info.database, as_time(point.time_us), self._rows, *place, tuple(nodes), True)
+        info = BackupInfo(
+            manifest.info.database,
+            as_time(point.time_us),
+            self._rows,
+            *place,
+            tuple(nodes),
+            True,
+            tuple(sorted(missing)),
+        )
         yield MANIFEST, Manifest(info, manifest.schema, for_backup(dictionary, keyring), sequences).to_bytes()
 
     @contextmanager
@@ -251,7 +269,7 @@ class _Builder:
         if uses_time and (step := find_step(own, target.time_us, is_local=True)):
             if target.is_time:
                 raise step.error(target.time_us)
-            self._warn(f"{subject} are those before the next replicated commit, because {step.description}")
+            self._accept(f"{subject} are those before the next replicated commit, because {step.description}")
             target = target._replace(time_us=NEVER)
         asked, own_tables = target, {table.id for table in dictionary.tables.values() if table.kind in OWN}
         if (target := with_whole_transactions(own, asked, own_tables)) != asked:
@@ -260,18 +278,27 @@ class _Builder:
             if asked.series in own and (replay is None or not replay.is_complete):
                 raise self._unreachable(replay, own, target)
             if replay is None:
-                self._warn(f"{subject} are missing, because it has no earlier backup")
+                self._accept(f"{subject} are missing, because it has no earlier backup")
                 return
             if replay.is_doubtful:
-                self._warn(f"{subject} may include later commits, because its archive has a gap at that time")
+                self._accept(f"{subject} may include later commits, because its archive has a gap at that time")
             is_behind = replay.point.entry < target.entry
             if not replay.is_complete and (is_behind or target.time_us != NEVER or replay.is_blocked):
-                self._warn(f"{subject} are those of {shown(replay.point.time_us)}, where its archived commits end")
+                tell = self._accept if is_behind or replay.is_blocked else self._warn  # An idle node archives nothing.
+                tell(f"{subject} are those of {shown(replay.point.time_us)}, where its archived commits end")
             if is_behind:
                 replay.engine.hooks.on_doubtful_rows = report
                 head = pack(["head", FORMAT, target.entry, dictionary_to_wire(dictionary)])
                 replay.engine.import_replicated([head, pack(["end", 0])])
             yield from self._section(replay.engine, own[0].node)
+
+    def _accept(self, problem: str) -> None:
+        """Continue with missing or wrongly timed rows only if the caller has asked for that."""
+        if not self._allows_partial:
+            error = incomplete_restore(problem)
+            error.detail = "\n".join(self._damage) or None
+            raise error
+        self._warn(problem)
 
     def _section(self, engine: Engine, section: int) -> Iterator[tuple[int, bytes]]:
         kinds = ALL - OWN if section == REPLICATED else OWN

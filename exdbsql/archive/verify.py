@@ -1,5 +1,6 @@
 """Reads every object of an archive."""
 
+from collections.abc import Iterator
 from itertools import chain
 
 from exdbsql.archive.forks import forks, timelines
@@ -10,14 +11,18 @@ from exdbsql.backup.information import Progress
 from exdbsql.backup.stores import ObjectStore
 from exdbsql.backup.verify import Verification, check_backup
 from exdbsql.schema.errors import OperationalError
-from exdbsql.schema.sqlstate import DATA_CORRUPTED
+from exdbsql.schema.sqlstate import DATA_CORRUPTED, OBJECT_NOT_IN_PREREQUISITE_STATE
 
 
 def verify_archive(store: ObjectStore, progress: Progress | None) -> Verification:
-    """Raise XX001 with all missing and damaged objects. Gaps and forks are warnings."""
+    """Raise XX001 with all missing and damaged objects, or 55000 with the periods that no node covers.
+
+    Forks and the gaps of only some nodes are warnings.
+    """
     result = Verification(checked=[store.location])
     damage: list[str] = []
     ends: dict[str, tuple[str, int]] = {}
+    spans: dict[str, list[tuple[int, int, str]]] = {}
     lines = timelines(store)
     result.warnings.extend(description for line in lines for _, description in forks(line))
     for series in chain(*lines):
@@ -25,9 +30,27 @@ def verify_archive(store: ObjectStore, progress: Progress | None) -> Verificatio
             start = shown(series.start_us)
             result.warnings.append(f"{node} has a gap from {shown(ends[node][1])} to {start}")
         ends[node] = series.id, _check(series, damage, progress)
+        spans.setdefault(series.timeline, []).append((series.start_us, ends[node][1], series.id))
     if damage:
         raise OperationalError(damage[0], sqlstate=DATA_CORRUPTED, detail="\n".join(damage[1:]) or None)
+    if gaps := [f"timeline {name} has a gap {gap}" for name, one in spans.items() for gap in _uncovered(one)]:
+        raise OperationalError(
+            gaps[0],
+            sqlstate=OBJECT_NOT_IN_PREREQUISITE_STATE,
+            detail="\n".join(gaps[1:]) or None,
+            hint="No object is damaged, but no node has archived that period. The retention removes it in time.",
+        )
     return result
+
+
+def _uncovered(spans: list[tuple[int, int, str]]) -> Iterator[str]:
+    """The periods between series, given by their start, end and ID. The branches of a fork share an ID."""
+    reached_us, seen = 0, set[str]()
+    for start_us, end_us, series_id in sorted(spans):
+        if seen and series_id not in seen and start_us > reached_us:
+            yield f"from {shown(reached_us)} to {shown(start_us)}"
+        reached_us = max(reached_us, end_us)
+        seen.add(series_id)
 
 
 def _check(series: Series, damage: list[str], progress: Progress | None) -> int:

@@ -145,7 +145,7 @@ class BackupFile:
         """The error for damage in this file."""
         return OperationalError(f"backup {self.path} is damaged: {what}", sqlstate=DATA_CORRUPTED)
 
-    def chunks(self, section: int) -> Iterator[tuple[bytes, int]]:
+    def chunks(self, section: int, *, reports_progress: bool = True) -> Iterator[tuple[bytes, int]]:
         """The image chunks of a section, each with its number of rows."""
         if section == REPLICATED:
             self._rows_read = 0
@@ -155,8 +155,8 @@ class BackupFile:
             except (ValueError, msgpack.UnpackException) as problem:
                 raise self.damaged("a chunk cannot be read") from problem
             yield chunk, rows
-            self._rows_read += rows
-            if self._progress is not None:
+            if reports_progress and self._progress is not None:
+                self._rows_read += rows
                 self._progress(self._rows_read, self.manifest.info.rows)
 
     def blocks(self) -> Iterator[bytes]:

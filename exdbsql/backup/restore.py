@@ -13,6 +13,7 @@ from exdbsql.backup.files import file_errors
 from exdbsql.backup.in_memory import stage, staged_folder
 from exdbsql.backup.information import Place, Progress
 from exdbsql.backup.initial_state import marker_of, node_checkpoint, standalone_checkpoint
+from exdbsql.backup.left_out_rows import nodes_with_other_rows, rows_of
 from exdbsql.cluster.parameters import ClusterParams, ModeMask
 from exdbsql.cluster.replica.membership_file import MembershipFile
 from exdbsql.engine.log.wal import FORMAT, NODE_FORMAT, RESTORING, WriteAheadLog, refuse_unfinished_restore
@@ -55,6 +56,8 @@ def restore_backup(
     progress: Progress | None,
     keys: Keys | None = None,
     state_id: bytes = b"",
+    *,
+    allow_partial: bool = False,
 ) -> Manifest:
     """Create the destinations, and remove them after an error. See :func:`exdbsql.restore`.
 
@@ -67,10 +70,41 @@ def restore_backup(
         if node is not None and node not in info.nodes:
             known = ", ".join(map(str, info.nodes))
             raise InvalidParameterError(f"the backup has no rows of node {node}", hint=f"It has these nodes: {known}.")
+        if node is None and not allow_partial:
+            _require_all_rows(backup, destinations)
         for destination in destinations:
             folders.enter_context(_new_folder(destination.folder))
             _write(backup, destination, token, info.node_id if node is None else node)
     return backup.manifest
+
+
+def restored_nodes(destinations: Sequence[Destination], default: int) -> set[int] | None:
+    """The nodes whose rows the new database gets, here or on other machines. A standalone one gets those of `default`.
+
+    The result is None for sites alone, because their restore replaces no other node.
+    """
+    if all(one.params is not None and one.params.hub_only for one in destinations):
+        return None
+    return {node for one in destinations for node in (range(len(one.params.nodes)) if one.params else [default])}
+
+
+def incomplete_restore(problem: str, *, suggests_node: bool = False) -> OperationalError:
+    """The error for a restore that would lack node-local rows, or get those of another moment."""
+    hint = "To accept that, give --allow-partial, or allow_partial=True in Python."
+    if suggests_node:
+        hint += " To choose the node whose rows a standalone database gets, give --node, or node in Python."
+    return OperationalError(problem, sqlstate=OBJECT_NOT_IN_PREREQUISITE_STATE, hint=hint)
+
+
+def _require_all_rows(backup: BackupFile, destinations: Sequence[Destination]) -> None:
+    info, is_standalone = backup.manifest.info, destinations[0].params is None
+    missing, kept = set(info.missing_nodes), restored_nodes(destinations, info.node_id)
+    if kept is None:
+        missing &= {one.params.nodeId for one in destinations if one.params}
+    if missing:
+        raise incomplete_restore(f"the backup lacks the {rows_of(missing)}", suggests_node=is_standalone)
+    if kept and (others := nodes_with_other_rows(backup, kept, backup.manifest.dictionary.tables.values())):
+        raise incomplete_restore(f"the restore would leave out {rows_of(others)}", suggests_node=is_standalone)
 
 
 def warn_of_unused_data(state_dir: Path, params: ClusterParams, *, is_disk: bool) -> None:

@@ -56,8 +56,8 @@ def _initial_verifier(config: NodeConfig) -> str | None:
     sql = config.sql
     if sql.admin_password is not None:
         key, path, password = "admin_password", config.path, sql.admin_password.get_secret_value()
-    elif (file := sql.admin_password_file or _deployed_password_file(config)) is not None:
-        key, path = "admin_password_file", config.resolve(file)
+    elif sql.admin_password_file is not None:
+        key, path = "admin_password_file", config.resolve(sql.admin_password_file)
         try:
             password = decode_file(path.read_bytes()).rstrip("\r\n")
             if os.name == "posix" and path.stat().st_mode & stat.S_IROTH:
@@ -70,12 +70,6 @@ def _initial_verifier(config: NodeConfig) -> str | None:
     if not password:
         raise file_error(path, f"sql.{key} is empty")
     return password if parse_verifier(password) else make_verifier(password)
-
-
-def _deployed_password_file(config: NodeConfig) -> str | None:
-    """A deployment on one machine uses its generated password only if the node demands passwords."""
-    is_used = config.sql.auth == "password" and config.path.is_file() and config.resolve("admin.password").exists()
-    return "admin.password" if is_used else None
 
 
 def _mock_key(config: NodeConfig) -> bytes:

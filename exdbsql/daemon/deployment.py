@@ -73,7 +73,9 @@ check_hostname = true
 _AUTH: Final = """\
 auth = "password"
 admin_password_file = "admin.password"  # the initial password of the superuser exdb"""
-_LOCAL_AUTH: Final = 'auth = "auto"  # with "password", the superuser exdb needs the one in admin.password'
+_LOCAL_AUTH: Final = """\
+auth = "auto"
+# admin_password_file = "admin.password"  # enable this line to make the superuser exdb log in with that password"""
 
 SECRET_LINE: Final = 'secret_file = "cluster.secret"'
 CONFINED_LINE: Final = "confined = true  # this site has no cluster secret; the hub knows its key"

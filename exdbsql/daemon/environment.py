@@ -2,10 +2,10 @@
 
 import dataclasses
 import difflib
-import logging
+import re
 import tomllib
 from collections.abc import Iterator, Mapping
-from typing import Annotated, Any, Literal, get_args, get_origin
+from typing import Annotated, Any, Final, Literal, get_args, get_origin
 
 from pydantic import BaseModel, SecretStr
 
@@ -13,16 +13,17 @@ from exdbsql.cluster.parameters import TcpParameters
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import InterfaceError
 
-log = logging.getLogger("exdbsql.server")
+_SERVICE_LINK: Final = re.compile(r"\w+_(SERVICE_HOST=|SERVICE_PORT(_\w+)?=|PORT_\d+_\w+=|PORT=(tcp|udp|sctp)://)")
+"""Kubernetes defines such variables for each service, which may have a name like ``exdbsql-cluster``."""
+_MISSPELT: Final = 0.93
+"""A variable that is this similar to a key's variable has a misspelt section."""
 
 
 def apply_overrides(values: dict[str, Any], model: type[BaseModel], environment: Mapping[str, str]) -> list[str]:
     """Change the parsed file `values`, and return the names of the variables that were used.
 
-    An unknown variable is only a warning, because other programs share the environment.
-
     Raises:
-        InterfaceError: the value for a key that is not a string is not valid TOML.
+        InterfaceError: a variable is misspelt, or the value for a key that is not a string is not valid TOML.
     """
     keys = {_variable(*path): (path, is_text) for path, is_text in _keys(model)}
     prefixes = tuple({_variable(path[0], "") for path, _ in keys.values()})
@@ -32,10 +33,23 @@ def apply_overrides(values: dict[str, Any], model: type[BaseModel], environment:
             path, is_text = keys[name.upper()]
             _assign(values, path, text if is_text else _parse(name, text))
             used.append(name)
-        elif name.startswith(prefixes):
-            (closest,) = difflib.get_close_matches(name, keys, n=1, cutoff=0)
-            log.warning("environment variable %s matches no configuration key; the closest is %s", name, closest)
+        elif name.upper().startswith(_variable("")) and not is_service_link(name, text):
+            cutoff = 0 if name.upper().startswith(prefixes) else _MISSPELT
+            for closest in difflib.get_close_matches(name.upper(), keys, n=1, cutoff=cutoff):
+                raise variable_error(
+                    name, "matches no configuration key", f"Correct or unset it. The closest is {closest}."
+                )
     return used
+
+
+def is_service_link(name: str, text: str) -> bool:
+    """Whether Kubernetes has defined the variable."""
+    return _SERVICE_LINK.match(f"{name}={text}") is not None
+
+
+def variable_error(name: str, problem: str, hint: str) -> InterfaceError:
+    """The error for a variable that would have no effect."""
+    return InterfaceError(f"environment variable {name} {problem}", sqlstate=sqlstate.CONFIG_FILE_ERROR, hint=hint)
 
 
 def _variable(*path: str) -> str:

@@ -1,6 +1,5 @@
 """The configuration of ``exdbsql serve DIR``. Options override variables, which override the defaults."""
 
-import logging
 import os
 from dataclasses import dataclass
 from pathlib import Path
@@ -9,11 +8,9 @@ from typing import Any, Final
 from exdbsql.backup.information import WithoutArchive
 from exdbsql.common.address import Address, parse_address
 from exdbsql.daemon.config import NodeConfig, check_config
-from exdbsql.daemon.environment import apply_overrides
+from exdbsql.daemon.environment import apply_overrides, is_service_link, variable_error
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import InterfaceError
-
-log = logging.getLogger("exdbsql.server")
 
 JOIN_VARIABLES: Final = {
     "founders": "EXDBSQL_CLUSTER_JOIN",
@@ -35,19 +32,21 @@ class FolderOptions:
     archive: str | None = None
     without_archive: WithoutArchive | None = None
 
-    def values(self, *, ignored: tuple[str, ...], reason: str) -> dict[str, Any]:
-        """The unchecked sections, without the variables whose names begin as in `ignored`. Raises InterfaceError."""
+    def values(self, *, refused: tuple[str, ...], reason: str) -> dict[str, Any]:
+        """The unchecked sections. Raises InterfaceError, also for a variable whose name begins as in `refused`."""
         environment = {name: text for name, text in os.environ.items() if name not in JOIN_VARIABLES.values()}
-        for name in [name for name in environment if name.upper().startswith(ignored)]:
-            log.warning("environment variable %s is ignored: %s", name, reason)
-            del environment[name]
+        for name in [name for name in environment if name.upper().startswith(refused)]:
+            if (text := environment.pop(name)) and not is_service_link(name, text):
+                raise variable_error(name, reason, "Unset it, or use a configuration file: exdbsql serve -c FILE")
         database: dict[str, Any] = {"name": "exdb", "schema": os.devnull, "memory": "100%"}
         values: dict[str, Any] = {"database": database, "sql": {}}
         apply_overrides(values, NodeConfig, environment)
         if database.get("is_disk", True) is not True:
-            log.warning("environment variable EXDBSQL_DATABASE_IS_DISK is ignored: serve DIR is always durable")
-        if Path(database.get("state_dir", self.folder)).resolve() != self.folder.resolve():
-            log.warning("environment variable EXDBSQL_DATABASE_STATE_DIR is ignored: the command names a directory")
+            hint = "Unset it. A server in memory needs a configuration file: exdbsql serve -c FILE"
+            raise variable_error("EXDBSQL_DATABASE_IS_DISK", "contradicts serve DIR, which is always durable", hint)
+        if Path(database.get("state_dir") or self.folder).expanduser().resolve() != self.folder.resolve():
+            hint = "Unset it, or give it the same directory."
+            raise variable_error("EXDBSQL_DATABASE_STATE_DIR", f"names another directory than {self.folder}", hint)
         if self.archive is not None:
             values.setdefault("archive", {})["url"] = self.archive
         if self.without_archive is not None:

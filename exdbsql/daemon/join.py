@@ -83,7 +83,7 @@ class JoiningNode:
         self.is_provisional = False
         self._options, self._founders, self._no_tls = folder, founders_in(join.founders), join.no_tls
         self._advertised = cluster_address(join.advertise) if join.advertise else None
-        self._values = folder.values(ignored=_IMPLIED, reason="--join decides it")
+        self._values = folder.values(refused=_IMPLIED, reason="cannot be combined with --join")
         if join.certs:
             use_certificates(self._values, join.certs)
         for address in [self._advertised, *self._founders]:

@@ -58,7 +58,7 @@ def serve_folder(
         _serve_node(replace(options, folder=_node_directory(folder)), join, run, until_eof)
         return
     options = replace(options, folder=_data_directory(folder))
-    values = options.values(ignored=("EXDBSQL_CLUSTER_",), reason="it applies only with --join or -c")
+    values = options.values(refused=("EXDBSQL_CLUSTER_",), reason="needs --join or EXDBSQL_CLUSTER_JOIN")
     options.choose_sql_address(values["sql"], Address(LOOPBACK, DEFAULT_SQL_PORT))
     run(checked(values))
 

@@ -80,6 +80,9 @@ def checked_folder(target: str | Path) -> Path:
     try:
         path = local_path("target", target).expanduser().resolve()
         if not path.exists():
+            if target == "memory":  # the shell's word for a database without storage
+                hint = "connect() opens a database in memory. Write a folder as ./memory."
+                raise InterfaceError("directory 'memory' does not exist", hint=hint)
             _refuse_address(text)
             return path
         if not path.is_dir():

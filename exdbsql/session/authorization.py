@@ -82,7 +82,8 @@ class Authorization:
                 detail="The role does not have the CONNECT privilege.",
             )
         own = {**role.settings, **role.database_settings.get(database, {})}
-        defaults = usable_settings({**dictionary.common_settings, **dictionary.databases.get(database, {}), **own})
+        stored = {**dictionary.common_settings, **dictionary.databases.get(database, {}), **own}
+        defaults = usable_settings(stored, needs_time_zone=not role.superuser)  # A superuser must be able to mend it.
         if "role" in defaults and not (defaults["role"] in access.roles and access.is_member(name, defaults["role"])):
             del defaults["role"]
         self._login = role

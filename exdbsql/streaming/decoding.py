@@ -25,11 +25,11 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.credentials.keyring import decrypt
 from exdbsql.schema.dictionary_wire import dictionary_from_wire
 from exdbsql.schema.errors import OperationalError
-from exdbsql.schema.lexer.stored_names import split_name
+from exdbsql.schema.lexer.stored_names import bare_name, split_name
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.names.search_path import Names
 from exdbsql.schema.model.objects.system_tables import EVENTS, NODE_EVENTS
-from exdbsql.schema.model.objects.table import REPLICATED, Table
+from exdbsql.schema.model.objects.table import REPLICATED, Table, TableKind
 from exdbsql.schema.model.published import is_publishable
 from exdbsql.schema.types.codec import pack, unpack, unpack_tuples
 from exdbsql.session.session import Session
@@ -69,6 +69,13 @@ class Decoder:
     def __init__(self, session: Session, slot: Slot, options: Options, encoding: str, start: int = 0) -> None:
         self.plugin = PLUGINS[slot.plugin](session, options, encoding)
         options.refuse_rest()
+        for table in () if slot.run else self.plugin.listed_tables():
+            if table.kind is not TableKind.REPLICATED:
+                raise unreadable(
+                    slot,
+                    f'It follows the cluster, so it lacks the changes of {table.kind.value} table "{bare_name(table.name)}".',
+                    "Move the table to another publication, and read that from a slot with replication_slot_scope = node.",
+                )
         self.position = self.last_commit = max(start >> LSN_SHIFT, slot.confirmed)
         self._session, self._slot, self._reader = session, slot, slot.reader(session.engine, self.position)
         self._start = start

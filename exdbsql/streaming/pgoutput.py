@@ -20,7 +20,7 @@ from exdbsql.schema.lexer.stored_names import split_name
 from exdbsql.schema.model.objects.publications import publication_name
 from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.model.partitioning.partition_tree import subtree_of
-from exdbsql.schema.model.published import Published, published, replica_identity
+from exdbsql.schema.model.published import Published, published, published_as, replica_identity
 from exdbsql.schema.types.codec import is_identical
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.session.session import Session
@@ -131,6 +131,14 @@ class Pgoutput(Plugin[Relation]):
         options.flag("streaming")
         if options.flag("two_phase"):
             raise NotSupportedError("two-phase decoding is not supported")
+
+    def listed_tables(self) -> Iterator[Table]:
+        """Those of the publications that are not FOR ALL TABLES."""
+        dictionary = self.session.engine.dictionary
+        for name in self._names:
+            found = dictionary.publications.get(publication_name(self.session.path.database, name))
+            if found is not None and not found.all_tables:
+                yield from (table for table in dictionary.tables.values() if published_as(dictionary, found, table))
 
     def relation(self, table: Table, source: CatalogSource) -> Relation | None:
         """A publication has no changes from before its creation."""

@@ -74,6 +74,10 @@ class Plugin(ABC, Generic[T]):
     def __init__(self, session: Session, options: Options, encoding: str) -> None:
         self.session, self.encoding = session, encoding
 
+    def listed_tables(self) -> Iterator[Table]:
+        """The tables that the consumer has chosen, unless it takes all that there are."""
+        return iter(())
+
     @abstractmethod
     def relation(self, table: Table, source: CatalogSource) -> T | None:
         """Prepare for a table's changes until the next DDL. Return None if they are not wanted."""

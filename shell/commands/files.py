@@ -54,18 +54,20 @@ def output_to(context: Context, argument: str) -> None:
 
 
 def dump(context: Context, argument: str) -> None:
-    """``\\dump [--allow-stale] [FILE]``"""
+    """``\\dump [--one-node] [--allow-stale] [FILE]``"""
     from exdbsql.shell.execution.dump import write_dump  # loads the engine
 
-    first, _, rest = argument.partition(" ")
-    allow_stale = first == "--allow-stale"
-    argument = rest.strip() if allow_stale else argument
+    options = {"--one-node": False, "--allow-stale": False}
+    while (first := argument.partition(" ")[0]) in options:
+        options[first], argument = True, argument.removeprefix(first).strip()
+    one_node, allow_stale = options.values()
     with ExitStack() as stack:
         file = stack.enter_context(opened_file("\\dump", unquote(argument), replacing)) if argument else None
         progress = stack.enter_context(progress_bar("dump")) if file else lambda done, total: None
         write = file.write if file else lambda data: context.output.write(data.decode())
         warnings = context.link.call(
-            lambda con: write_dump(cast(Connection, con), write, progress, allow_stale=allow_stale), ""
+            lambda con: write_dump(cast(Connection, con), write, progress, one_node=one_node, allow_stale=allow_stale),
+            "",
         )
     for warning in warnings:
         context.output.complain(f"WARNING: {warning}")
@@ -155,7 +157,7 @@ def commands(run_file: Callable[[Context, str], Outcome]) -> tuple[Command, ...]
             copy_with_file,
             completes="table",
         ),
-        Command("dump", "[--allow-stale] [FILE]", "write the database as a SQL script", _GROUP, dump, completes="file"),
+        Command("dump", "[OPTION]... [FILE]", "write the database as a SQL script", _GROUP, dump, completes="file"),
         Command("e", "[FILE]", "edit the last statement, or a file, then run it", _GROUP, edit, ("edit",), "file"),
         Command("!", "[COMMAND]", "run a system command, or start a system shell", _GROUP, run_program),
         Command("s", "[FILE]", "show the history, or save it", _GROUP, history, ("history",), "file"),

@@ -3,6 +3,7 @@
 import tempfile
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
+from functools import partial
 from itertools import chain, groupby
 from operator import itemgetter
 from pathlib import Path
@@ -10,6 +11,7 @@ from typing import Final
 
 from exdbsql.backup.file_format import REPLICATED, BackupFile, open_backup
 from exdbsql.backup.information import Progress
+from exdbsql.backup.left_out_rows import nodes_with_other_rows, rows_of
 from exdbsql.cluster.replica.file_spool import FileSpool
 from exdbsql.commands.copy.writing import RowWriter
 from exdbsql.commands.syntax.copy_options import CopyOptions
@@ -19,10 +21,12 @@ from exdbsql.engine.query.bound.refused_expressions import CHECKS_EXPRESSIONS, h
 from exdbsql.engine.query.catalog.object_names import ObjectNames
 from exdbsql.schema.bound.dump_script import DumpScript, large_object_script
 from exdbsql.schema.bound.dump_settings import DUMP_HEADER
+from exdbsql.schema.errors import ClusterError, OperationalError
 from exdbsql.schema.lexer.identifiers import quote_names
 from exdbsql.schema.model.objects.system_tables import LARGE_OBJECT_PAGES, LARGE_OBJECTS
 from exdbsql.schema.model.objects.table import Table, TableKind
 from exdbsql.schema.model.system_databases import is_initial
+from exdbsql.schema.sqlstate import OBJECT_NOT_IN_PREREQUISITE_STATE
 from exdbsql.schema.types.codec import pack, unpack_tuples
 
 COPY_BYTES: Final = 4 << 20
@@ -30,22 +34,44 @@ COPY_BYTES: Final = 4 << 20
 
 
 def write_dump(
-    connection: Connection, write: Callable[[bytes], object], progress: Progress, *, allow_stale: bool = False
+    connection: Connection,
+    write: Callable[[bytes], object],
+    progress: Progress,
+    *,
+    one_node: bool = False,
+    allow_stale: bool = False,
 ) -> list[str]:
-    """Dump the connection's database, and return warnings about what it lacks. `allow_stale` is that of a backup."""
+    """Dump the connection's database, and return warnings about what it lacks.
+
+    A script has the node-local rows of one node. Unless `one_node` is set, it is an error if other members may have
+    further ones. `allow_stale` is that of a backup.
+    """
     name, _ = connection.target_description
     with tempfile.TemporaryDirectory(prefix="exdbsql-dump-") as folder:
         path = Path(folder) / "backup"
-        info = connection.backup(
+        back_up = partial(
+            connection.backup,
             path,
-            all_nodes=False,
             allow_stale=allow_stale,
             progress=lambda done, total: progress(done, total and 2 * total),
         )
+        try:
+            info, unreachable = back_up(all_nodes=not one_node), None
+        except ClusterError as error:  # The node-local tables may all belong to other databases.
+            if one_node:
+                raise
+            info, unreachable = back_up(all_nodes=False), error
         with open_backup(path, lambda done, total: progress(info.rows + done, 2 * info.rows)) as backup:
             dictionary = backup.manifest.dictionary
             database = name if dictionary.has_database(name) else ""
             script = DumpScript(dictionary, database)
+            has_own_tables = any(table.kind is not TableKind.REPLICATED for table in script.tables)
+            if has_own_tables and unreachable:
+                raise _incomplete(
+                    "may lack LOCAL and DISTRIBUTED rows of other nodes", info.node_id, unreachable.message
+                )
+            if nodes := nodes_with_other_rows(backup, [info.node_id], script.tables):
+                raise _incomplete(f"would lack {rows_of(nodes)}", info.node_id)
             definitions = list(script.before_rows())
             if is_unchecked := has_refused_expressions(dictionary):
                 definitions.insert(len(DUMP_HEADER), f"SET {CHECKS_EXPRESSIONS} = off;")
@@ -61,11 +87,20 @@ def write_dump(
     used = (one for one in sorted(dictionary.databases) if not is_initial(dictionary, one))
     others = [other or info.database for other in used if other != database]
     warnings = [f"other databases are not included: {', '.join(others)}"] if others else []
-    if info.cluster_id and any(table.kind is not TableKind.REPLICATED for table in script.tables):
+    if info.cluster_id and has_own_tables and (one_node or dictionary.access.admissions or not info.is_current):
         warnings.append(f"LOCAL and DISTRIBUTED tables have only the rows of node {info.node_id}")
     if not info.is_current:
         warnings.append(f"node {info.node_id} had no quorum, so the dump may lack recent commits")
     return warnings
+
+
+def _incomplete(problem: str, node_id: int, detail: str | None = None) -> OperationalError:
+    return OperationalError(
+        f"the dump {problem}",
+        sqlstate=OBJECT_NOT_IN_PREREQUISITE_STATE,
+        detail=detail,
+        hint=f"To dump only those of node {node_id}, give --one-node. To save all rows, use exdbsql backup.",
+    )
 
 
 def _write_statements(write: Callable[[bytes], object], statements: Iterable[str]) -> None:

@@ -108,6 +108,7 @@ def locate(target: str) -> str:
 )
 @click.option("--token", metavar="TEXT", help="A new text, the same on all nodes that are restored separately.")
 @click.option("--node", type=int, metavar="ID", help="For a standalone database, take this node's own rows.")
+@click.option("--allow-partial", is_flag=True, help="Accept missing or wrongly timed LOCAL and DISTRIBUTED rows.")
 @click.option("--to", metavar="TIME", help="The moment to restore from an archive, such as '2026-03-01 14:30'.")
 @click.option("--before", metavar="COMMIT", help="Restore the moment before this commit; see exdbsql history.")
 @timeline_option
@@ -119,6 +120,7 @@ def restore(
     configs: tuple[Path, ...],
     token: str | None,
     node: int | None,
+    allow_partial: bool,
     to: str | None,
     before: str | None,
     timeline: str | None,
@@ -158,15 +160,19 @@ def restore(
         )
     moment, keys = Moment(to, before, timeline), or_exit(lambda: Keys(identity=identity))
     manifest = run_with_progress(
-        "restore", lambda progress: restore_place(file, moment, keys, destinations, chosen, node, progress, warn), ""
+        "restore",
+        lambda progress: restore_place(
+            file, moment, keys, destinations, chosen, node, progress, warn, allow_partial=allow_partial
+        ),
+        "",
     )
     info, has_own_tables = manifest.info, any(table.kind in OWN for table in manifest.dictionary.tables.values())
     click.echo(f"restored {name_of(file)}: {_describe(info)}")
     for destination in destinations:
         click.echo(f"wrote {destination.folder}")
     for left_out in sorted(set(info.nodes) - (members or {info.node_id if node is None else node})):
-        if has_own_tables:
-            warn(f"the LOCAL and DISTRIBUTED rows of node {left_out} were not restored; see --node")
+        if has_own_tables and allow_partial:
+            warn(f"the LOCAL and DISTRIBUTED rows of node {left_out} were not restored")
         if members:
             warn(
                 f"node {left_out} is not a member of the new cluster; a site joins with ALTER CLUSTER JOIN; "

@@ -19,8 +19,9 @@ if TYPE_CHECKING:
 @click.command(cls=ConnectingCommand, folder_database=True)
 @click.argument("target")
 @click.option("-f", "--file", type=LocalPath(dir_okay=False), help="Write to this file.")
+@click.option("--one-node", is_flag=True, help="Accept that other nodes have further LOCAL or DISTRIBUTED rows.")
 @click.option("--allow-stale", is_flag=True, help="Accept a node without a quorum, which may lack recent commits.")
-def dump(target: str, file: Path | None, allow_stale: bool, database: str | None = None) -> None:
+def dump(target: str, file: Path | None, one_node: bool, allow_stale: bool, database: str | None = None) -> None:
     """Write the database TARGET as a SQL script to standard output.
 
     TARGET is as for the shell, and `exdbsql shell -f` loads the script. A file is replaced once the dump is complete.
@@ -31,7 +32,7 @@ def dump(target: str, file: Path | None, allow_stale: bool, database: str | None
 
     def work(progress: "Progress") -> list[str]:
         with nullcontext(sys.stdout.buffer) if file is None else replacing(file) as out:
-            warnings = write_dump(connection, out.write, progress, allow_stale=allow_stale)
+            warnings = write_dump(connection, out.write, progress, one_node=one_node, allow_stale=allow_stale)
             out.flush()
         return warnings
 

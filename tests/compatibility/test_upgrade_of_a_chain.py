@@ -270,7 +270,7 @@ def wait_for_exchanges(chain, ledger):
 
 
 def restored(chain, folder, time=None):
-    exdbsql.restore(chain.archive, folder, to=time)
+    exdbsql.restore(chain.archive, folder, to=time, allow_partial=True)
     with exdbsql.connect(folder) as connection:
         return tables(connection)
 

@@ -17,7 +17,8 @@ class Chain(DeployedCluster):
     """The administrator's files are in `source`. The nodes run on copies of their folders."""
 
     def __init__(self, folder, *options):
-        super().__init__(folder / "machines", environment=os.environ | {"EXDBSQL_SQL_AUTH": "password"})
+        logins = {"EXDBSQL_SQL_AUTH": "password", "EXDBSQL_SQL_ADMIN_PASSWORD_FILE": "admin.password"}
+        super().__init__(folder / "machines", environment=os.environ | logins)
         self.source, self.passwords, ports = folder / "source", {}, free_ports(10)
         self.write("init", *options, f"--sql-port={ports[0]}", f"--cluster-port={ports[5]}")
         shutil.copytree(self.source, self.folder)

@@ -158,3 +158,12 @@ def test_commands_and_scripts_need_a_target(arguments):
 def test_an_empty_path_is_not_the_current_folder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     assert "the path is empty" in command("init", "").output and not list(tmp_path.iterdir())
+
+
+def test_the_word_memory_creates_no_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    with pytest.raises(exdbsql.InterfaceError, match=r"\./memory"):
+        exdbsql.connect("memory")
+    assert not any(tmp_path.iterdir())
+    for target in ("./memory", "memory"):
+        exdbsql.connect(target).close()

@@ -44,10 +44,19 @@ def refusal(*arguments):
     return result.output
 
 
+@pytest.mark.parametrize(
+    ("name", "value"), [("DATABASE_IS_DISK", "false"), ("DATABASE_STATE_DIR", "other"), ("CLUSTER_SECRET", "x" * 16)]
+)
+def test_a_variable_without_an_effect_is_refused(tmp_path, monkeypatch, name, value):
+    monkeypatch.setenv("EXDBSQL_CLUSTER_PORT", "tcp://127.0.0.1:5600")  # a service link
+    monkeypatch.setenv(f"EXDBSQL_{name}", value)
+    assert f"environment variable EXDBSQL_{name}" in refusal(tmp_path / "db")
+    assert not (tmp_path / "db").exists()
+
+
 def test_commits_survive_a_kill_and_the_embedded_api_shares_the_format(tmp_path):
     folder = tmp_path / "new" / "it's a [shop]"
-    others = {"EXDBSQL_DATABASE_IS_DISK": "false", "EXDBSQL_CLUSTER_SECRET": "x", "EXDBSQL_SQL_MAX_CONNECTIONS": "77"}
-    with server(folder, env=os.environ | others) as (process, url):
+    with server(folder, env=os.environ | {"EXDBSQL_SQL_MAX_CONNECTIONS": "77"}) as (process, url):
         assert rows(url, "SELECT tablename FROM pg_tables WHERE schemaname = 'public'") == []
         assert rows(url, "SHOW max_connections") == [("77",)]
         with psycopg.connect(url) as connection:

@@ -68,7 +68,9 @@ class Nodes:
         dictionary = exdb.load_dictionary(schema or self.schema)
         folder = self.folder / str(node_id)
         params = self.params(node_id, **more)
-        database = exdb.open_database(f"node{node_id}", dictionary, params, is_disk=self.is_disk, state_dir=folder)
+        database = exdb.open_database(
+            f"node{node_id}", dictionary, params, is_disk=self.is_disk, state_dir=folder, without_archive="pause"
+        )
         self.databases[node_id] = database
         return database
 

@@ -196,7 +196,7 @@ class Target(Server):
             dump, restore = ["pg_dump", self.url(1)], ["psql", "-Xq", "-v", "ON_ERROR_STOP=1", self.url(0)]
         else:
             url = f"exdb://{self._addresses[-1]}/{self.database}"
-            dump, restore = self.nodes.cli("dump", url), self.nodes.cli("shell", url)
+            dump, restore = self.nodes.cli("dump", url, "--one-node"), self.nodes.cli("shell", url)
         _run_tool("the dump failed", [*dump, "-f", script])
         self.empty()
         _run_tool("the restore failed", [*restore, "-f", script])

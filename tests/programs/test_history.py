@@ -117,7 +117,10 @@ def test_a_replay_reproduces_a_program(postgresql, name, seed, tmp_path, monkeyp
         _, failure = comparison.replay(BULK) if seed == "bulk" else comparison.generate(seed, 250)
         assert failure is None
         nodes, backup, files = target.nodes, tmp_path / "backup", SegmentFiles()
-        for command in ("backup", f"exdb://{nodes.address(0)}", backup), ("restore", backup, tmp_path / "data"):
+        for command in (
+            ("backup", f"exdb://{nodes.address(0)}", backup),
+            ("restore", backup, tmp_path / "data", "--node=0"),
+        ):
             assert (done := forked.run(nodes.cli(*command))).returncode == 0, done.stderr
         storage = Storage.open(tmp_path / "data")
         with Database("restored", storage.engine, storage=storage):

@@ -297,13 +297,22 @@ def _date_style(dates: str, zone_name: str, intervals: str, output: str, xml: st
     return style if zone is None else replace(style, zone=zone)
 
 
-def usable_settings(stored: Mapping[str, str]) -> dict[str, str]:
-    """The stored settings of a role or database, without the values that only another release or machine accepts."""
+def usable_settings(stored: Mapping[str, str], *, needs_time_zone: bool = False) -> dict[str, str]:
+    """The stored settings of a role or database, without the values that only another release or machine accepts.
+
+    With `needs_time_zone`, an unknown zone is an error instead, because the session would compute other dates.
+    """
     usable = dict(stored)
     for name, value in stored.items():
         try:
             Settings().set(name, value)
         except Error as error:
+            if needs_time_zone and name == "timezone":
+                error.hint = (
+                    "The role or the database has this setting. Install the time zone on this node, "
+                    "or let a superuser change it with ALTER ROLE or ALTER DATABASE."
+                )
+                raise
             log.warning('ignoring the stored setting "%s": %s', name, error.message)
             del usable[name]
     return usable

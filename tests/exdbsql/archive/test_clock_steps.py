@@ -170,8 +170,8 @@ def test_the_clocks_of_a_cluster(archive, tmp_path, clock, stepping, hours):
         everywhere(archive, old, cons, *inserts(3), "INSERT INTO l VALUES (3)")
         moment = clock.now()
         everywhere(archive, old, cons, *inserts(4), "INSERT INTO l VALUES (4)")
-    assert archive.choices(ALL, to=moment)[-1] == [([1, 2, 3], [3])]
-    assert archive.choices(ALL, to=within)[0] == [([1], [])]
+    assert archive.choices(ALL, to=moment, allow_partial=True)[-1] == [([1, 2, 3], [3])]
+    assert archive.choices(ALL, to=within, allow_partial=True)[0] == [([1], [])]
     if stepping == [0]:
         assert archive.restored(ALL, to=moment, node=1) == [([1, 2, 3], [])]
 
@@ -198,5 +198,5 @@ def test_catching_up_after_a_local_commit_is_no_step(archive, tmp_path, clock, m
         joined, clock.offset_s = clock.now(), -10
         everywhere(archive, old, cons, *inserts(2), "INSERT INTO l VALUES (2)")
     assert archive.restored(ALL, to=joined, node=1) == [([1], [1])]
-    choices = archive.choices(ALL, to=apart, node=1)
+    choices = archive.choices(ALL, to=apart, node=1, allow_partial=not has_level_5)
     assert (choices[0], len(choices) == 1) == ([([1], [])], has_level_5)

@@ -45,7 +45,9 @@ def test_nodes_that_are_restored_separately_form_a_cluster(archive, tmp_path, is
         everywhere(archive, old, cons, "DELETE FROM t", "INSERT INTO l VALUES (9)")
     local, mistake = archive.history("--action", "delete")
     assert (local[0][:2], mistake[3]) == ("2:", "delete t (3)")
-    assert archive.restored(ALL, before=local[0]) == [([0, 1, 2], [2])]
+    with pytest.raises(exdbsql.OperationalError, match=r"(?s)leave out .* nodes 0, 1.*--node"):
+        archive.restored(ALL, before=local[0])
+    assert archive.restored(ALL, before=local[0], allow_partial=True) == [([0, 1, 2], [2])]
     with nodes(tmp_path / "new", THREE, start=False, is_disk=is_disk) as new:
         for node in range(3):
             place = new.folder / str(node), exdbsql.load_dictionary(new.schema), new.params(node)
@@ -67,7 +69,9 @@ def test_other_nodes_stand_in_for_missing_objects(archive, tmp_path, caplog):
     first, second = (archive.objects(node=node)[-5:] for node in range(2))
     for path in (first[0], second[1], first[2], second[3]):
         path.unlink()
-    assert archive.restored("SELECT id FROM t") == [0, 1, 2, 3, 4]
+    with pytest.raises(exdbsql.OperationalError, match="where its archived commits end"):
+        archive.restored()
+    assert archive.restored("SELECT id FROM t", allow_partial=True) == [0, 1, 2, 3, 4]
     assert f"{second[1]} is missing" in caplog.text
     listed = archive.history()
     first[3].unlink()
@@ -86,7 +90,9 @@ def test_a_lost_leader_leaves_no_gap_and_its_rows_follow_later_ddl(archive, tmp_
         old.crash(leader)
         eventually(lambda: any(old.node(node).status().role == "leader" for node in old.databases))
         everywhere(archive, old, cons, "ALTER TABLE l ADD v int DEFAULT 7", "INSERT INTO t VALUES (2)")
-        assert archive.restored("SELECT l.*, t.id FROM l, t", node=leader) == [(1, 7, 2)]
+        with pytest.raises(exdbsql.OperationalError, match=r"(?s)where its archived commits end.*--allow-partial"):
+            archive.restored(node=leader)
+        assert archive.restored("SELECT l.*, t.id FROM l, t", node=leader, allow_partial=True) == [(1, 7, 2)]
         assert f"rows of node {leader} are those of" in caplog.text
         old.start(leader)
         old.ready()
@@ -101,12 +107,14 @@ def test_own_commits_do_not_hide_that_a_node_has_missed_entries(archive, tmp_pat
         archive.write(con, "INSERT INTO t VALUES (1)", "INSERT INTO l VALUES (1)")
         moment = datetime.now(UTC)
         archive.write(con, "INSERT INTO l VALUES (2)")
-        assert archive.restored(ALL, to=moment) == [([1], [1])]
+        with pytest.raises(exdbsql.OperationalError, match="lacks the LOCAL and DISTRIBUTED rows of node 0"):
+            archive.restored(ALL, to=moment)
+        assert archive.restored(ALL, to=moment, node=1) == [([1], [1])]
         old.crash(1)
         old.connect(0).execute("INSERT INTO t VALUES (2)")
         old.start(1)
         archiving(archive, old, 1)
-    assert archive.restored(ALL) == [([1, 2], [])]
+    assert archive.restored(ALL, node=1) == [([1, 2], [])]
     with pytest.raises(exdbsql.OperationalError, match="has a gap there"):  # The archive lacks the time of that entry.
         archive.restored(to=moment)
 
@@ -121,7 +129,7 @@ def test_a_detached_node_has_its_own_timeline(archive, tmp_path):
         archive.write(con, "ALTER CLUSTER ATTACH DISCARD LOCAL CHANGES", "INSERT INTO t VALUES (3)")
         attached = archive.status(con).timeline
     assert archive.restored(ALL, timeline=detached, to=moment) == [([1, 2], [1])]
-    assert archive.restored(ALL, timeline=attached) == [([1, 3], [1])]
+    assert archive.restored(ALL, timeline=attached, node=1) == [([1, 3], [1])]
 
 
 @pytest.mark.slow
@@ -251,8 +259,8 @@ def test_a_restarted_node_does_not_claim_the_time_that_it_has_missed(archive, tm
         old.listen(1)
         old.ready()
         archive.write(con, "DELETE FROM t", "SELECT setval('s', 70)", "ALTER SEQUENCE s INCREMENT 5")
-        assert archive.restored("SELECT nextval('s')") == [75]
+        assert archive.restored("SELECT nextval('s')", node=1) == [75]
         con.execute("SELECT setval('s', 80)")
         old.crash(1)
-    assert archive.restored("SELECT id FROM t", to=moment) == [1, 2]
-    assert archive.restored("SELECT nextval('s')") == [85]
+    assert archive.restored("SELECT id FROM t", to=moment, node=1) == [1, 2]
+    assert archive.restored("SELECT nextval('s')", node=1) == [85]

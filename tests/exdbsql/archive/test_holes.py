@@ -5,7 +5,6 @@ from collections import Counter
 
 import pytest
 
-import exdbsql
 from exdbsql.archive import archiver
 from exdbsql.backup import stores
 from exdbsql.metrics.prometheus import exposition
@@ -76,7 +75,7 @@ def test_an_absent_mount(archive, monkeypatch, absence):
         monkeypatch.setattr(stores.ObjectStore, "put", PUT)
         con.execute("INSERT INTO t VALUES (3)")
     assert archive.restored() == [1, 2, 3]
-    assert len(exdbsql.verify(archive.path).warnings) == any(local.iterdir()) == (absence == "long")
+    assert ("has a gap" in archive.run("verify").stderr) == any(local.iterdir()) == (absence == "long")
 
 
 def mount(archive, folder):

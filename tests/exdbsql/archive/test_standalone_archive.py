@@ -200,9 +200,10 @@ def test_a_store_that_stays_down_leaves_a_gap_that_expires(archive, monkeypatch)
         eventually(lambda: archive.status(con).gap_end and not archive.status(con).is_failing)
     with pytest.raises(exdbsql.OperationalError, match="has a gap there"):
         archive.restored(to=within)
-    assert "has a gap" in exdbsql.verify(archive.path).warnings[0]
+    assert (verified := archive.run("verify")).exit_code == 1 and "has a gap from" in verified.stderr
     with archive.connect(retention=timedelta(milliseconds=50)):
         eventually(lambda: len(list_series(open_store(archive.path))) == 1)
+    assert exdbsql.verify(archive.path).warnings == []
     assert (archive.restored(), any(path.exists() for path in before_gap)) == ([1, 2], False)
 
 

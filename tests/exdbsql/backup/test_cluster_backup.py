@@ -91,7 +91,7 @@ def test_each_node_gets_its_rows_and_unshipped_changes(tmp_path, is_disk):
         with pytest.raises(exdbsql.ConflictError):
             cons[2].scatter(nodes=[0])
     for node, expected in ((None, used[1]), (2, used[2])):
-        exdbsql.restore(tmp_path / "b", tmp_path / f"alone{node}", node=node)
+        exdbsql.restore(tmp_path / "b", tmp_path / f"alone{node}", node=node, allow_partial=node is None)
         with exdbsql.connect(tmp_path / f"alone{node}") as con:
             assert rows(con, "SELECT id FROM l") == [expected]
 
@@ -285,7 +285,9 @@ def test_a_restore_warns_of_node_local_rows_only_if_a_table_can_have_them(tmp_pa
             other.execute(f"CREATE {kind} TABLE t (k int PRIMARY KEY)")
         old.connect(0).backup(backup := tmp_path / "backup", all_nodes=True)
     applies = kind != "REPLICATED"
-    assert ("rows of node 1 were not restored" in output("restore", backup, tmp_path / "copy")) == applies
+    assert (
+        "rows of node 1 were not restored" in output("restore", backup, tmp_path / "copy", "--allow-partial")
+    ) == applies
     output("init", tmp_path / "new", "--memory", "--nodes", 3)
     third = output("restore", backup, "-c", tmp_path / "new/node2.toml", "--token", "first")
     assert ("has no LOCAL or DISTRIBUTED rows of node 2" in third) == applies

@@ -48,9 +48,20 @@ def test_an_error_names_the_variable(load, name, value):
         load(**{name: value})
 
 
-def test_a_misspelt_variable_is_reported(load, caplog):
-    assert load(SQL_WORKER="3")[0].sql.workers == 32
-    assert "the closest is EXDBSQL_SQL_WORKERS" in caplog.text
+@pytest.mark.parametrize(
+    ("name", "closest"),
+    [("SQL_WORKER", "SQL_WORKERS"), ("ARCHIVE_ULR", "ARCHIVE_URL"), ("ARCHIV_URL", "ARCHIVE_URL"), ("SQL_PORT", "")],
+)
+def test_a_misspelt_variable_is_refused(load, name, closest):
+    with pytest.raises(InterfaceError, match=f"(?s)EXDBSQL_{name} matches no.*closest is EXDBSQL_{closest}"):
+        load(**{name: "3"})
+
+
+def test_service_links_and_other_variables_are_accepted(load):
+    links = {"SERVICE_HOST": "127.0.0.1", "SERVICE_PORT": "1", "SERVICE_PORT_SQL": "1", "PORT": "tcp://127.0.0.1:1"}
+    links |= {"PORT_1_TCP": "tcp://127.0.0.1:1", "PORT_1_TCP_ADDR": "127.0.0.1"}
+    variables = {service + name: text for service in ("", "SQL_", "CLUSTER_DB_") for name, text in links.items()}
+    assert load(**variables, TEST_SEED="1", PAGER="less", SHARED_DIR="a")[0].sql.workers == 32
 
 
 def test_an_exposed_empty_or_missing_secret_file_is_reported(load, tmp_path, caplog):

@@ -6,7 +6,8 @@ import psycopg
 import pytest
 
 import exdbsql
-from exdbsql.commands.configuration.settings import usable_settings
+from exdbsql.commands.configuration import setting_definitions
+from exdbsql.commands.configuration.settings import parse_zone, usable_settings
 from exdbsql.commands.configuration.tuning_settings import TUNING
 from tests.exdbsql.real_nodes import nodes
 
@@ -112,6 +113,18 @@ def test_tuning_settings_have_postgresql_s_definitions(conninfo):
     query = "SELECT name, vartype, unit, min_val, max_val, enumvals, category FROM pg_settings WHERE name = ANY(%s)"
     with psycopg.connect(conninfo) as ours, psycopg.connect(os.environ["EXDBSQL_POSTGRESQL"]) as theirs:
         assert sorted(ours.execute(query, [[*TUNING]])) == sorted(theirs.execute(query, [[*TUNING]]))
+
+
+def test_a_login_needs_its_stored_time_zone(monkeypatch):
+    with exdbsql.connect() as con:
+        con.execute("CREATE ROLE ann LOGIN")
+        con.execute("ALTER ROLE ALL SET timezone = 'Asia/Tokyo'")
+        con.commit()
+        monkeypatch.setattr(setting_definitions, "parse_zone", lambda name: parse_zone(f"Absent/{name}"))
+        with pytest.raises(exdbsql.Error, match=r"(?s)Asia/Tokyo.*ALTER ROLE"):
+            con.session.log_in("ann")
+        con.session.log_in("exdb")
+        assert con.execute("SHOW timezone").fetchone() == ("UTC",)
 
 
 def test_stored_settings_of_other_versions(caplog):

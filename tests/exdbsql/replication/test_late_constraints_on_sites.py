@@ -50,7 +50,7 @@ def test_older_rows_outlast_restarts_and_backups(tmp_path, storage):
         assert chain.run(0, "SELECT count(*) FROM v") == [(6,)]
         dictionary = exdbsql.load_dictionary(chain.made.schema)
 
-        exdbsql.restore(tmp_path / "backup", tmp_path / "restored", dictionary)
+        exdbsql.restore(tmp_path / "backup", tmp_path / "restored", dictionary, node=1)
         with exdbsql.open_database("restored", dictionary, is_disk=True, state_dir=tmp_path / "restored") as database:
             con = database.connect()
             con.autocommit = True

@@ -64,7 +64,8 @@ class Chain:
     def restore(self, node):
         self.wipe(node)
         folder, params = self.made.folder, self.made.params(node, **self._settings[node])
-        exdbsql.restore(folder / "backup", folder / str(node), exdbsql.load_dictionary(SCHEMA), params, token="new")
+        place = folder / str(node), exdbsql.load_dictionary(SCHEMA), params
+        exdbsql.restore(folder / "backup", *place, token="new", allow_partial=not params.hub_only)
         self.start(node)
         self.await_refusal()
 

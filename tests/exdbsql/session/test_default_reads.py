@@ -239,6 +239,9 @@ def test_a_dump_without_a_quorum_needs_a_flag(tmp_path):
             refused = runner.invoke(main, [*before, *after_flag])
             assert refused.exit_code and "--allow-stale" in refused.stderr and "kept" not in refused.stdout
             done = runner.invoke(main, [*before, " ".join([*after_flag, "--allow-stale"])])
+            assert done.exit_code and "--one-node" in done.stderr and "kept" not in done.stdout
+            flags = ["--allow-stale", "--one-node"]
+            done = runner.invoke(main, [*before, *([" ".join([*after_flag, *flags])] if after_flag else flags)])
             assert "kept" in done.stdout and "may lack recent commits" in done.stderr
 
 

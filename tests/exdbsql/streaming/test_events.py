@@ -235,3 +235,26 @@ def test_all_voters_send_the_same(tmp_path, mode):
         assert brief(cluster.connect(0), slot="n") == "B I1 D1 I2 D2 C " * 2 + "B Mn C"
         with pytest.raises(exdbsql.ClusterError, match="detached"):
             run(cluster.connect(2), f"ALTER CLUSTER DETACH; {EMIT}(true, 'p', 'a')")
+
+
+def test_a_slot_of_the_cluster_refuses_a_publication_that_it_cannot_serve(tmp_path):
+    def changes(slot):
+        options = "'proto_version', '1', 'publication_names', 'p'"
+        return con.execute(
+            f"SELECT FROM pg_logical_slot_peek_binary_changes('{slot}', NULL, NULL, {options})"
+        ).fetchall()
+
+    with nodes(tmp_path, (1,), is_disk=True) as made:
+        con = made.connect(0)
+        con.execute("CREATE PUBLICATION p FOR TABLE t, x")
+        for scope in ("cluster", "node"):
+            con.execute(f"SET replication_slot_scope = {scope}")
+            con.execute(f"SELECT pg_create_logical_replication_slot('{scope}', 'pgoutput')")
+        con.execute("INSERT INTO t VALUES (1)")
+        con.execute("INSERT INTO x VALUES ('a', 1)")
+        assert len(changes("node")) == 4
+        with pytest.raises(exdbsql.OperationalError, match=r'(?s)table "x".*replication_slot_scope') as raised:
+            changes("cluster")
+        assert raised.value.sqlstate == "55000"
+        con.execute("ALTER PUBLICATION p DROP TABLE x")
+        assert len(changes("cluster")) == 4
