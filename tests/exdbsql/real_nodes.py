@@ -64,7 +64,7 @@ class Nodes:
         return database
 
     def open(self, node_id: int, schema: str | None = None, **more: Any) -> Database:
-        """Open a node's database."""
+        """Open a node's database. A test that archives starts that afterwards."""
         dictionary = exdb.load_dictionary(schema or self.schema)
         folder = self.folder / str(node_id)
         params = self.params(node_id, **more)

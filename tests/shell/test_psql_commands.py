@@ -90,7 +90,7 @@ def test_only_the_verifier_of_a_password_is_sent(monkeypatch):
 
 def test_connection_options():
     assert run("", "-h").output.startswith("Usage:")
-    assert "apply only to a server" in run("", "memory", "-p", "1").stderr
+    assert "apply only to a server" in run("", "-p", "1").stderr
 
 
 def test_editing_and_passwords_at_a_terminal(tmp_path):

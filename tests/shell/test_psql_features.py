@@ -93,6 +93,6 @@ def test_an_unknown_host_suggests_a_folder(monkeypatch):
         raise socket.gaierror(socket.EAI_NONAME, "unknown name")
 
     monkeypatch.setattr(socket, "getaddrinfo", unknown)
-    done = run("", "localhost")
+    done = CliRunner().invoke(main, ["shell", "localhost"], input="")
     assert done.exit_code == 2
     assert "exdbsql shell ./localhost" in done.stderr

@@ -103,7 +103,7 @@ def test_the_same_from_python_and_what_is_wrong_is_said(tmp_path: Path) -> None:
         assert (caught.value.retryable, caught.value.hint) == (False, "The members are 0, 1.")
 
 
-def test_all_means_the_nodes_that_are_connected(tmp_path: Path) -> None:
+def test_connected_skips_the_nodes_that_are_offline(tmp_path: Path) -> None:
     """A member that is away gets what it lacks when it is back; named, it is a reason to refuse."""
     with nodes(tmp_path, (1, 1, 1), SCHEMA) as made:
         a = made.connect(0)
@@ -114,7 +114,7 @@ def test_all_means_the_nodes_that_are_connected(tmp_path: Path) -> None:
             a.execute("SCATTER x TO 1, 2")
         assert caught.value.retryable
         assert rows(made.connect(1), "SELECT * FROM x") == []
-        assert a.execute("SCATTER x TO ALL").fetchall() == [("x", 0, 1, 1)]
+        assert a.execute("SCATTER x TO CONNECTED").fetchall() == [("x", 0, 1, 1)]
         made.start(2)
         made.ready()
         assert a.execute("SCATTER x TO ALL").fetchall() == [("x", 0, 2, 1)]
