@@ -185,3 +185,14 @@ def test_watermarks_allow_released_peers_and_a_downgrade(tmp_path):
         assert execute(cluster, 1, "SELECT * FROM t") == [(1,)]
     finally:
         cluster.stop()
+
+
+def test_a_server_with_detached_changes_stays_detached(durable):
+    for statement in ("ALTER CLUSTER DETACH", "INSERT INTO t VALUES (-1)"):
+        execute(durable, 2, statement)
+    durable.kill(2)
+    durable.start(2)
+    durable.wait_for(2, lambda: execute(durable, 2, "SELECT id FROM t WHERE id < 0") == [(-1,)])
+    execute(durable, 2, "ALTER CLUSTER ATTACH DISCARD LOCAL CHANGES")
+    durable.wait_ready(2)
+    assert execute(durable, 2, "SELECT id FROM t WHERE id < 0") == []
