@@ -123,7 +123,7 @@ class BackupSchedule(Schedule):
         unnamed = self._folder / f"{self._name}{UNFINISHED}"
         step, all_nodes = partial(self._source.step, self), self._all_nodes and not is_partial
         info = write_backup(step, unnamed, self._check_stop, all_nodes=all_nodes, allow_stale=is_partial)
-        suffix = _PARTIAL if is_partial or not info.is_current else _COMPLETE  # A detached node is not current.
+        suffix = _PARTIAL if is_partial else _COMPLETE
         made = info.created_at
         while (path := self._folder / f"{self._name}-{made:{_TIME}}-{info.source_id:016x}{suffix}").exists():
             made += timedelta(microseconds=1)  # A clock can repeat a time.

@@ -87,7 +87,9 @@ class BackupSource:
                 raise BusyError("this connection is already running a backup")
             case ["begin", "all" | "one" as nodes, "current" | "stale" as age]:
                 self._streams[session] = self._stream(VERSION, all_nodes=nodes == "all", allow_stale=age == "stale")
-            case ["begin"] | ["begin", "all"]:  # from a client of 0.5.0
+            case ["begin"] | ["begin", "all"]:
+                # A client of 0.5.0 sends a bare "begin" by default, and means one node. It gets all nodes on purpose,
+                # because its user has not accepted a partial backup. Only a newer client can ask for less.
                 self._streams[session] = self._stream(EARLIER_VERSIONS[5], all_nodes=True, allow_stale=False)
             case words if words != ["read"]:
                 raise ProtocolError(f"unknown backup step {step!r}")
@@ -170,22 +172,24 @@ class _Snapshot:
         self._time = datetime.fromtimestamp(engine.clock_us() / 1e6, UTC)
 
     def capture_in_cluster(self, replication: Replication, *, all_nodes: bool, allow_stale: bool) -> None:
-        """Other nodes take part only if they can have rows of their own. A detached node has no other nodes."""
+        """Other nodes take part only if they can have rows of their own."""
         node, engine = replication.node, self._engine
         node.refuse_in_callback("backup()")
         replication.wait_ready()
         stale = "it is detached" if replication.is_detached else _catch_up(replication, waits=not allow_stale)
         self._is_current, self._cluster_id = not stale, node.cluster_state().cluster_id
-        if not replication.is_detached:
-            omitted = {node.node_id, *engine.dictionary.access.admissions}
-            self._peers = [one.node_id for one in node.quorum_report().members if one.node_id not in omitted]
-            if stale and not allow_stale:
-                raise stale_error(
-                    node.node_id, stale, lacks_nodes=all_nodes and bool(self._with_own_rows(engine.dictionary))
-                )
+        omitted = {node.node_id, *engine.dictionary.access.admissions}
+        self._peers = [one.node_id for one in node.quorum_report().members if one.node_id not in omitted]
+
+        def needs_peers() -> bool:
+            """A detached node may not know the present members."""
+            return all_nodes and _has_own_tables(engine.dictionary) and bool(self._peers or replication.is_detached)
+
+        if stale and not allow_stale:
+            raise stale_error(node.node_id, stale, lacks_nodes=needs_peers())
         self._await_exchanges(node, [])
         with engine.commit_lock:  # No node-local table can be created between the test and the snapshot.
-            if not (all_nodes and self._with_own_rows(engine.dictionary)):
+            if not needs_peers():
                 self._capture_locked()
                 return
         try:
@@ -199,13 +203,11 @@ class _Snapshot:
             ) from error
         self._is_current = True
 
-    def _with_own_rows(self, dictionary: Dictionary) -> list[int]:
-        """The other members, if there is a node-local table."""
-        return self._peers if any(table.kind in OWN for table in dictionary.tables.values()) else []
-
     def _capture_all_nodes(self, replication: Replication, peers: list[int]) -> None:
         """See :mod:`exdbsql.replication.peers.backup_marks`."""
         node, token = replication.node, secrets.token_bytes(16)
+        if replication.is_detached:
+            raise ClusterError("a detached node cannot back up all nodes", hint="Take this backup on a member.")
         if replication.confined or node.status().unlinked:
             raise ClusterError("a hub_only node cannot back up all nodes", hint="Take this backup on a voter.")
         replication.require_quorum()
@@ -236,7 +238,7 @@ class _Snapshot:
     def manifest(self, schema: str) -> Manifest:
         engine, nodes = self._engine, tuple(sorted(self._sections.keys() - {REPLICATED}))
         place = self._cluster_id, self._position, engine.node_id
-        missing = tuple(one for one in self._with_own_rows(self.dictionary) if one not in nodes)
+        missing = tuple(one for one in self._peers if one not in nodes) if _has_own_tables(self.dictionary) else ()
         info = BackupInfo(
             engine.name, self._time, self._rows, *place, nodes, self._is_current, missing, self.database_id
         )
@@ -254,6 +256,10 @@ class _Snapshot:
                     yield section, chunk
         if self.rows_read != self._rows:
             raise InternalError(f"the backup read {self.rows_read} rows, but its snapshot has {self._rows}")
+
+
+def _has_own_tables(dictionary: Dictionary) -> bool:
+    return any(table.kind in OWN for table in dictionary.tables.values())
 
 
 def _catch_up(replication: Replication, *, waits: bool) -> str:

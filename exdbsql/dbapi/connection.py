@@ -233,8 +233,8 @@ class Connection:
             path: a path, a URL or an open file. An earlier backup of the same cluster or standalone database is
                 replaced once the new one is complete.
             all_nodes: include the LOCAL and DISTRIBUTED rows of every member, not only of the connected node.
-            allow_stale: accept a node without a quorum, which may lack recent commits.
-            replace: also replace a backup of another cluster or database, or an encrypted one.
+            allow_stale: accept a detached node or one without a quorum, which may lack recent commits.
+            replace: also replace a backup of another cluster or database, a more complete one, or an encrypted one.
             progress: receives the number of rows written and the total.
             recipients: the age public keys for which the backup is encrypted.
 

@@ -90,7 +90,7 @@ def write_dump(
     if info.cluster_id and has_own_tables and (one_node or dictionary.access.admissions or not info.is_current):
         warnings.append(f"LOCAL and DISTRIBUTED tables have only the rows of node {info.node_id}")
     if not info.is_current:
-        warnings.append(f"node {info.node_id} had no quorum, so the dump may lack recent commits")
+        warnings.append(f"node {info.node_id} was detached or had no quorum, so the dump may lack recent commits")
     return warnings
 
 

@@ -43,7 +43,9 @@ timeline_option = click.option("--timeline", metavar="ID", help="Choose among th
     default=True,
     help="Take the LOCAL and DISTRIBUTED rows of every member (the default), or only those of TARGET.",
 )
-@click.option("--allow-stale", is_flag=True, help="Accept a node without a quorum, which may lack recent commits.")
+@click.option(
+    "--allow-stale", is_flag=True, help="Accept a detached node or one without a quorum, which may be outdated."
+)
 @replace_option
 @click.option("--recipient", multiple=True, metavar="KEY", help="Encrypt for this age public key; repeatable.")
 def backup(
@@ -292,7 +294,7 @@ def run_with_progress(label: str, work: "Callable[[Progress], T]", unit: str = "
 
 def _describe(info: "BackupInfo") -> str:
     if not info.is_current:
-        warn(f"node {info.node_id} had no quorum, so the backup may lack recent commits")
+        warn(f"node {info.node_id} was detached or had no quorum, so the backup may lack recent commits")
     if info.missing_nodes:
         nodes = f"node{'s' * (len(info.missing_nodes) > 1)} {', '.join(map(str, info.missing_nodes))}"
         warn(f"the backup is partial: it lacks the LOCAL and DISTRIBUTED rows of {nodes}")

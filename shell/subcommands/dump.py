@@ -20,7 +20,9 @@ if TYPE_CHECKING:
 @click.argument("target")
 @click.option("-f", "--file", type=LocalPath(dir_okay=False), help="Write to this file.")
 @click.option("--one-node", is_flag=True, help="Accept that other nodes have further LOCAL or DISTRIBUTED rows.")
-@click.option("--allow-stale", is_flag=True, help="Accept a node without a quorum, which may lack recent commits.")
+@click.option(
+    "--allow-stale", is_flag=True, help="Accept a detached node or one without a quorum, which may be outdated."
+)
 def dump(target: str, file: Path | None, one_node: bool, allow_stale: bool, database: str | None = None) -> None:
     """Write the database TARGET as a SQL script to standard output.
 

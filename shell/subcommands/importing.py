@@ -4,20 +4,21 @@ import os
 import re
 import signal
 import sys
-from contextlib import closing
+from contextlib import ExitStack, closing
 from typing import TYPE_CHECKING, Any
 
 import click
 
 from exdbsql.shell.importing.losses import Loss
 from exdbsql.shell.render.escaping import visible
-from exdbsql.shell.subcommands.backup import locate
+from exdbsql.shell.subcommands.backup import locate, without_archive_option
 from exdbsql.shell.subcommands.exits import or_exit
 from exdbsql.shell.subcommands.server_options import ConnectingCommand
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from exdbsql.backup.information import WithoutArchive
     from exdbsql.shell.importing.loading.loader import IfExists, Report
     from exdbsql.shell.importing.steps import Options
     from exdbsql.shell.importing.tolerance import Tolerance
@@ -74,6 +75,7 @@ def _parse_encoding(_context: click.Context, _option: click.Parameter, value: st
 @click.option("--follow", is_flag=True, help="Copy a PostgreSQL URL, and then keep applying its changes. Resumes.")
 @click.option("--cut-over", is_flag=True, help="Finish what --follow began, once the source's writers have stopped.")
 @click.option("--abandon", is_flag=True, help="Give up what --follow began, and remove its slot from the source.")
+@without_archive_option
 @click.option(
     "--format",
     type=click.Choice(["sqlite", "mysql", "postgresql", "csv", "jsonl", "parquet", "excel"]),
@@ -118,6 +120,7 @@ def import_(
     follow: bool,
     cut_over: bool,
     abandon: bool,
+    without_archive: "WithoutArchive | None",
     **reading: Any,
 ) -> None:
     """Import another database or data files into TARGET, in one transaction.
@@ -129,6 +132,7 @@ def import_(
 
     Exit codes: 0 imported, 1 failed, 2 wrong usage or no connection to TARGET, 130 interrupted.
     """
+    import exdbsql
     from exdbsql.shell.importing.steps import Options
     from exdbsql.shell.importing.tolerance import Tolerance
 
@@ -152,12 +156,16 @@ def import_(
     tolerance = Tolerance(accept, strict)
     if_exists: IfExists = "replace" if replace else "append" if append else "refuse"
     handler = signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that temporary files are removed
+    held = ExitStack()
     try:
+        place = or_exit(lambda: _place(target), code=2) if target and not dry_run else None
+        if place and without_archive:  # The first connection to a directory decides for the later ones.
+            held.enter_context(
+                closing(or_exit(lambda: exdbsql.connect(place, without_archive=without_archive), code=2))
+            )
         if step:
-            where = or_exit(lambda: _place(target), code=2) if target else None
-            or_exit(lambda: _move(step, source, where, options, tolerance))
-        elif target and not dry_run:
-            place = or_exit(lambda: _place(target), code=2)
+            or_exit(lambda: _move(step, source, place, options, tolerance))
+        elif place:
             or_exit(lambda: _import(source, options, place, if_exists, tolerance))
         else:
             or_exit(lambda: _print_ddl(source, options, tolerance))
@@ -166,6 +174,7 @@ def import_(
         sys.exit(130)
     finally:
         signal.signal(signal.SIGTERM, handler)
+        held.close()
 
 
 def _place(target: str) -> str:

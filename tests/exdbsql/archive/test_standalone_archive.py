@@ -109,6 +109,17 @@ def test_a_start_without_the_archive_needs_a_flag(archive):
     assert not (folder / "history").exists()
 
 
+def test_an_import_into_an_archived_directory_needs_a_flag(archive):
+    archive.connect().close()
+    (source := archive.folder / "t.csv").write_text("id\n1\n2\n")
+    words = ["import", str(source), str(archive.folder / "db")]
+    refused = CliRunner().invoke(main, words)
+    assert refused.exit_code == 2 and "--without-archive pause" in refused.stderr
+    assert CliRunner().invoke(main, [*words, "--without-archive=pause"]).exit_code == 0
+    archive.connect().close()
+    assert archive.restored() == [1, 2]
+
+
 def test_a_pause_beyond_the_limit_does_not_end_the_archiving(archive):
     archive.connect(history_limit=1).close()
     with exdbsql.connect(archive.folder / "db", without_archive="pause") as con:

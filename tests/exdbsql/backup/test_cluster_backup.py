@@ -157,9 +157,9 @@ def test_lost_nodes(tmp_path):
         info = con.backup(tmp_path / "stale", all_nodes=False, allow_stale=True)
         assert (info.rows, info.nodes, info.is_current) == (1, (0,), False)
         con.detach()
-        assert con.backup(tmp_path / "stale").rows == 1
+        assert con.backup(tmp_path / "stale", all_nodes=False, allow_stale=True).rows == 1
         with pytest.raises(exdbsql.OperationalError, match="may have commits that node 0 lacks"):
-            con.backup(path)
+            con.backup(path, all_nodes=False, allow_stale=True)
 
 
 @pytest.mark.slow

@@ -75,6 +75,17 @@ def test_partial_backups_are_marked_and_displace_no_complete_one(tmp_path):
         assert [exdbsql.verify(folder / one).backup.is_current for one in stored(".partial-backup")] == [False, False]
 
 
+def test_the_schedule_of_a_detached_node_reports_failures(tmp_path):
+    with nodes(tmp_path) as cluster:
+        cluster.connect(1).detach()
+        database = cluster.databases[1]
+        assert run(database, schedule(database, tmp_path / "saved", interval_s=3600), 2) == [False, False]
+        status = database.backups.schedule
+        assert (status.failures, status.last_success) == (2, None) and "it is detached" in status.last_error
+        (stored,) = (tmp_path / "saved").iterdir()
+        assert (stored.suffix, exdbsql.verify(stored).backup.missing_nodes) == (".partial-backup", (0,))
+
+
 def test_a_repeated_time_replaces_no_backup(database, tmp_path, monkeypatch):
     monkeypatch.setattr(database.engine, "clock_us", lambda: 10**15)
     run(database, schedule(database, tmp_path), 2)

@@ -118,7 +118,7 @@ def test_a_replay_with_another_outcome_loses_nothing(tmp_path, faulty):
             connection = cluster.connect(0)
             assert_refuses(connection, ["TABLE t", *WRITES], "before the restart")
         connection.detach()
-        assert connection.backup(tmp_path / "backup").rows == 1
+        assert connection.backup(tmp_path / "backup", all_nodes=False, allow_stale=True).rows == 1
         cluster.crash(0)
         faulty.clear()
         cluster.start(0)
