@@ -155,9 +155,11 @@ def test_the_logins_of_a_hub_after_the_loss_of_its_disk(archive, tmp_path, secre
         chain.start(0, **secret)
         chain.made.ready(0)
         assert "passwords are sealed" in caplog.text
-        if secret:
-            chain.run(0, "ALTER ROLE exdb PASSWORD 'b'", "ALTER ROLE till PASSWORD 'a'")
-        chain.admit(1)
+        with chain.made.connect(0) as con:  # Like auth = "trust", an embedded connection needs no password.
+            if secret:
+                con.execute("ALTER ROLE exdb PASSWORD 'b'")
+                con.execute("ALTER ROLE till PASSWORD 'a'")
+            con.execute(f"ALTER CLUSTER ADMIT SITE 1 AS site1 KEY '{chain.keys[1]}'")
         for login in ("exdb:b@", "till:a@"):
             chain.client(0, login).close()
 
