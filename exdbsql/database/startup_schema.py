@@ -36,7 +36,7 @@ from exdbsql.schema.model.objects.admissions import NO_CLUSTER, Admission
 from exdbsql.schema.model.objects.system_tables import LARGE_OBJECTS
 from exdbsql.schema.model.statements.ddl_statements import AccessChange
 from exdbsql.schema.values.input_clock import is_relative
-from exdbsql.schema.versioning.overrides import Overrides, fallbacks, overriding
+from exdbsql.schema.versioning.overrides import fallbacks, overriding
 from exdbsql.session.session import Session
 
 log = logging.getLogger("exdbsql")
@@ -129,7 +129,7 @@ def _former_reading(text: str) -> tuple[Dictionary, bool]:
         no, which only delays the error.
     """
     failures = []
-    for rules in (Overrides({}), *fallbacks()):  # Any overrides switch off the refusals that stored text is spared.
+    for rules in fallbacks():  # Any overrides switch off the refusals that stored text is spared.
         dictionary, errors = new_dictionary(), list[Error]()
         with overriding(rules):
             with suppress(Error):

@@ -122,7 +122,14 @@ class Connection:
         return Notifies(self.session, self._unread, timeout, stop_after)
 
     def create_function(
-        self, name: str, arguments: Sequence[str], result: str, function: Callable[..., Any], *, strict: bool = False
+        self,
+        name: str,
+        arguments: Sequence[str],
+        result: str,
+        function: Callable[..., Any],
+        *,
+        strict: bool = False,
+        deterministic: bool = False,
     ) -> None:
         """Register a Python function for all connections, replacing one with the same name and types.
 
@@ -133,12 +140,15 @@ class Connection:
             function: receives stored values (int, Decimal, str, date ...) and None for NULL. Its exceptions become
                 DataError 38000.
             strict: return NULL without calling the function if an argument is NULL.
+            deterministic: equal arguments give equal results, so a statement may omit calls. Otherwise it is volatile.
 
         Raises:
             NotSupportedError: the connection is remote.
             ProgrammingError: a type does not exist.
         """
-        self._embedded("create_function").create_function(name, arguments, result, function, strict=strict)
+        self._embedded("create_function").create_function(
+            name, arguments, result, function, strict=strict, deterministic=deterministic
+        )
 
     def create_aggregate(
         self, name: str, arguments: Sequence[str], result: str, accumulator: Callable[[], Any]

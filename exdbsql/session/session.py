@@ -452,10 +452,19 @@ class Session:
         return self.coordination.receive(timeout_s)
 
     def create_function(
-        self, name: str, arguments: Sequence[str], result: str, function: Callable[..., Any], *, strict: bool
+        self,
+        name: str,
+        arguments: Sequence[str],
+        result: str,
+        function: Callable[..., Any],
+        *,
+        strict: bool,
+        deterministic: bool = False,
     ) -> None:
         """A function of the program's, for all sessions of the database."""
-        self._database.statements.user_functions.add_function(name, arguments, result, function, strict=strict)
+        self._database.statements.user_functions.add_function(
+            name, arguments, result, function, strict=strict, deterministic=deterministic
+        )
         self._forget_plans()
 
     def create_aggregate(

@@ -5,6 +5,7 @@ Each rule is a separate function, so the parser can report its error with a posi
 """
 
 from collections.abc import Callable, Collection, Container, Iterable, Mapping
+from itertools import count
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
@@ -31,7 +32,7 @@ from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.types.collations import CODE_POINT_COLLATIONS
 from exdbsql.schema.types.sql_types import JSON, SqlType
-from exdbsql.schema.versioning.overrides import overridable
+from exdbsql.schema.versioning.overrides import has_current_rules, overridable
 
 MAX_COLUMNS: Final = 1600
 MAX_KEY_COLUMNS: Final = 32
@@ -144,7 +145,8 @@ def complete_index(index: IndexDef, table: Table, taken: Container[str]) -> Inde
             refuse_counters(table, columns, "a key")
     if not index.name:
         suffix = "excl" if index.exclusion else "idx"
-        return replace(index, name=combined_name(index.table, map(_part_name, index.columns), suffix, taken))
+        parts = name_parts(map(_part_name, index.columns), index.include)
+        return replace(index, name=combined_name(index.table, parts, suffix, taken))
     check_name(index.name)
     require_new_relation(index.name, taken)
     return index
@@ -154,6 +156,16 @@ def index_expressions(index: IndexDef) -> list[tuple[str, str]]:
     """The expressions of an index and its condition, each with what to call it in errors."""
     found = [(column.expression, "index expressions") for column in index.columns if column.expression is not None]
     return found + ([(index.where, "index predicates")] if index.where is not None else [])
+
+
+def name_parts(columns: Iterable[str], include: Iterable[str]) -> list[str]:
+    """What the columns of an index or a key give to its default name. A repeated part gets a number."""
+    if not has_current_rules():
+        return list(columns)
+    parts: list[str] = []
+    for name in (*columns, *include):
+        parts.append(next(one for number in count() if (one := f"{name}{number or ''}") not in parts))
+    return parts
 
 
 def _part_name(column: IndexColumn) -> str:
@@ -209,7 +221,7 @@ def _name_constraints(table: Table, taken: Container[str]) -> Table:
         elif one is table.primary_key or one.is_primary:
             name = combined_name(table.name, (), "pkey", TakenNames(relations, own))
         else:
-            name = combined_name(table.name, one.columns, "key", TakenNames(relations, own))
+            name = combined_name(table.name, name_parts(one.columns, one.include), "key", TakenNames(relations, own))
         own.add(name)
         return replace(one, name=name)
 

@@ -90,7 +90,7 @@ def register_fallback(overrides: Overrides) -> None:
 def fallbacks() -> Iterator[Overrides]:
     """The other overrides with which a stored definition may have been written, newest first."""
     active = _active.get()
-    fallback = _fallback if active is None else active.fallback
+    fallback = _without_replacements(_fallback) if active is None else active.fallback
     while fallback is not None:
         yield fallback
         fallback = fallback.fallback

@@ -11,7 +11,6 @@ UPSERT = FUNCTION.format("ON CONFLICT (a) DO UPDATE SET b = 2; SELECT t FROM t")
 @pytest.mark.parametrize(
     ("statements", "expected"),
     [
-        pytest.param([UPSERT, "ALTER TABLE t ALTER c TYPE float8 USING c::float8"], (1, 1, 1.5), id="42804"),
         pytest.param([UPSERT, "SELECT f()", "ALTER TABLE t DROP c"], (1, 2), id="2BP01"),
         pytest.param(
             [FUNCTION.format("RETURNING *"), "ALTER TABLE t ADD d int DEFAULT 7"], (1, 1, "1.50", 7), id="42P13"

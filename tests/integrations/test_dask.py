@@ -290,7 +290,11 @@ def test_values_survive_a_round_trip(nodes, url):
     full = [key, "glad", True, 2**62 + 1, date(2024, 2, 29), at, timedelta(hours=3), b"\0\xff", {"a": 1}, ["x", None]]
     nodes[0].execute(f"INSERT INTO t VALUES ({'?, ' * 10} 12.5, 0.25, 0.1)", full)
     nodes[0].execute("INSERT INTO t VALUES (?, 'sad')", [key])
-    frame = read_table(url, "t", partition_rows=1)
+    with pytest.raises(exdbsql.NotSupportedError, match=r'"free".*exactly'):
+        read_table(url, "t")
+    prices = read_table(url, "t", ["price"], "flag").price.compute(scheduler="sync")
+    assert list(map(repr, prices)) == ["Decimal('12.50')"]
+    frame = read_table(url, "t", partition_rows=1, decimals=False)
     assert frame.compute(scheduler="sync").dtypes.to_dict() == frame.dtypes.to_dict()
     assert (frame.price.mean().compute(scheduler="sync"), frame.day.max().compute(scheduler="sync").day) == (12.5, 29)
     assert write_table(frame, url, "u") == 2

@@ -1,7 +1,6 @@
 """The accepted differences from PostgreSQL. Keep each predicate narrow, and delete it with its cause."""
 
 import re
-from collections import Counter
 from dataclasses import dataclass
 
 from .sessions import Outcome, Session
@@ -78,7 +77,7 @@ def old_snapshot_after_ddl(d):
 
 @known
 def definition_parsed_under_new_type(d):
-    """A literal takes the new type of its column if its old type does not fit (docs/reference/definitions.md)."""
+    """PostgreSQL parses a definition again with all its implicit casts. Here only one with a string is tested that way."""
     retyped = re.search(r"ALTER TABLE .* TYPE ", d.statement)
     return retyped and (d.expected.sqlstate in ("42883", "42P17") or d.actual.sqlstate in ("42883", "22P02"))
 
@@ -219,17 +218,8 @@ def merge_as_writer_of_all_data(d):
 
 @known
 def row_moved_by_merge(d):
-    """A fault of PostgreSQL 15: its transition tables have the row as deleted and inserted (docs/reference/routines.md)."""
-    program = "\n".join(d.steps)
-    if d.statement != "TABLE audit" or "PARTITION BY" not in program:
-        return False
-    transaction = program.rpartition("\nBEGIN")[2] if d.steps[-1] == "COMMIT" else d.steps[-1]
-    if not re.search(r"MERGE .* UPDATE SET (.*, )?part = ", transaction):
-        return False
-    watched = {event.encode() for event in re.findall(r"AFTER (\w+) ON \S+ REFERENCING", program)}
-    expected, actual = Counter(d.expected.rows), Counter(d.actual.rows)
-    missing, extra = ({event for event, _ in rows} for rows in (expected - actual, actual - expected))
-    return not d.actual.sqlstate and missing <= watched - {b"UPDATE"} and extra <= watched & {b"UPDATE"}
+    """It is refused beside transition tables (docs/reference/routines.md)."""
+    return d.actual.sqlstate == "0A000" and d.actual.message.startswith("MERGE cannot move a row")
 
 
 @known

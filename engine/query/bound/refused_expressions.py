@@ -3,6 +3,7 @@
 from typing import Final
 
 from exdbsql.engine.query.bound.definition import BoundDefinition
+from exdbsql.engine.query.definitions.lost_collations import lost_collation
 from exdbsql.engine.query.definitions.time_zones import has_zone_readers
 from exdbsql.engine.query.functions.relative_dates import has_dates, stays_relative
 from exdbsql.engine.query.semantics.name_log import Author
@@ -15,10 +16,8 @@ CHECKS_EXPRESSIONS: Final = "exdbsql.check_new_expressions"
 """The setting that a dump switches off for them."""
 
 
-def relative_default(stored: StoredText, dictionary: Dictionary) -> str | None:
-    """A word such as 'today' that a default reads at each use. PostgreSQL reads it once."""
-    if stored.place not in ("default", "domain default"):
-        return None
+def relative_word(stored: StoredText, dictionary: Dictionary) -> str | None:
+    """A word such as 'today' that a definition reads at each use. PostgreSQL reads it once."""
     if not any(one.kind is TokenKind.STRING and stays_relative(one.value) for one in scan(stored.text)):
         return None
     bound = BoundDefinition(stored, dictionary, Author(Names(dictionary, STORED_PATH)))
@@ -27,8 +26,9 @@ def relative_default(stored: StoredText, dictionary: Dictionary) -> str | None:
 
 
 def has_refused_expressions(dictionary: Dictionary) -> bool:
-    """Whether a definition has a `relative_default`, or computes in UTC what depends on the time zone."""
-    entries = ((part, one) for part in ("tables", "views", "types") for one in getattr(dictionary, part).values())
-    if any(relative_default(text, dictionary) for entry in entries for text in texts_of(*entry)):
+    """Whether a definition has a `relative_word` or a `lost_collation`, or computes in UTC what depends on the zone."""
+    parts = ("tables", "views", "indexes", "types", "routines", "policies", "triggers")
+    texts = (text for part in parts for one in getattr(dictionary, part).values() for text in texts_of(part, one))
+    if any(relative_word(text, dictionary) or lost_collation(text, dictionary) for text in texts):
         return True
     return any(has_zone_readers(dictionary, table) for table in dictionary.tables.values())

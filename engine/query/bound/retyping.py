@@ -1,7 +1,7 @@
 """Prints an expression of a table after a change of a column's type.
 
 As in PostgreSQL, its constants keep their types, and its implicit casts become explicit. Its operators and functions are
-then chosen again. Releases read the old text under the new type, so that is done if the result would be invalid.
+then chosen again. If the result is invalid, a new statement fails, and logged DDL reads the old text under the new type.
 
 Indexes and some checks run in UTC. If a column gains or loses its time zone, the constants that it is compared with
 therefore convert now, in the author's zone, like the rows.
@@ -18,15 +18,20 @@ from exdbsql.engine.query.bound.definition import BoundDefinition
 from exdbsql.engine.query.codegen.function import compile_function, expression_compiler
 from exdbsql.engine.query.definitions.expression_checks import is_volatile
 from exdbsql.engine.query.filters.constants import constant_sql
-from exdbsql.engine.query.functions.conversions import convert
+from exdbsql.engine.query.functions.conversions import can_assign, convert
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.semantics.scope import table_source
 from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
+from exdbsql.schema.lexer.tokens import TokenKind, scan
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entries.stored_texts import StoredText
 from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.statements.ddl_actions import DropConstraint, SetDefault, SetType
+from exdbsql.schema.model.statements.ddl_statements import AlterTable
+from exdbsql.schema.model.table_rules import index_expressions
 from exdbsql.schema.model.text.canonical import canonical_text
 from exdbsql.schema.model.text.expressions import referenced_columns
+from exdbsql.schema.sqlstate import DATATYPE_MISMATCH, UNDEFINED_FUNCTION
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.tree import children, find_all, walk
 from exdbsql.schema.syntax.unparse import unparse
@@ -47,6 +52,30 @@ def retyped_text(stored: StoredText, table: str, before: Dictionary, after: Dict
         with suppress(DataError, NotSupportedError, ProgrammingError):
             return _with_zoned_bounds(text, rezoned, new, after)
     return text
+
+
+def require_old_literals(statement: AlterTable, before: Dictionary, after: Dictionary) -> None:
+    """Raise PostgreSQL's error if a string in a default, a check or an index fits only by taking a column's new type."""
+    changes = {one.name: one.type for one in statement.actions if isinstance(one, SetType)}
+    if not changes or (old := before.tables.get(statement.name)) is None:
+        return
+    new = after.tables[statement.name]
+    replaced = {one.name for one in statement.actions if isinstance(one, SetDefault | DropConstraint)}
+    for column in (one for one in old.columns if one.name in changes.keys() - replaced and one.default):
+        is_string = [one.kind for one in scan(column.default or "")][:1] == [TokenKind.STRING]
+        if is_string and not can_assign(column.type, kind := changes[column.name]):
+            message = f'default for column "{column.name}" cannot be cast automatically to type {kind}'
+            raise ProgrammingError(message, sqlstate=DATATYPE_MISMATCH, hint="Drop the default, and set it again.")
+    texts = [one.expression for one in old.checks if one.name not in replaced and one.name in new.constraint_names]
+    indexes = (one for one in before.indexes_of(old.name) if one.name in after.indexes and one.name not in replaced)
+    texts += [text for one in indexes for text, _ in index_expressions(one)]
+    for text in (one for one in texts if "'" in one and changes.keys() & set(referenced_columns(one))):
+        try:
+            stored_expression(_with_implicit_casts(text, old.name, before), after, new, ROW_REL, "a definition")
+        except (DataError, NotSupportedError, ProgrammingError) as error:
+            if error.sqlstate == UNDEFINED_FUNCTION:
+                hint = f"Drop the constraint or index with {text}, and create it again."
+                raise ProgrammingError(error.message, sqlstate=UNDEFINED_FUNCTION, hint=hint) from None
 
 
 def _with_old_types(stored: StoredText, table: str, before: Dictionary, after: Dictionary) -> str:

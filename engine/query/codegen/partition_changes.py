@@ -10,7 +10,7 @@ from typing import Final
 from exdbsql.engine.query.codegen.change_steps import assigned_columns
 from exdbsql.engine.query.codegen.changes import ChangeCompiler, StatementState
 from exdbsql.engine.query.codegen.row_checks import generated_columns
-from exdbsql.engine.query.ir.statements import Change, Insert, OnConflict, Update
+from exdbsql.engine.query.ir.statements import Change, Insert, Merge, OnConflict, Update
 from exdbsql.engine.txn.writes.partitions import PartitionWriter, routing_of
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
@@ -31,10 +31,12 @@ class PartitionChangeCompiler(ChangeCompiler):
         )
         has_actions = isinstance(change, Update) and not keeps_leaf and keys_to_rows(catalog.dictionary, table.name)
         routing = routing_of(catalog, table, firing.columns if firing else (), is_observed=statement.is_observed)
+        triggers = catalog.dictionary.triggers.get(table.name, ())
         self.routing = routing._replace(
             is_buffered=self.is_buffered or not (self.writes_singly or firing or has_actions),
             keeps_leaf=keeps_leaf,
             may_move=not isinstance(change, Insert),
+            is_captured_merge=isinstance(change, Merge) and any(one.old_table or one.new_table for one in triggers),
         )
         self.writer, self.writes_singly = self.module.name("writer"), True
         self.leaf = f"{self.writer}.leaf.number"

@@ -5,22 +5,28 @@ A routine is looked up when a run first calls it. A routine that is never called
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.query.codegen.deferral import on_first_use
 from exdbsql.engine.query.codegen.memo import MOST
 from exdbsql.engine.query.codegen.module import Frame, Module
+from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.ir.expressions import Call, Clock, Column, Const, Param
 from exdbsql.engine.query.ir.plan import AggregateCall, Scan, walk
 from exdbsql.engine.query.ir.statements import BoundStatement
-from exdbsql.engine.query.ir.volatility import evaluated_parts, is_volatile
+from exdbsql.engine.query.ir.volatility import called_routines, evaluated_parts, is_volatile
 from exdbsql.engine.query.runtime.routines import Callee, RoutineAggregate
+from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.model.objects.routines import Routine
 from exdbsql.schema.model.partitioning.partition_tree import with_partitions
 from exdbsql.schema.types.sql_types import BOOLEAN, UUID
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.expressions import ExpressionCompiler
+
+_CALLED_NAME: Final = re.compile(r'\b(\w+)"?\s*\(')
 
 
 def use_statement_reads(module: Module, bound: BoundStatement) -> None:
@@ -35,12 +41,14 @@ def use_statement_reads(module: Module, bound: BoundStatement) -> None:
 def call_code(compiler: ExpressionCompiler, call: Call) -> str:
     """Source of the call of a routine. A stable call that reads no row runs again only after a change of settings."""
     module = compiler.module
-    if module.folds and _is_test_of_keys(call):
+    if not module.folds or any(_names_volatile(module, one) for one in called_routines(call)):
+        return _each_call(compiler, call)
+    if _is_test_of_keys(call):
         memo = on_first_use(module, "memo", lambda body: "{}", per_settings=module.follows_settings(call))
         key = f"({', '.join(compiler.value(arg) for arg in call.args if type(arg) is Column)})"
         keep = module.bind("memoized", _memoized)
         return f"({memo}[{key}] if {key} in {memo} else {keep}({memo}, {key}, {_each_call(compiler, call)}))"
-    if not module.folds or is_volatile(call) or not all(isinstance(p, (Call, Param, Const, Clock)) for p in walk(call)):
+    if is_volatile(call) or not all(isinstance(p, (Call, Param, Const, Clock)) for p in walk(call)):
         return _each_call(compiler, call)
     if call not in module.subqueries:
         module.subqueries[call] = on_first_use(
@@ -50,6 +58,13 @@ def call_code(compiler: ExpressionCompiler, call: Call) -> str:
             per_settings=module.follows_settings(call),
         )
     return module.subqueries[call]
+
+
+def _names_volatile(module: Module, routine: Routine) -> bool:
+    """Whether a STABLE routine seems to call a volatile built-in function. PostgreSQL runs it for each row."""
+    names = set(_CALLED_NAME.findall(routine.body.lower())) if routine.volatility == "stable" else ()
+    installed = {bare_name(one.name) for one in module.database.dictionary.extensions.values()}
+    return any(one.volatility == "volatile" for name in names for one in REGISTRY.all_functions(name, installed))
 
 
 def _is_test_of_keys(call: Call) -> bool:

@@ -1,6 +1,7 @@
 """Finds the definitions whose results may depend on the time zone, and refuses new ones that would compute in UTC."""
 
 from collections.abc import Iterator
+from functools import partial
 
 from exdbsql.engine.query.binder.definitions import ROW_REL, stored_expression
 from exdbsql.engine.query.ir.expressions import Clock
@@ -20,14 +21,22 @@ from exdbsql.schema.types.sql_types import SqlType
 
 
 def reads_zone(
-    dictionary: Dictionary, table: Table, text: str, target: SqlType | None = None, *, trusts_routines: bool = False
+    dictionary: Dictionary,
+    table: Table,
+    text: str,
+    target: SqlType | None = None,
+    *,
+    trusts_routines: bool = False,
+    inlines: bool = False,
 ) -> bool:
     """Whether the zone that a definition chooses may change an expression, or its conversion to `target`.
 
     An expression that reads the clock always uses the session's zone. DDL reports an invalid expression later.
+    With `inlines`, a simple SQL routine is judged by its body instead of its signature.
     """
+    place = "an index predicate" if inlines else "CHECK"
     try:
-        context, node, value = stored_expression(text, dictionary, table, ROW_REL, "CHECK")
+        context, node, value = stored_expression(text, dictionary, table, ROW_REL, place)
         value = value if target is None else assigned(context, node, value, target, "")
     except (DataError, NotSupportedError, ProgrammingError):
         return False
@@ -49,7 +58,7 @@ def refuse_zone_readers(before: Dictionary, made: Dictionary, owner: str) -> Non
                     f'{subject} of "{bare_name(new.name)}" must not depend on the time zone',
                     sqlstate=INVALID_OBJECT_DEFINITION,
                     detail="All sessions and nodes must compute the same value.",
-                    hint="Name a zone with AT TIME ZONE.",
+                    hint="Name a zone with AT TIME ZONE. Pass such a timestamp to a routine, or give it SET TimeZone.",
                 )
 
 
@@ -64,10 +73,12 @@ def _new_zone_readers(before: Dictionary, old: Table | None, made: Dictionary, n
     for subject, text, kind in _expressions(made, new):
         if keeps_types and (subject, text, kind) in former:
             continue
-        if reads_zone(made, new, text, kind, trusts_routines=True):
+        is_index = subject.startswith("index")  # A session in another zone uses no index on a routine.
+        reads = partial(reads_zone, trusts_routines=is_index, inlines=not is_index)
+        if reads(made, new, text, kind):
             is_copy = old is not None and old.id != new.id  # A partition copies its parent's, under other names.
             same = (one for one in former if (one[1] == text if is_copy else one[0] == subject))
-            if not (old and any(reads_zone(before, old, *one[1:], trusts_routines=True) for one in same)):
+            if not (old and any(reads(before, old, *one[1:]) for one in same)):
                 yield subject
 
 

@@ -18,6 +18,7 @@ from exdbsql.engine.query.ir.expressions import slots
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, Error, InterfaceError
 from exdbsql.schema.lexer.identifiers import fold
+from exdbsql.schema.model.objects.routines import Volatility
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.threads.decimal_context import in_host_context
 from exdbsql.schema.types.sql_types import SqlType
@@ -39,7 +40,14 @@ class UserFunctions:
     may_come_later: bool = False
 
     def add_function(
-        self, name: str, arguments: Sequence[str], result: str, function: Callable[..., Any], *, strict: bool
+        self,
+        name: str,
+        arguments: Sequence[str],
+        result: str,
+        function: Callable[..., Any],
+        *,
+        strict: bool,
+        deterministic: bool,
     ) -> None:
         """Add a function, or replace the one of the same name and types.
 
@@ -52,7 +60,9 @@ class UserFunctions:
         kind = parse_type(result)
         called = "_".join(["own", name, *("".join(c if c.isalnum() else "_" for c in str(a)) for a in args)])
         names = ((called, _guarded(name, function, kind)),)
-        made = Function(name, args, kind, f"{called}({slots(len(args))})", strict=strict, nullable=True, names=names)
+        template = f"{called}({slots(len(args))})"
+        volatility: Volatility = "immutable" if deterministic else "volatile"
+        made = Function(name, args, kind, template, strict=strict, nullable=True, names=names, volatility=volatility)
         others = [f for f in self.functions.get(name, ()) if f.args != args]
         self.functions = {**self.functions, name: (made, *others)}
 

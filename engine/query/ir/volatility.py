@@ -63,7 +63,7 @@ def _is_of_program(call: Call) -> bool:
 
 
 def is_volatile(value: Any) -> bool:
-    """Whether one of ours is called that need not; the program's functions are taken to give the same."""
+    """Whether a plan or an expression calls a volatile function, or reads the session's state."""
     return any(needs_session(item) or _is_volatile_routine(item) for item in walk(value))
 
 

@@ -56,14 +56,16 @@ def depends_on_zone(value: Expr) -> bool:
 def converts_zone(value: Expr, *, trusts_routines: bool = False) -> bool:
     """Like `depends_on_zone`, without the calls that only compare or carry a timestamptz, or print an interval.
 
-    With `trusts_routines`, an IMMUTABLE routine counts as independent of the zone.
+    An IMMUTABLE routine is independent of the zone if it sets its own, or with `trusts_routines`.
     """
     return any(isinstance(part, Call) and _converts_zone(part, trusts_routines) for part in walk(value))
 
 
 def _converts_zone(call: Call, trusts_routines: bool) -> bool:
     if call.routine is not None:
-        return _reads_zone(call) and not (trusts_routines and call.routine.routine.volatility == "immutable")
+        routine = call.routine.routine
+        has_own_zone = any(name.lower() == "timezone" for name, _ in routine.settings)
+        return _reads_zone(call) and not (routine.volatility == "immutable" and (trusts_routines or has_own_zone))
     if call.name == ZONED_TEST:
         return True
     match call:

@@ -20,6 +20,8 @@ from exdbsql.schema.versioning.outside_data import icu_libraries
 
 _UTF16: Final = "utf-16-le" if sys.byteorder == "little" else "utf-16-be"
 _DOTLESS_I: Final = ("tr-", "az-", "tr_", "az_", "tr ", "az ")
+MISSING_CASE_RULES: Final = {"lower": ("lt",), "upper": ("el", "lt"), "initcap": ("az", "el", "lt", "tr")}
+"""The languages whose own rules each function lacks."""
 
 
 @cached_load
@@ -152,6 +154,13 @@ def _like_matcher(pattern: str, escape: str, collation: str) -> Callable[[str], 
 def collation_like(collation: str, text: str, pattern: str, escape: str = "\\") -> bool:
     """``text LIKE pattern``, where a character of the pattern matches each one that the collation finds equal."""
     return bool(_like_matcher(pattern, escape, collation)(text))
+
+
+def require_case_rules(function: str, collation: str | None) -> None:
+    """Raise 0A000 if a function of case would ignore the rules of a collation's language."""
+    if collation and (language := re.split("[-_ ]", collation)[0]) in MISSING_CASE_RULES[function]:
+        message = f'{function} is not supported under a collation of the language "{language}"'
+        raise NotSupportedError(message, hint='Add COLLATE "default" to the argument.')
 
 
 def collation_lower(text: str, collation: str) -> str:

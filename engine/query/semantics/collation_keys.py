@@ -40,6 +40,7 @@ from exdbsql.schema.model.objects.table import PADDING_RULE, IndexColumn, Table
 from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.collations import is_nondeterministic
 from exdbsql.schema.types.sql_types import TEXT
+from exdbsql.schema.versioning.overrides import has_current_rules
 
 T = TypeVar("T")
 
@@ -210,6 +211,8 @@ class _Rewriter:
             return replace(new, names=tuple(shapes))
         if old.name.partition(" ")[0] in _INEQUALITIES:
             return replace(new, args=self._pairs(old.args, new.args))
+        if old.name in icu.MISSING_CASE_RULES and has_current_rules():
+            icu.require_case_rules(old.name, self._name(*old.args))
         if old.name not in ("greatest", "least", "lower", "upper", "ILIKE") or not (name := self._name(*old.args)):
             return new
         if old.name == "ILIKE":

@@ -50,6 +50,7 @@ class Routing(NamedTuple):
         is_buffered: whether the writes may wait for `PartitionWriter.flush`.
         keeps_leaf: whether every updated row is known to fit its leaf.
         may_move: False for ON CONFLICT.
+        is_captured_merge: a MERGE beside transition tables, where PostgreSQL counts a move as DELETE and INSERT.
     """
 
     table: str
@@ -60,6 +61,7 @@ class Routing(NamedTuple):
     is_buffered: bool = False
     keeps_leaf: bool = False
     may_move: bool = True
+    is_captured_merge: bool = False
 
 
 def routing_of(catalog: Catalog, table: Table, columns: tuple[str, ...], *, is_observed: bool) -> Routing:
@@ -124,6 +126,10 @@ class PartitionWriter:
             raise NotSupportedError(
                 "invalid ON UPDATE specification",
                 detail="The result tuple would appear in a different partition than the original tuple.",
+            )
+        if self._routing.is_captured_merge:
+            raise NotSupportedError(
+                "MERGE cannot move a row to another partition if a trigger has transition tables", hint="Use UPDATE."
             )
         if self.before_delete(key, old) is None:
             return None

@@ -35,7 +35,6 @@ from exdbsql.schema.lexer.stored_names import schema_of
 from exdbsql.schema.model.objects.domains import as_table
 from exdbsql.schema.model.objects.table import Column, Table
 from exdbsql.schema.model.statements.ddl_statements import CreateTable
-from exdbsql.schema.notices import Notice
 from exdbsql.schema.sqlstate import SYNTAX_ERROR
 from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.collations import collate_sql, is_collation
@@ -79,8 +78,8 @@ def create_table_as(session: CommandSession, transaction: Transaction, statement
         convert = None if kept == found else partial(_with_names, found, kept)
         collect = partial(collect_rows, query, made.table, pending, convert=convert)
         session.run_nested(transaction, query, values, collect)
-        checked = (_if_valid(session, transaction, one, pending, at) for at, one in enumerate(made.table.columns))
-        made = replace(made, table=replace(made.table, columns=tuple(checked)))
+        for at, new in enumerate(made.table.columns):
+            _require_domain(transaction, new, pending, at)
     transaction.execute_ddl(replace(made, role=session.settings.current_user))
     if pending:
         store = transaction.table(statement.name)
@@ -110,13 +109,13 @@ def column_type_sql(session: CommandSession, column: ResultColumn, stored: SqlTy
     return stored_type_sql(made.domain or made.type) + collate_sql(made.collation)
 
 
-def _if_valid(session: CommandSession, transaction: Transaction, column: Column, rows: PendingRows, at: int) -> Column:
-    """The column, without a domain that some row violates. An outer join or a NOT VALID constraint can cause that.
+def _require_domain(transaction: Transaction, column: Column, rows: PendingRows, at: int) -> None:
+    """Refuse a row that violates the domain of a column. An outer join or a NOT VALID constraint can cause that.
 
     An UPDATE of other columns may check the domain too, so such a row could not be changed.
     """
     if column.domain is None:
-        return column
+        return
     test = value_test(transaction.dictionary, column.type, column.domain)[0]
     assert test is not None
     values: Iterable[Any] = (row[at] for row in yielding(rows.rows()))
@@ -125,11 +124,9 @@ def _if_valid(session: CommandSession, transaction: Transaction, column: Column,
     try:
         for value in values:
             test(value, transaction)
-    except IntegrityError:
-        cause = f"because a row violates domain {column.domain}"
-        session.notice(Notice(f'WARNING: column "{column.name}" gets the type {column.type}, {cause}'))
-        return replace(column, domain=None)
-    return column
+    except IntegrityError as error:
+        error.hint = f'Cast column "{column.name}" to {column.type} in the query.'
+        raise
 
 
 def storable_type(session: CommandSession, kind: SqlType) -> SqlType:

@@ -10,6 +10,7 @@ from exdbsql.commands.configuration.table_defaults import with_table_defaults
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.definitions.create_table_like import create_table_like
 from exdbsql.commands.definitions.database_copy import copy_contents
+from exdbsql.commands.definitions.domain_validation import validate_materialized_views
 from exdbsql.commands.definitions.large_objects import follow_ddl
 from exdbsql.commands.definitions.new_definitions import check_new_definition
 from exdbsql.commands.definitions.partition_bounds import with_constant_bound
@@ -179,6 +180,7 @@ def _cancellably(session: CommandSession, work: Callable[[Transaction], None], t
 def _execute_in_block(statement: DdlStatement, transaction: Transaction) -> None:
     before = transaction.below
     transaction.execute_ddl(statement)
+    validate_materialized_views(transaction, statement)
     follow_ddl(transaction, statement, before)
 
 
@@ -195,6 +197,7 @@ def _execute_alone(session: CommandSession, statement: DdlStatement, transaction
             transaction.refresh()
             if transaction.snapshot == snapshot:
                 raise
+    validate_materialized_views(transaction, statement)
     follow_ddl(transaction, statement, before)
     if isinstance(statement, CreateDatabase) and statement.template is not None:
         copy_contents(transaction, before, statement.template, statement.name)

@@ -6,6 +6,7 @@ from functools import partial
 
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.definitions.create_table_as import collect_rows, column_type_sql, storable_type
+from exdbsql.commands.definitions.new_definitions import check_new_definition
 from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.commands.syntax.materialized_view_syntax import Materialize
 from exdbsql.engine.ddl.truncation import delete_each_row
@@ -97,7 +98,9 @@ def _definition(session: CommandSession, statement: Materialize, query: str) -> 
 
 def _execute(session: CommandSession, transaction: Transaction, text: str) -> None:
     (statement,) = parse_ddl(text, transaction.dictionary.all_types)
-    transaction.execute_ddl(replace(statement, role=session.settings.current_user))
+    statement = replace(statement, role=session.settings.current_user)
+    check_new_definition(session, transaction.dictionary, statement)
+    transaction.execute_ddl(statement)
 
 
 def _refresh(session: CommandSession, transaction: Transaction, name: str, statement: Materialize) -> int:

@@ -9,7 +9,9 @@ from typing import Final
 from exdbsql.commands.context import CommandSession
 from exdbsql.engine.ddl.definition_changes import only_renames
 from exdbsql.engine.query.binder.queries.view_rules import view_row_type
-from exdbsql.engine.query.bound.refused_expressions import CHECKS_EXPRESSIONS, relative_default
+from exdbsql.engine.query.bound.refused_expressions import CHECKS_EXPRESSIONS, relative_word
+from exdbsql.engine.query.bound.retyping import require_old_literals
+from exdbsql.engine.query.definitions.lost_collations import lost_collation
 from exdbsql.engine.query.definitions.time_zones import refuse_zone_readers
 from exdbsql.schema import sqlstate
 from exdbsql.schema.bound.new_texts import with_new_texts
@@ -28,9 +30,13 @@ _REPLACE_HINT: Final = "Drop the view and create it again."
 
 
 def check_new_definition(session: CommandSession, before: Dictionary, statement: ddl.DdlStatement) -> None:
-    """Raise 42P16, 42P17 or 0A000. The execution reports all other errors of the statement."""
-    owner = _owner(statement)
-    if owner is None or not has_current_rules():
+    """Raise 42P16, 42P17, 42804, 42883 or 0A000. The execution reports all other errors of the statement."""
+    if not has_current_rules():
+        return
+    checks_expressions = session.settings.get(CHECKS_EXPRESSIONS) == "on"
+    if checks_expressions:
+        with_new_texts(statement, before, _checked_text)
+    if (owner := _owner(statement)) is None:
         return
     try:
         made = before.preview(statement)
@@ -43,10 +49,10 @@ def check_new_definition(session: CommandSession, before: Dictionary, statement:
         return
     if isinstance(statement, ddl.AlterTable):
         _refuse_second_type(statement)
+        require_old_literals(statement, before, made)
     _refuse_disabled_keys(before, statement, owner)
-    if session.settings.get(CHECKS_EXPRESSIONS) == "on":
+    if checks_expressions:
         refuse_zone_readers(before, made, owner)
-        with_new_texts(statement, before, _fixed_default)
 
 
 def _owner(statement: ddl.DdlStatement) -> str | None:
@@ -111,11 +117,16 @@ def _refuse_disabled_keys(before: Dictionary, statement: ddl.DdlStatement, owner
                 )
 
 
-def _fixed_default(new: StoredText, known: Dictionary) -> str:
-    """PostgreSQL would read the word once, and exdbsql at each use."""
-    if word := relative_default(new, known):
+def _checked_text(new: StoredText, known: Dictionary) -> str:
+    """The unchanged text. Raises if it has a `lost_collation` or a `relative_word`."""
+    if collation := lost_collation(new, known):
+        raise NotSupportedError(
+            f'passing collation "{collation}" to a routine in a table or index definition is not supported',
+            hint='Add COLLATE "default" to the argument.',
+        )
+    if word := relative_word(new, known):
         raise ProgrammingError(
-            f"cannot use '{word}' in the expression of a default",
+            f"cannot use '{word}' in the expression of a definition",
             sqlstate=sqlstate.INVALID_OBJECT_DEFINITION,
             hint="Write now() or current_date for the time of each use, and a date for a fixed value.",
         )

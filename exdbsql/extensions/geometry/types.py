@@ -8,7 +8,7 @@ from struct import Struct
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError, subscript_error
+from exdbsql.schema.errors import DataError, NotSupportedError, subscript_error
 from exdbsql.schema.types.registry import BinaryForm, Subscripts, TypeDefinition
 from exdbsql.schema.types.sql_types import DOUBLE
 from exdbsql.schema.values.conversion import text_input, unreadable
@@ -98,6 +98,13 @@ def box(a: Point, b: Point) -> Box:
     return Box(*map(Point, ordered(a.x, b.x), ordered(a.y, b.y)))
 
 
+def _box_in_order(high: Point, low: Point) -> Box:
+    """PostgreSQL keeps assigned corners as they are, but a stored box always has its upper right corner first."""
+    if high.x < low.x or high.y < low.y:
+        raise NotSupportedError("an assignment cannot swap the corners of a box", hint="Assign box(point, point).")
+    return box(high, low)
+
+
 def subscripts(element: str, parts: Callable[[Any], list[Any]], make: Callable[..., Any]) -> Subscripts:
     """The subscripts of a type whose values have a fixed number of `parts`, of which `make` builds one."""
 
@@ -149,6 +156,6 @@ TYPES: Final = (
     ),
     fixed(
         "box", 32, _BOX, lambda *xy: box(point(*xy[:2]), point(*xy[2:])), oid=603, array_oid=1020, element_oid=600,
-        size=240, delimiter=";", subscripts=subscripts("point", lambda value: [value.high, value.low], box),
+        size=240, delimiter=";", subscripts=subscripts("point", lambda value: [value.high, value.low], _box_in_order),
     ),
 )  # fmt: skip

@@ -18,7 +18,7 @@ from exdbsql.dbapi.connection import Connection
 from exdbsql.integrations.dask.segments import Segments, find_segments
 from exdbsql.integrations.dask.versions import NodeRows, consistent_answers, newest_rows
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.errors import InterfaceError, ProgrammingError
+from exdbsql.schema.errors import InterfaceError, NotSupportedError, ProgrammingError
 from exdbsql.schema.types import codec
 
 PARTITION_ROWS: Final = 100_000
@@ -52,7 +52,7 @@ def read_table(
     where: str | None = None,
     *,
     partition_rows: int = PARTITION_ROWS,
-    decimals: bool = False,
+    decimals: bool = True,
 ) -> Any:
     """Return a Dask DataFrame with the newest version of every row on any node.
 
@@ -62,9 +62,10 @@ def read_table(
         columns: the columns to read; all by default.
         where: an SQL condition on one row, which the nodes evaluate.
         partition_rows: the most rows that a task reads, counting the copies on all nodes.
-        decimals: read ``numeric(p, s)`` exactly instead of as floats. Dask lacks most aggregates for decimals.
+        decimals: read ``numeric(p, s)`` exactly. False rounds to floats, for which Dask has more aggregates.
 
     Raises:
+        NotSupportedError: with `decimals`, a numeric column has no precision that Arrow can hold.
         OperationalError: a member is not reachable. A task also raises ConflictError for an unresolved conflict.
         ProgrammingError: the table, a column or the condition is invalid, or the role lacks SELECT.
     """
@@ -140,8 +141,13 @@ def _schema(scan: _Scan, names: Sequence[str]) -> Any:
 
 
 def _fixed_type(column: ColumnInfo, decimals: bool) -> Any:
-    """All partitions need one type, so a numeric column without a precision is always read as a float."""
+    """All partitions need one type, so a numeric column without a precision can be read only as a float."""
     kind = arrow_type(column)
+    if kind is None and decimals:
+        raise NotSupportedError(
+            f'column "{column.name}" of type {column.type_name} cannot be read exactly',
+            hint="Pass decimals=False to round it to a float, or leave it out of columns.",
+        )
     if kind is None or (pa.types.is_decimal(kind) and not decimals):
         return pa.list_(pa.float64()) if column.type_name.endswith("[]") else pa.float64()
     return kind

@@ -32,7 +32,7 @@ from exdbsql.schema.model.objects.table import (
     View,
 )
 from exdbsql.schema.model.printing.partition_printer import bound_sql, key_sql
-from exdbsql.schema.model.table_rules import default_check_name, has_unique_key
+from exdbsql.schema.model.table_rules import default_check_name, has_unique_key, name_parts
 from exdbsql.schema.model.text.canonical import called_function
 from exdbsql.schema.types.collations import collate_sql
 from exdbsql.schema.types.composite_types import Composite, create_composite_sql
@@ -308,7 +308,8 @@ def _constraint_lines(table: Table) -> list[str]:
     lines = []
     primary = table.declared_primary_key
     for key in table.unique_keys:
-        chosen = combined_name(table.name, () if key == primary else key.columns, "pkey" if key == primary else "key")
+        parts = () if key == primary else name_parts(key.columns, key.include)
+        chosen = combined_name(table.name, parts, "pkey" if key == primary else "key")
         lines.append(_named(key.name, chosen, unique_key_sql(key, primary=key == primary)))
     lines += [_named_check(table, check) for check in table.checks]
     return lines + [_named_foreign_key(table, key) for key in table.foreign_keys]

@@ -58,7 +58,7 @@ def test_postponed_subqueries_agree_with_sqlite(both, query):
 
 def test_a_subquery_runs_only_for_the_rows_of_the_result(both):
     con, seen = both[0], []
-    con.create_function("note", ["integer"], "integer", lambda value: seen.append(value) or value)
+    con.create_function("note", ["integer"], "integer", lambda value: seen.append(value) or value, deterministic=True)
     query = "SELECT (SELECT note(p.id) FROM child LIMIT 1) FROM parent p ORDER BY -id LIMIT 2 OFFSET 1"
     assert con.execute(query).fetchall() == [(198,), (197,)] and set(seen) == {198, 197}
 

@@ -20,14 +20,16 @@ def con(database):
 def test_a_table_does_not_take_a_domain_that_its_rows_violate(con, source):
     if source == "a":
         con.execute("ALTER DOMAIN required ADD CHECK (VALUE > 1) NOT VALID")
-    con.execute(f"CREATE TABLE b AS SELECT n, s FROM {source}")
-    assert con.take_notices() == ['WARNING: column "n" gets the type integer, because a row violates domain required']
+    with pytest.raises(exdbsql.IntegrityError, match='Cast column "n" to integer'):
+        con.execute(f"CREATE TABLE b AS SELECT n, s FROM {source}")
+    con.execute(f"CREATE TABLE b AS SELECT n::int, s FROM {source}")
     assert con.execute("UPDATE b SET s = 'x' RETURNING pg_typeof(n)::text").fetchall() == [("integer",)]
 
 
 def test_a_query_agrees_with_the_index_that_calls_its_function(con):
     con.execute("CREATE FUNCTION f(t text) RETURNS bool LANGUAGE plpgsql IMMUTABLE AS $$ BEGIN RETURN t < 'B'; END $$")
     assert con.execute("SELECT f(s) FROM a").fetchall() == [(True,)]
+    con.execute("SET exdbsql.check_new_expressions = off")
     con.execute("CREATE INDEX by_f ON a (f(s))")
     assert con.execute("SELECT f(s) FROM a").fetchall() == [(False,)]
     assert con.execute("SELECT n FROM a WHERE f(s) = false").fetchall() == [(1,)]

@@ -185,3 +185,12 @@ def test_wrong_calls_and_wrong_definitions(con: Connection) -> None:
         con.create_function("g", ["nope"], "integer", abs)
     with pytest.raises(exdbsql.InterfaceError):
         con.create_function("g", [], "integer", None)  # type: ignore[arg-type]
+
+
+@pytest.mark.parametrize(("deterministic", "expected"), [(False, [(2,), (4,), (6,)]), (True, [])])
+def test_a_function_runs_for_each_row_unless_it_is_deterministic(deterministic, expected):
+    with exdbsql.connect() as con:
+        con.create_function("token", [], "integer", iter(range(1, 99)).__next__, deterministic=deterministic)
+        con.execute("CREATE TABLE z AS SELECT generate_series(1, 6) AS id")
+        assert con.execute("SELECT id FROM z WHERE token() % 2 = 0").fetchall() == expected
+        assert con.execute("SELECT id FROM z ORDER BY -token()").fetchone() == (1 if deterministic else 6,)

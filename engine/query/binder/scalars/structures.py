@@ -5,8 +5,10 @@ from collections.abc import Sequence
 from typing import Final
 
 from exdbsql.engine.query.binder.clause import ExpressionBinder
+from exdbsql.engine.query.binder.scalars.value_domains import common_domain
 from exdbsql.engine.query.functions.conversions import convert
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr, ScalarSubquery, python_call
+from exdbsql.engine.query.ir.plan import output_columns
 from exdbsql.engine.query.library import array_values as arrays
 from exdbsql.engine.query.library.array_assignment import OMITTED
 from exdbsql.engine.query.library.json_texts import is_json as text_is_json
@@ -17,6 +19,7 @@ from exdbsql.engine.query.semantics.vectors import from_zero
 from exdbsql.schema import sqlstate
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.catalog_types import CatalogType
+from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.sql_types import (
     BOOLEAN,
     BYTEA,
@@ -28,6 +31,7 @@ from exdbsql.schema.types.sql_types import (
     SqlType,
     array_of,
 )
+from exdbsql.schema.versioning.overrides import has_current_rules
 
 _INTEGER: Final = re.compile(r"\s*[+-]?[0-9]+")
 
@@ -44,13 +48,24 @@ def array(binder: ExpressionBinder, node: syntax.Array) -> Expr:
             sqlstate.INDETERMINATE_DATATYPE,
             "cast it to the type: ARRAY[]::integer[]",
         )
-    return array_of_elements(binder.context, node, [binder.bind(e) for e in node.elements])
+    elements = [binder.bind(e) for e in node.elements]
+    if any(one.type is not None and one.type.is_array for one in elements):
+        _refuse_array_domain(binder, node, common_domain(binder, node.elements))
+    return array_of_elements(binder.context, node, elements)
+
+
+def _refuse_array_domain(binder: ExpressionBinder, node: syntax.Node, domain: Domain | None) -> None:
+    """PostgreSQL makes one element of each value of a domain over an array, and not a further dimension."""
+    if domain is not None and domain.element is None and domain.base.is_array and has_current_rules():
+        message, hint = "an array of a domain over an array is not supported", f"Cast the elements to {domain.base}."
+        raise binder.context.error(node, message, sqlstate.FEATURE_NOT_SUPPORTED, hint)
 
 
 def array_of_query(binder: ExpressionBinder, query: syntax.Query) -> Expr:
     """The values of a query's only column, as an array."""
     plan = binder.query(query)
     column = binder.one_column(plan, query)
+    _refuse_array_domain(binder, query, output_columns(plan)[0].domain)
     return ScalarSubquery(array_of(element_type(column.known_type, [column.type])), False, plan, whole=True)
 
 

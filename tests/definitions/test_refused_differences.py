@@ -1,0 +1,130 @@
+"""SQL that would silently give another result than in PostgreSQL is refused, and its remedy works."""
+
+import io
+import json
+
+import pytest
+import released
+from sql_scripts import run_script
+
+import exdbsql
+from exdbsql.shell.execution.dump import write_dump
+
+SCHEMA = """
+CREATE DOMAIN pair AS int[];
+CREATE TABLE t (at timestamptz, s text COLLATE "und-x-icu", x pair, b box);
+INSERT INTO t VALUES ('2020-01-01 23:00+00', 'a', '{1,2}', '(2,2),(1,1)');
+CREATE FUNCTION day(timestamptz) RETURNS date LANGUAGE sql IMMUTABLE AS 'SELECT $1::date';
+CREATE FUNCTION utc_day(timestamptz) RETURNS date LANGUAGE sql IMMUTABLE RETURN ($1 AT TIME ZONE 'UTC')::date;
+CREATE FUNCTION any_day(timestamptz) RETURNS date LANGUAGE plpgsql IMMUTABLE AS 'BEGIN RETURN $1::date; END';
+CREATE FUNCTION lt(a text, b text) RETURNS bool LANGUAGE sql IMMUTABLE RETURN a < b;
+CREATE FUNCTION early(a text) RETURNS bool LANGUAGE plpgsql IMMUTABLE AS $$ BEGIN RETURN a < 'B'; END $$;
+CREATE FUNCTION filled(a text) RETURNS bool LANGUAGE sql IMMUTABLE RETURN length(a) > 0
+"""
+MOVING = """
+CREATE TABLE tree (k int) PARTITION BY LIST (k); CREATE TABLE one PARTITION OF tree FOR VALUES IN (1, 2);
+CREATE TABLE other PARTITION OF tree DEFAULT; INSERT INTO tree VALUES (1);
+CREATE FUNCTION nothing() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END';
+CREATE TRIGGER log AFTER UPDATE ON tree REFERENCING NEW TABLE AS n EXECUTE FUNCTION nothing();
+MERGE INTO tree USING t ON true WHEN MATCHED THEN UPDATE SET k ="""
+DEFINITIONS = {
+    "ALTER TABLE t ADD d date GENERATED ALWAYS AS (day(at)) STORED": "42P17",
+    "ALTER TABLE t ADD e date GENERATED ALWAYS AS (any_day(at)) STORED": "42P17",
+    "CREATE DISTRIBUTED TABLE n (at timestamptz PRIMARY KEY CHECK (day(at) > '2020-01-01'))": "42P17",
+    "ALTER TABLE t ADD g bool GENERATED ALWAYS AS (lt(s, 'B')) STORED": "0A000",
+    """CREATE TABLE m (s text CHECK (early(s COLLATE "und-x-icu")))""": "0A000",
+    "CREATE INDEX ON t (early(s))": "0A000",
+    "CREATE VIEW v AS SELECT 'now'::timestamptz AS at": "42P17",
+    "CREATE MATERIALIZED VIEW mv AS SELECT 'today'::date AS d WHERE false": "42P17",
+    "ALTER TABLE t ADD CHECK (at <= 'today')": "42P17",
+    "CREATE DOMAIN past AS date CHECK (VALUE < 'tomorrow')": "42P17",
+    "CREATE POLICY p ON t USING (at > 'yesterday')": "42P17",
+    "CREATE FUNCTION f() RETURNS date LANGUAGE sql RETURN 'today'::date": "42P17",
+}
+STATEMENTS = {
+    "SELECT ARRAY[x, x] FROM t": "0A000",
+    "SELECT ARRAY(SELECT x FROM t)": "0A000",
+    "CREATE VIEW v AS SELECT ARRAY[x] FROM t": "0A000",
+    "UPDATE t SET b[0] = point(0, 0)": "0A000",
+    """SELECT initcap('izmir' COLLATE "tr-x-icu")""": "0A000",
+    """SELECT upper('ά' COLLATE "el-GR-x-icu")""": "0A000",
+    """CREATE INDEX ON t (lower(s COLLATE "lt-x-icu"))""": "0A000",
+    f"{MOVING} 3": "0A000",
+}
+ACCEPTED = {
+    "ALTER TABLE t ADD d date GENERATED ALWAYS AS (utc_day(at)) STORED; SELECT d::text FROM t": "2020-01-01",
+    """ALTER FUNCTION any_day SET TimeZone = 'Asia/Tokyo';
+       CREATE TABLE n (at timestamptz, d date GENERATED ALWAYS AS (any_day(at)) STORED);
+       INSERT INTO n SELECT at FROM t RETURNING d::text""": "2020-01-02",
+    "CREATE INDEX ON t (day(at)); SET TimeZone = 'Asia/Tokyo'; SELECT count(*) FROM t WHERE day(at) = '2020-01-02'": 1,
+    "ALTER TABLE t ADD g bool GENERATED ALWAYS AS (filled(s)) STORED; SELECT g FROM t": True,
+    """ALTER TABLE t ADD g bool GENERATED ALWAYS AS (early(s COLLATE "default")) STORED; SELECT g FROM t""": False,
+    "CREATE VIEW v AS SELECT 'now' AS word; TABLE v": "now",
+    "SELECT ARRAY[x::int[], x::int[]]::text FROM t": "{{1,2},{1,2}}",
+    "UPDATE t SET b[0] = point(3, 1) RETURNING b::text": "(3,1),(1,1)",
+    """SELECT upper('i' COLLATE "tr-x-icu")""": "İ",
+    f"{MOVING} 2; UPDATE tree SET k = 3; TABLE other": 3,
+}
+STORED = [
+    """CREATE TABLE greek (s text COLLATE "el-x-icu", u text GENERATED ALWAYS AS (upper(s)) STORED, UNIQUE (s) INCLUDE (u))""",
+    "CREATE INDEX ON greek (upper(s))",
+    "CREATE VIEW nested AS SELECT ARRAY[x, x]::text AS a FROM t",
+]
+STORE = """
+import json
+connection = exdbsql.connect(sys.argv[1])
+connection.autocommit = True
+for statement in json.loads(sys.argv[2]):
+    connection.execute(statement)
+connection.close()
+"""
+
+
+def definitions(dump):
+    return [line for line in dump.getvalue().splitlines() if not line.startswith(b"--")]
+
+
+@pytest.fixture
+def con():
+    with exdbsql.connect() as con:
+        con.autocommit = True
+        run_script(con, SCHEMA)
+        yield con
+
+
+@pytest.mark.parametrize(("script", "sqlstate"), [*DEFINITIONS.items(), *STATEMENTS.items()])
+def test_refused(con, script, sqlstate):
+    with pytest.raises(exdbsql.DatabaseError) as raised:
+        run_script(con, script)
+    assert raised.value.sqlstate == sqlstate and raised.value.hint
+
+
+@pytest.mark.parametrize(("script", "expected"), ACCEPTED.items())
+def test_accepted(con, script, expected):
+    before, _, last = script.rpartition(";")
+    run_script(con, before)
+    assert con.execute(last).fetchall() == [(expected,)]
+
+
+@pytest.mark.parametrize("definition", DEFINITIONS)
+def test_a_dump_restores_a_refused_definition(con, definition):
+    run_script(con, f"DELETE FROM t; SET exdbsql.check_new_expressions = off; {definition}")
+    write_dump(con, (script := io.BytesIO()).write, lambda *_: None)
+    with exdbsql.connect() as restored:
+        restored.autocommit = True
+        run_script(restored, script.getvalue().decode())
+        write_dump(restored, (again := io.BytesIO()).write, lambda *_: None)
+    assert definitions(again) == definitions(script)
+
+
+@pytest.mark.slow
+def test_stored_definitions_keep_working(tmp_path):
+    statements = [*SCHEMA.split(";\n"), *DEFINITIONS, *STORED]
+    released.run(STORE, tmp_path, json.dumps(statements), commit=released.LEVEL_5_COMMIT)
+    with exdbsql.connect(str(tmp_path)) as con:
+        con.autocommit = True
+        run_script(con, "ALTER TABLE t ADD n int; ALTER TABLE t RENAME x TO y; ALTER TABLE greek ADD n int")
+        assert con.execute("INSERT INTO greek VALUES ('ά') RETURNING u").fetchall() == [("Ά",)]
+        assert con.execute("SELECT a, at = now() FROM nested, v").fetchall() == [("{{1,2},{1,2}}", True)]
+        assert con.execute("UPDATE t SET n = 1 RETURNING d::text, g").fetchall() == [("2020-01-01", False)]
+        con.execute("ALTER TABLE greek DROP CONSTRAINT greek_s_key")
