@@ -26,7 +26,7 @@ from exdbsql.commands.syntax.cursor_syntax import (
 )
 from exdbsql.common.result import Answer, Shape
 from exdbsql.engine.query.functions.output_forms import has_output_form, with_names_of_oids
-from exdbsql.engine.query.library.row_versions import VERSION_BITS
+from exdbsql.engine.query.library.row_versions import ANY_VERSION, identifier_in
 from exdbsql.engine.query.runtime.spilling.work_area import work_area_in
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
@@ -157,7 +157,7 @@ def current_key(
     row = cursor.rows.kept[cursor.rows.offset(cursor.position - 1)]
     positions, holder = cursor.keys[definition.id], definition
     stored = _key_in(row, positions, definition)
-    key = stored if definition.key_positions else (stored[0] << VERSION_BITS,)
+    key = stored if definition.key_positions else (ANY_VERSION | stored[0],)
     if positions.leaf is not None:
         key += (oid := row[positions.leaf],)
         found = [
@@ -177,7 +177,7 @@ def current_key(
 
 def _key_in(row: Any, positions: KeyPositions, table: Table) -> tuple[Any, ...]:
     if not table.key_positions:
-        return (row[positions.key[0]] >> VERSION_BITS,)
+        return (identifier_in(row[positions.key[0]], table),)
     key = [row[at] for at in positions.key]
     for at, kind in enumerate(table.columns[position].type for position in table.key_positions):
         key[at] = kind.coerce(key[at]) if has_output_form(kind) else key[at]

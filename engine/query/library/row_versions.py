@@ -1,7 +1,8 @@
 """Computes ``ctid`` and ``xmin``. Rows store neither, so both derive from what all nodes have.
 
-A ``ctid`` is the *identifier* of the row's key, followed by the 31 bits of its ``xmin``. It finds its row by the first
-part, and ceases to equal the row's ``ctid`` when an update changes the second.
+A ``ctid`` finds its row by the *identifier* of the key. Its other bits change with an update. In a replicated table,
+they are the update count, above the identifier. Other tables have no counts, so the identifier is followed by the number
+of columns and a hash of the values.
 """
 
 from collections.abc import Callable, Iterable
@@ -13,16 +14,22 @@ from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.partitions.bounds import bounds_of, projection
 from exdbsql.engine.txn.reading.reads import Reads
 from exdbsql.engine.txn.system.transaction_ids import FIRST_NORMAL_ID
-from exdbsql.engine.txn.system.update_counts import is_counted, update_count
+from exdbsql.engine.txn.system.update_counts import can_count, is_counted, update_count
 from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.objects.table import REPLICATED, Table
 from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.codec import pack
 
 _HASHED: Final = 1 << 104
 """Marks an identifier that is a hash. It lies above all integer keys."""
-VERSION_BITS: Final = 31
-NEWER_VERSION: Final = 1 << 105 + VERSION_BITS
+_IDENTIFIER_BITS: Final = 105
+_WIDTH_BITS: Final = 8
+_HASH_BITS: Final = 23
+ANY_VERSION: Final = 1 << 140
+"""Marks an identifier that stands for the ``ctid`` of a cursor's row."""
+NEWER_VERSION: Final = 1 << 141
 """A recheck adds this to the ``ctid`` of a row that has changed, which then equals no other."""
 _MOST_RECENT_KEYS: Final = 50_000
 _LONGEST_RECENT_KEY: Final = 200
@@ -30,16 +37,42 @@ _recent_keys: Final[dict[int, tuple[Any, ...]]] = {}
 """Inverts the latest hashes. A statement usually looks up the identifiers that it has just read."""
 
 
-def row_place(key: tuple[Any, ...], version_of: Callable[..., int], *arguments: Any, begins_counts: bool) -> int | None:
+def row_place(key: tuple[Any, ...], place_of: Callable[..., int], *arguments: Any, begins_counts: bool) -> int | None:
     """The ``ctid`` of a row, or None if an outer join has found none. The `arguments` are those of `row_version`."""
-    if key[0] is None:
-        return None
-    return row_identifier(*key) << VERSION_BITS | version_of(*arguments, begins_counts=begins_counts)
+    return None if key[0] is None else place_of(*arguments, identifier=row_identifier(*key), begins=begins_counts)
+
+
+def versioned_place(
+    txn: Transaction, table: str, is_returned: bool, row_id: int | None, *row: Any, identifier: int, begins: bool
+) -> int:
+    """Adds the version of a row to its identifier. Without `begins`, a table whose updates nobody counts stays so."""
+    store = txn.table(table)
+    if store.definition.kind is REPLICATED:
+        return _updates(txn, store, is_returned, row_id, row, begins=begins) << _IDENTIFIER_BITS | identifier
+    return (identifier << _WIDTH_BITS | _width(store.definition)) << _HASH_BITS | hashed_version(row) % 2**_HASH_BITS
+
+
+def _width(table: Table) -> int:
+    """It is never 0, unlike those bits of a small ``ctid`` that a program makes up."""
+    return 1 + len(table.columns) % ((1 << _WIDTH_BITS) - 1)
 
 
 def first_place(*key: Any) -> int:
     """The ``ctid`` of a key without a version."""
-    return row_identifier(*key) << VERSION_BITS
+    return ANY_VERSION | row_identifier(*key)
+
+
+def identifier_in(place: int, table: Table) -> int:
+    """The identifier in a ``ctid``. Raises 55000 if its hash is of other columns, because it would miss its row."""
+    if place and table.kind is not REPLICATED and not place & ANY_VERSION:
+        place, width = divmod(place >> _HASH_BITS, 1 << _WIDTH_BITS)
+        if width != _width(table):
+            raise OperationalError(
+                "the ctid was not read from this table with its present columns",
+                sqlstate="55000",
+                hint="Read the ctid again. Only a replicated table keeps it when a column is added or dropped.",
+            )
+    return place & (1 << _IDENTIFIER_BITS) - 1
 
 
 def row_identifier(*key: Any) -> int:
@@ -69,7 +102,8 @@ class RowFinder:
     def rows(self, places: Iterable[int | None], items: bool) -> list[Any]:
         """The rows, or items, with the identifiers of some ``ctid`` values, in their order. Versions are ignored."""
         found, key_of = [], self._store.key_of
-        for identifier in yielding(sorted({one >> VERSION_BITS for one in places if one is not None})):
+        identifiers = {identifier_in(one, self._store.definition) for one in places if one is not None}
+        for identifier in yielding(sorted(identifiers)):
             key = self._key(identifier)
             row = None if key is None else self._txn.get(self._store, key)
             if row is not None and self._identifier(key_of(row) if key_of else key) == identifier:  # 1.0 equals 1
@@ -100,37 +134,42 @@ def hashed_version(row: tuple[Any, ...]) -> int:
     return max(int.from_bytes(blake2b(pack(row), digest_size=4).digest()) >> 1, FIRST_NORMAL_ID)
 
 
-def row_version(
-    txn: Transaction, table: str, is_returned: bool, row_id: int | None, *row: Any, begins_counts: bool = True
-) -> int:
+def row_version(txn: Transaction, table: str, is_returned: bool, row_id: int | None, *row: Any) -> int:
     """The ``xmin`` of a row: a hash of its values plus its update count. It also fits a signed 32-bit integer.
 
-    `is_returned` means that the row is the result of a change, which may not be in the write buffer yet. Without
-    `begins_counts`, a table whose updates nobody counts stays so.
+    `is_returned` means that the row is the result of a change, which may not be in the write buffer yet.
     """
-    version = hashed_version(row)
-    store, session = txn.table(table), txn.given_values.locker
-    if not (begins_counts or is_counted(txn._database, store)):
-        return version
-    counts = session is not None and session.counts_updates(store)
-    if (key := row_id if store.key_of is None else store.key_of(row)) is not None:
-        is_written = is_returned or (store in txn.by_table and txn.by_table[store].writes.get(key) == row)
-        version += update_count(txn, store, key, row, is_written=is_written and counts)
+    version = hashed_version(row) + _updates(txn, txn.table(table), is_returned, row_id, row, begins=True)
     return FIRST_NORMAL_ID + (version - FIRST_NORMAL_ID) % (2**31 - FIRST_NORMAL_ID)
 
 
-def version_in_leaf(
+def _updates(
+    txn: Transaction, store: StoredTable, is_returned: bool, row_id: int | None, row: tuple[Any, ...], *, begins: bool
+) -> int:
+    session = txn.given_values.locker
+    if begins or is_counted(txn._database, store):
+        counts = session is not None and session.counts_updates(store)
+    else:  # The result must stay the same if the counts begin during the statement.
+        counts = can_count(txn._database, store)
+    if (key := row_id if store.key_of is None else store.key_of(row)) is None:
+        return 0
+    is_written = is_returned or (store in txn.by_table and txn.by_table[store].writes.get(key) == row)
+    return update_count(txn, store, key, row, is_written=is_written and counts)
+
+
+def in_leaf(
+    function: Callable[..., int],
     dictionary: Dictionary,
     txn: Transaction,
     table: str,
     is_returned: bool,
     row_id: Any,
     *row: Any,
-    begins_counts: bool = True,
+    **options: Any,
 ) -> int:
-    """Like `row_version`, for a row of a partitioned table."""
+    """Calls `row_version` or `versioned_place` for a row of a partitioned table."""
     while (parent := dictionary.tables[table]).partition_key is not None:
         bounds = bounds_of(dictionary, table)
         table = str(bounds.route(bounds.key_of(row)))
         row = projection(parent.column_positions(dictionary.tables[table].column_names))(row)
-    return row_version(txn, table, is_returned, row_id, *row, begins_counts=begins_counts)
+    return function(txn, table, is_returned, row_id, *row, **options)

@@ -128,3 +128,32 @@ def test_a_ctid_within_one_change_begins_no_counts(con):
     engine = con.session.engine
     assert con.execute("SELECT count(*) FROM log WHERE n = 7").fetchone() == (1,)
     assert not is_counted(engine, engine.tables["log"])
+
+
+@pytest.mark.parametrize("begin", ["SELECT 1", "BEGIN"])
+@pytest.mark.parametrize("change", ["ADD y int DEFAULT 3", "DROP x"])
+def test_a_ctid_survives_a_change_of_columns(con, begin, change):
+    con.execute("CREATE TABLE u (id int PRIMARY KEY, n int, x int)")
+    con.execute("INSERT INTO u VALUES (1, 0, 0), (2, 0, 0), (3, 0, 0)")
+    assert con.execute("SELECT ctid::text FROM u ORDER BY id").fetchall() == [("(0,1)",), ("(0,2)",), ("(0,3)",)]
+    con.execute("UPDATE u SET n = 1 WHERE id = 2")
+    con.execute("CREATE TABLE seen AS SELECT ctid AS place FROM u")
+    con.execute("UPDATE u SET n = 1 WHERE id = 3")
+    con.execute(begin)
+    con.execute(f"ALTER TABLE u {change}")
+    found = con.execute("UPDATE u SET n = 2 WHERE ctid IN (SELECT place FROM seen) RETURNING id").fetchall()
+    assert sorted(found) == [(1,), (2,)]
+
+
+@pytest.mark.parametrize("kind", ["TEMP", "LOCAL"])
+def test_a_hashed_ctid_of_other_columns_is_refused(con, kind):
+    con.execute(f"CREATE {kind} TABLE u (n int)")
+    con.execute("INSERT INTO u VALUES (1), (2)")
+    con.execute("CREATE TEMP TABLE seen AS SELECT ctid AS place FROM u")
+    con.execute("UPDATE u SET n = 3 WHERE n = 1")
+    query = "SELECT n FROM u WHERE ctid = ANY (ARRAY(SELECT place FROM seen))"
+    assert con.execute(query).fetchall() == [(2,)]
+    con.execute("ALTER TABLE u ADD y int")
+    for sql in (query, "SELECT n FROM u WHERE ctid = '(0,2)'", "DELETE FROM u WHERE ctid IN (SELECT place FROM seen)"):
+        with pytest.raises(exdbsql.OperationalError, match="present columns"):
+            con.execute(sql)

@@ -8,7 +8,7 @@ Rows have no pages and store no transaction IDs. ``ctid`` identifies a row, it a
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 from functools import partial
 from itertools import pairwise
@@ -23,9 +23,10 @@ from exdbsql.engine.query.library.row_versions import (
     first_place,
     hashed_place,
     hashed_version,
+    in_leaf,
     row_place,
     row_version,
-    version_in_leaf,
+    versioned_place,
 )
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Scope, Source, SystemColumns
@@ -98,10 +99,10 @@ def resolve(scope: Scope, node: syntax.ColumnRef) -> Expr:
     key = key_of(source)
     if not key:
         raise context.unsupported(node, "ctid in an INSERT into a table without a primary key")
-    args, names = _version_arguments(context, source, source.system)
+    args, names = _version_arguments(context, source, source.system, versioned_place)
     key_slots = "".join(f"{{{len(args) + at}}}, " for at in range(len(key)))
     begins = _is_handed_out(context, node)
-    template = f"row_place(({key_slots}), row_version, txn, table, {slots(len(args))}, begins_counts={begins})"
+    template = f"row_place(({key_slots}), versioned_place, txn, table, {slots(len(args))}, begins_counts={begins})"
     names += (("row_place", row_place),)
     return Call(TID, source.optional, name, template, (*args, *key), False, names=names, volatility="stable")
 
@@ -112,7 +113,7 @@ def place_of_key(source: Source) -> Expr:
 
 
 def _is_handed_out(context: StatementContext, node: syntax.ColumnRef) -> bool:
-    """Whether a later statement may get this ``ctid``. Only then is it worth counting the updates that change no value."""
+    """Whether a later statement may get this ``ctid``. Only then is it worth counting the updates."""
     for inner, outer in pairwise((node, *_enclosing(context, node))):
         if isinstance(outer, syntax.Target) and outer.label == CURSOR_KEY:
             return False
@@ -136,7 +137,7 @@ def _of_catalog(context: StatementContext, source: Source, node: syntax.ColumnRe
 
 
 def _version(context: StatementContext, source: Source, system: SystemColumns) -> Expr:
-    args, names = _version_arguments(context, source, system)
+    args, names = _version_arguments(context, source, system, row_version)
     template = f"row_version(txn, table, {slots(len(args))})"
     if source.optional:
         template, args = f"(None if {{{len(args)}}} is None else {template})", (*args, key_of(source)[0])
@@ -144,14 +145,15 @@ def _version(context: StatementContext, source: Source, system: SystemColumns) -
 
 
 def _version_arguments(
-    context: StatementContext, source: Source, system: SystemColumns
+    context: StatementContext, source: Source, system: SystemColumns, function: Callable[..., int]
 ) -> tuple[tuple[Expr, ...], tuple[tuple[str, Any], ...]]:
-    """The arguments of `row_version` after the table, and the names of the function and the table."""
+    """The arguments of `function` after the table, and the names of the function and the table."""
     assert source.table is not None
     values = map(source.implicit_column, range(len(source.names)))
     row_id = Const(BIGINT, True, None) if system.row_id is None else key_of(source)[0]
-    in_leaf = context.made.setdefault("version in leaf", partial(version_in_leaf, context.dictionary))
-    names = ("row_version", in_leaf if source.table.partition_key else row_version), ("table", source.table.name)
+    name = function.__name__
+    routed = context.made.setdefault(f"{name} in leaf", partial(in_leaf, function, context.dictionary))
+    names = (name, routed if source.table.partition_key else function), ("table", source.table.name)
     return (system.is_written or Const(BOOLEAN, False, False), row_id, *values), names
 
 

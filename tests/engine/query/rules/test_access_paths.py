@@ -103,7 +103,7 @@ def test_foreign_keys_use_partial_and_narrower_indexes(sizes):
         ("(a, b) > (5, 5)", "9, 5, 6"),
         ("id = 9 OR (a = 5 AND b = 5)", "9, 0, 0"),
         ("id = 8 OR (a = 5 AND b = 5)", "9, 5, 5"),
-        (f"ctid = '({9 << 15},0)'", "9, 0, 0"),
+        ("ctid = '(0,9)'", "9, 0, 0"),
     ],
 )
 def test_serializable_notices_only_a_phantom(condition, phantom):
