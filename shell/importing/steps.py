@@ -120,6 +120,7 @@ class Plan:
     # The locale by which the source sorts text, or "" if it is unknown. The `binary` columns sort by code point.
     locale: str = "C"
     binary: Collection[tuple[Name, str]] = ()
+    caseless: Mapping[Name, Collection[str]] = field(default_factory=dict)  # the columns of views that ignore case
     collation: str = ""  # that the text columns get in the target
     remarks: Sequence[str] = ()  # for the report; unlike omissions, they pass --strict
 

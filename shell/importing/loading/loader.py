@@ -102,6 +102,9 @@ def _create(target: Target, plan: Plan, if_exists: IfExists) -> dict[Name, int]:
         is_confined = any(isinstance(step, Definition) and step.is_confined for step in steps)
         ownership = Ownership(target) if is_confined or not plan.has_counts else None
         rows = _run(target, [*steps, *positions(plan)], {}, plan, ownership)
+        target.check_created_owners()
+        for view, columns in plan.caseless.items():
+            target.check_collations(view, columns)
         return ownership.counts() if ownership and not plan.has_counts else dict.fromkeys(tables, 0) | rows
 
 

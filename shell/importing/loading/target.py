@@ -1,7 +1,7 @@
 """The statements of an import on the target's connection."""
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import cached_property
@@ -140,6 +140,30 @@ class Target:
         reason = "created without LOGIN, other attributes or memberships, because the source only names it"
         self.omissions.append(Omission(f'role "{found[1]}"', reason, Finding.CREATED_ROLE))
         return True
+
+    def check_created_owners(self) -> None:
+        """Reports the created roles whose views or routines would show more rows if they bypassed row security."""
+        if not self._created_roles:
+            return
+        owners = self.query(
+            "SELECT pg_get_userbyid(id) FROM (SELECT relowner FROM pg_class WHERE relkind IN ('v', 'm') AND "
+            "coalesce(reloptions::text, '') !~ 'security_invoker=(t|on|y|1)' "
+            "UNION SELECT proowner FROM pg_proc WHERE prosecdef) AS owners (id) WHERE EXISTS "
+            "(SELECT FROM pg_class WHERE relrowsecurity AND (relforcerowsecurity OR relowner <> id))"
+        )
+        reason = "its views or routines obey row security here, but may bypass it in the source; create the role first"
+        for role in sorted(self._created_roles & {row[0] for row in owners}):
+            self.omissions.append(Omission(f'role "{role}"', reason, Finding.LOST_OWNER))
+
+    def check_collations(self, view: Name, columns: Collection[str]) -> None:
+        """Reports those of a view's columns that have derived no collation from a table."""
+        rows = self.query(
+            "SELECT attname FROM pg_attribute JOIN pg_collation c ON c.oid = attcollation "
+            f"WHERE attrelid = {self.oid(view) or 0} AND collname IN ('default', 'C') ORDER BY attnum"
+        )
+        if lost := [row[0] for row in rows if row[0] in columns]:
+            reason = f"case and accents now count where a query compares or sorts {quote_all(lost)}"
+            self.omissions.append(Omission(f"view {qualified(view)}", reason, Finding.LOST_COLLATION))
 
     def copy_into_new(self, table: Table) -> int:
         """Like `copy`. A column stays generated only if its translated expression gives the source's values."""

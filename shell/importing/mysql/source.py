@@ -23,6 +23,7 @@ from exdbsql.shell.importing.mysql.constants import CONSTANT, TEXT_TYPES
 from exdbsql.shell.importing.mysql.dump import Dump, SourceName, SourceView
 from exdbsql.shell.importing.mysql.evaluation import Evaluator
 from exdbsql.shell.importing.mysql.keys import linked_columns, primary_key, primary_key_columns, translate_key
+from exdbsql.shell.importing.mysql.operands import EXACT_ENUM_TEXT, EXACT_TEXT
 from exdbsql.shell.importing.mysql.rewrites import MySQLTranslator
 from exdbsql.shell.importing.mysql.script import DumpError, Script
 from exdbsql.shell.importing.mysql.tables import TargetTable
@@ -119,6 +120,7 @@ class _Planner:
         return Plan(
             locale=common[0][0] if common else "C",
             binary={column for column, locale in locales.items() if locale == "C"},
+            caseless=dict(self._caseless()),
             collation="und-x-icu" if is_collated else "",
             remarks=[_COLLATED] * is_collated,
             before=before,
@@ -128,6 +130,12 @@ class _Planner:
             positions=self._positions,
             omissions=list(dict.fromkeys(omissions)),
         )
+
+    def _caseless(self) -> Iterator[tuple[Name, list[str]]]:
+        for name in self._dump.views:
+            if view := self._translator.relations.get(self._label(name)):
+                exact = EXACT_TEXT, EXACT_ENUM_TEXT
+                yield view.name, [column.name for column in view.columns.values() if column.type.lower() not in exact]
 
     def _name(self, kind: str, name: SourceName) -> Name:
         return Name(self._schemas.get(name[0]), self._names[name[0]].add(name[1], f'{kind} "{name[1]}"'))

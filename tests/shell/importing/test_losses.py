@@ -60,7 +60,7 @@ LOSSES = [
     ("sql", MY + "ALTER TABLE t ADD d date; INSERT INTO t VALUES (1, '', '0000-00-00');", "values"),
     ("sql", MY + "ALTER TABLE t ADD d timestamp; INSERT INTO t VALUES (1, '', '2024-01-01');", "guesses"),
     ("sql", MY + "CREATE TABLE T (id int);", "definitions"),
-    ("sql", MY + "CREATE VIEW w AS SELECT DISTINCT replace(v, 'a', 'b') AS r FROM t;", "definitions"),
+    ("sql", MY + "CREATE VIEW w AS SELECT DISTINCT replace(v, 'a', 'b') AS r FROM t;", "definitions,collations"),
     ("sql", LITE + "CREATE TRIGGER g AFTER INSERT ON t BEGIN SELECT 1; END;", "triggers"),
     ("sql", LITE + "CREATE TABLE u (v text COLLATE RTRIM UNIQUE ON CONFLICT IGNORE);", "rules,collations"),
     ("sql", LITE + "CREATE VIRTUAL TABLE f USING fts5(v);", "rows"),
@@ -127,12 +127,38 @@ def test_existing_tables_lose_no_definitions():
 
 
 def test_missing_roles_are_created():
-    output = run(f"""{PG}INSERT INTO t VALUES (2, 'ann'); CREATE VIEW w AS TABLE t; ALTER TABLE w OWNER TO "API views";
+    script = f"""{PG}INSERT INTO t VALUES (2, 'ann'); CREATE VIEW w AS TABLE t; ALTER TABLE w OWNER TO "API views";
         ALTER TABLE t ENABLE ROW LEVEL SECURITY; CREATE POLICY own ON t TO "API views", bo USING (v = CURRENT_USER);
-        GRANT SELECT ON t TO "API views"; GRANT SELECT ON w TO ann, cy;""")
+        GRANT SELECT ON t TO "API views"; GRANT SELECT ON w TO ann, cy;"""
+    output = run(script, "--accept=owners")
     assert 'role "API views": created without LOGIN' in output
     assert query("SET ROLE ann", "SELECT id FROM w") == [(2,)]
     assert query("SELECT count(*) FROM pg_roles WHERE NOT rolcanlogin AND rolname !~ '^pg_'") == [(4,)]
+
+
+@pytest.mark.parametrize(
+    ("definition", "is_lost"),
+    [
+        ("CREATE VIEW w AS TABLE t; ALTER VIEW w", True),
+        ("CREATE FUNCTION f() RETURNS int SECURITY DEFINER RETURN (SELECT id FROM t); ALTER FUNCTION f", True),
+        ("CREATE FUNCTION f() RETURNS int RETURN (SELECT id FROM t); ALTER FUNCTION f", False),
+        ("CREATE VIEW w WITH (security_invoker) AS TABLE t; ALTER VIEW w", False),
+        ("CREATE VIEW w AS TABLE t; ALTER TABLE t OWNER TO boss; ALTER VIEW w", False),
+        ("ALTER TABLE t FORCE ROW LEVEL SECURITY; ALTER TABLE t OWNER TO boss; CREATE VIEW w AS TABLE t; ALTER VIEW w", True),
+    ],
+)
+def test_a_created_owner_may_have_bypassed_row_security(definition, is_lost):
+    output = run(f"{PG}ALTER TABLE t ENABLE ROW LEVEL SECURITY; {definition} OWNER TO boss;", code=int(is_lost))
+    assert ("may bypass it" in output and "adding --accept owners" in output) == is_lost
+
+
+def test_the_computed_text_of_a_mysql_view_loses_its_collation():
+    script = f"""{MY}CREATE TABLE u (b varchar(9) BINARY);
+        CREATE VIEW kept AS SELECT id, v, concat(v, 'x') AS longer, b FROM t JOIN u;
+        CREATE VIEW w AS SELECT v, (CASE WHEN v = 'a' THEN 'Yes' ELSE 'No' END) AS s FROM t;"""
+    output = run(script, code=1)
+    assert re.findall(r"view (\w+): case and accents now count .* sorts (.*)", output) == [("w", "s")]
+    run(script, "--accept=collations")
 
 
 def test_a_role_that_cannot_create_roles_loses_owners_and_grants():

@@ -43,7 +43,7 @@ def test_values_and_omissions(importer, dump):
     assert omissions.keys() - {'column "odd.doc"', 'view "texts"'} == {
         *('trigger "tidy"', 'event "nightly"', 'procedure "fill"', 'index "words" of "Customer"', 'view "sounds"'),
         *(f'column "{name}"' for name in ("Customer.size", "odd.nul", "odd.day", "odd.padded", "order.id")),
-        'column "odd.born"',
+        *('column "odd.born"', "view texts", "view numbers", "view sales"),
     }
 
 
