@@ -144,7 +144,10 @@ def test_missing_roles_are_created():
         ("CREATE FUNCTION f() RETURNS int RETURN (SELECT id FROM t); ALTER FUNCTION f", False),
         ("CREATE VIEW w WITH (security_invoker) AS TABLE t; ALTER VIEW w", False),
         ("CREATE VIEW w AS TABLE t; ALTER TABLE t OWNER TO boss; ALTER VIEW w", False),
-        ("ALTER TABLE t FORCE ROW LEVEL SECURITY; ALTER TABLE t OWNER TO boss; CREATE VIEW w AS TABLE t; ALTER VIEW w", True),
+        (
+            "ALTER TABLE t FORCE ROW LEVEL SECURITY; ALTER TABLE t OWNER TO boss; CREATE VIEW w AS TABLE t; ALTER VIEW w",
+            True,
+        ),
     ],
 )
 def test_a_created_owner_may_have_bypassed_row_security(definition, is_lost):
