@@ -6,6 +6,7 @@ application never gets an in-memory database instead of a durable one.
 Transaction managers other than MVCC raise NotSupportedError.
 """
 
+import os
 from dataclasses import dataclass
 from datetime import datetime
 from functools import partial
@@ -349,6 +350,8 @@ def open_durable(
     folder = state_folder(dbname, state_dir)
     dictionary, seed = split_seed(dictionary)
     if params is None:
+        if seed is not None and seed.refusal is not None and not os.path.exists(folder):
+            raise seed.refusal  # before the directory is created
         alone = Storage.open(folder, dictionary, limit, debug, seed, settings)
         return _opened_with(dictionary, Database(dbname, alone.engine, storage=alone))
     whole, dictionary = dictionary, canonical(dictionary)

@@ -334,8 +334,7 @@ def open_configured(config: NodeConfig, notify: Callable[[int, NodeInfo], None] 
         Error: the schema or a parameter is wrong, or the settings do not fit the stored data.
     """
     name = config.database.name
-    has_state = any(_state_folder(config).glob("*"))
-    dictionary = load_startup_schema(config.resolve(config.database.schema_file), defers_all=has_state)
+    dictionary = load_startup_schema(config.resolve(config.database.schema_file))
     section, cluster = config.database, config.cluster
     node_id, is_named = None if cluster is None else cluster.nodeId, section.state_dir is not None
     refuse_ignored_data(_state_folder(config), node_id, is_disk=section.is_disk, is_named=is_named)

@@ -9,8 +9,10 @@ not know yet which it will open. The dictionary of such a script carries the err
 
 import logging
 import re
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field, fields, replace
+from functools import partial
 from pathlib import Path
 from typing import Any, Final, Self
 
@@ -36,7 +38,7 @@ from exdbsql.schema.model.objects.admissions import NO_CLUSTER, Admission
 from exdbsql.schema.model.objects.system_tables import LARGE_OBJECTS
 from exdbsql.schema.model.statements.ddl_statements import AccessChange
 from exdbsql.schema.values.input_clock import is_relative
-from exdbsql.schema.versioning.overrides import fallbacks, overriding
+from exdbsql.schema.versioning.overrides import fallbacks, former_rules, overriding
 from exdbsql.session.session import Session
 
 log = logging.getLogger("exdbsql")
@@ -46,12 +48,23 @@ _IGNORED_COMMAND: Final = re.compile(
 )
 _CONNECT: Final = re.compile(r"\\(c|connect)\b")
 _DATABASE_STATEMENTS: Final = frozenset((verb, "DATABASE") for verb in ("CREATE", "DROP", "ALTER"))
-_MISTAKE: Final = re.compile(
-    r"(?!42704 role|42P01 the sequence of an identity)"
-    r"(22012|22P0[24]|23505|25001|42601|4270[134]|42710|42804|42830|42883|42P0[17]|42P16) "
-    r"|0A000 ([A-Z ]+ is not supported|.*start-up schema)"
+_ADDITIONS: Final = frozenset(
+    ("CREATE", word)
+    for word in [
+        "TABLE",
+        "LOCAL",
+        "REPLICATED",
+        "DISTRIBUTED",
+        "INDEX",
+        "UNIQUE",
+        "SEQUENCE",
+        "TYPE",
+        "DOMAIN",
+        "VIEW",
+        "EXTENSION",
+    ]
 )
-"""Matches the SQLSTATE and message of the errors that a former reading of a script cannot have avoided."""
+"""The statements that all earlier releases read with `parse_ddl`, and that name no role."""
 _COPY_LINE: Final = re.compile(r", line (\d+)")
 
 _END_OF_DATA: Final = re.compile(r"^\\\.[ \t]*\r?$", re.MULTILINE)
@@ -81,11 +94,11 @@ def _definitions(dictionary: Dictionary) -> dict[str, Any]:
     return {part.name: getattr(dictionary, part.name) for part in fields(Dictionary) if part.init}
 
 
-def load_startup_schema(source: str | Path, *, defers_all: bool = False) -> Dictionary:
+def load_startup_schema(source: str | Path) -> Dictionary:
     """Read a start-up schema from a file or a text. Errors carry the file, line and column.
 
     An error of a statement becomes `Seed.refusal`. It is raised at once if no earlier release can have accepted the
-    script, unless `defers_all` is set.
+    script.
     """
     with schema_text(source) as text:
         text = _with_uniform_lines(text) if is_path(source) else text
@@ -93,11 +106,10 @@ def load_startup_schema(source: str | Path, *, defers_all: bool = False) -> Dict
         dictionary, seed = _run(text)
     except Error as error:
         error.file = str(Path(source)) if is_path(source) else None
-        dictionary, is_mistaken = _former_reading(text)
-        if is_mistaken and not defers_all:
+        if _was_always_refused(text, error):
             raise
         log.warning("the start-up schema cannot create a database, so it needs an existing one: %s", error)
-        seed = Seed({}, {}, refusal=error)
+        dictionary, seed = _former_reading(text), Seed({}, {}, refusal=error)
     return dictionary if seed is None else SeededDictionary(**_definitions(dictionary), seed=seed)
 
 
@@ -108,59 +120,75 @@ def _with_uniform_lines(text: str) -> str:
     return re.sub(r"\r\n?", "\n", text) if is_plain else text
 
 
-def _run(text: str, errors: list[Error] | None = None) -> tuple[Dictionary, Seed | None]:
+def _run(text: str, *, is_quiet: bool = False, skips_errors: bool = False) -> tuple[Dictionary, Seed | None]:
     if not text:
         return new_dictionary(), None
     with hiding_passwords(), Database(STARTUP_DATABASE, Engine(new_dictionary())) as database:
         database.statements.user_functions.may_come_later = True
-        script = _Script(database.open_session(), text, errors)
-        script.run()
+        script = _Script(database.open_session(), text)
+        script.run(is_quiet=is_quiet, skips_errors=skips_errors)
         seed = Seed.of(database.engine)
         return database.dictionary, replace(seed or Seed({}, {}), reads_clock=True) if script.reads_clock else seed
 
 
-def _former_reading(text: str) -> tuple[Dictionary, bool]:
-    """Approximate what earlier releases made of a refused script. No database gets these definitions.
+def _was_always_refused(text: str, refusal: Error) -> bool:
+    """Whether it is certain that no earlier release accepted a script. A doubt only delays the error.
 
-    Those releases only parsed plain DDL, and also tried the rules of stored text.
-
-    Returns:
-        Definitions for the application to look at, and whether the releases refused the script too. A doubt counts as
-        no, which only delays the error.
+    Those releases only parsed plain DDL, and skipped INCLUDE. They ran other scripts in a session, where only a syntax
+    error is independent of results that have been corrected since.
     """
-    failures = []
+    is_syntax = refusal.sqlstate == sqlstate.SYNTAX_ERROR
+    if not is_syntax and (refusal.sqlstate == sqlstate.FEATURE_NOT_SUPPORTED or not _only_adds(text)):
+        return False
+    run = partial(_run, text, is_quiet=True)
     for rules in fallbacks():  # Any overrides switch off the refusals that stored text is spared.
-        dictionary, errors = new_dictionary(), list[Error]()
         with overriding(rules):
-            with suppress(Error):
-                return dictionary.with_all(parse_ddl(text)), False
-            try:
-                dictionary, _ = _run(text, errors)
-            except Error as error:
-                errors.append(error)
-        if not errors:
-            return dictionary, False
-        failures.append((dictionary, errors[0]))
-    dictionary, first = failures[0]
-    return dictionary, bool(_MISTAKE.match(f"{first.sqlstate} {first.message}"))
+            parsing = _state_after(lambda: new_dictionary().with_all(parse_ddl(text)))
+            if parsing is None or (_state_after(run) if is_syntax else parsing) != refusal.sqlstate:
+                return False
+    return True
+
+
+def _only_adds(text: str) -> bool:
+    with suppress(Error):
+        statements = iter(ScriptReader(text).next_statement, None)
+        return "include" not in text.lower() and all(first_keywords(one.text) in _ADDITIONS for one in statements)
+    return False
+
+
+def _state_after(read: Callable[[], object]) -> str | None:
+    try:
+        read()
+    except Error as error:
+        return error.sqlstate
+    return None
+
+
+def _former_reading(text: str) -> Dictionary:
+    """Approximate what earlier releases made of a refused script, for the application. No database gets the result."""
+    with former_rules():
+        with suppress(Error):
+            return new_dictionary().with_all(parse_ddl(text))
+        with suppress(Error):
+            return _run(text, is_quiet=True, skips_errors=True)[0]
+    return new_dictionary()
 
 
 class _Script:
-    """One run of a script, which stops at the first error. With a list for `errors`, it continues and logs nothing.
+    """One run of a script.
 
     Attributes:
         reads_clock: its DDL has a constant such as ``'now'``, so another run may give other definitions.
     """
 
-    def __init__(self, session: Session, text: str, errors: list[Error] | None) -> None:
+    def __init__(self, session: Session, text: str) -> None:
         self.reads_clock = False
-        self._errors = errors
         session.autocommit = True
         self._session = session
         self._text = text
         self._reader = ScriptReader(text)
 
-    def run(self) -> None:
+    def run(self, *, is_quiet: bool, skips_errors: bool) -> None:
         transaction_start = 0
         while (statement := self._reader.next_statement()) is not None:
             if self._session.transaction_state == IDLE:
@@ -171,11 +199,10 @@ class _Script:
                     hint = "Load them after the start. The option --no-blobs of pg_dump omits them."
                     raise NotSupportedError("large objects in a start-up schema are not supported", hint=hint)
             except Error as error:
-                if self._errors is None:
+                if not skips_errors:
                     self._locate(error, statement)
                     raise
-                self._errors.append(error)
-            for notice in self._session.take_notices() if self._errors is None else ():
+            for notice in () if is_quiet else self._session.take_notices():
                 level = logging.WARNING if notice.startswith("WARNING") else logging.INFO
                 log.log(level, "start-up schema: %s", notice)
         if self._session.transaction_state != IDLE:

@@ -135,6 +135,11 @@ FILES = [
     f"{TABLE} CREATE TABLE {LONG} ({LONG} int UNIQUE, b int CHECK (b > 0)); SELECT 1",
     f"{TABLE} SET ROLE nobody; GRANT SELECT ON notes TO nobody; SET log_statement = 'all'",
     f"{TABLE} CREATE POLICY p ON notes TO nobody USING (true)",
+    f"{TABLE} REVOKE ALL ON FUNCTION pg_catalog.pg_read_file(text), pg_catalog.md5(int) FROM PUBLIC",
+    f"{TABLE} CREATE TABLE u AS SELECT 1; SELECT 1 / (ctid::text LIKE '(0,%')::int FROM u",
+    f"{TABLE} CREATE TABLE u (a int, b int, UNIQUE (a) INCLUDE (b)); CREATE TABLE u_a_b_key (n int)",
+    f"""DROP SCHEMA public; CREATE SCHEMA public; CREATE ROLE r; {TABLE}
+        GRANT ALL ON notes TO r; SET ROLE r; DELETE FROM notes""",
     f"CREATE DATABASE shop LOCALE 'de_DE.UTF-8'; {TABLE}",
 ]
 

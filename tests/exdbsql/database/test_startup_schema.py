@@ -139,6 +139,6 @@ def test_errors_name_file_and_line(tmp_path, text, line, words):
     path = tmp_path / "schema.sql"
     path.write_text(f"CREATE TABLE t (a int PRIMARY KEY);\n{text}")
     with pytest.raises(exdb.DatabaseError) as caught:
-        exdb.load_dictionary(path)
+        run(path)
     assert str(caught.value).startswith(f"{path}:{line}:")
     assert words in str(caught.value)

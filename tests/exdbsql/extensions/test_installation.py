@@ -63,8 +63,7 @@ def test_a_schema_survives_its_script_and_its_wire_form(con):
     ]
     assert run(con, "INSERT INTO t (c) VALUES ('a') RETURNING c = 'A'") == [(True,)]
     assert failure(con, "INSERT INTO t (c) VALUES ('PG_catalog.citext')").sqlstate == "23514"
-    with pytest.raises(exdbsql.ProgrammingError, match='type "citext" does not exist'):
-        load_dictionary("CREATE TABLE t (c citext)")
+    assert load_dictionary("CREATE TABLE t (c citext)").seed.refusal.message == 'type "citext" does not exist'
 
 
 def test_the_catalogs_qualify_the_members_that_a_schema_file_names():

@@ -158,8 +158,8 @@ def test_dump(con):
     with Database("copy", Engine(Dictionary())) as copy:
         run(copy.connect(), "CREATE ROLE ann; CREATE ROLE bob")
         assert run(copy.connect(), b"".join(parts).decode() + LISTING).fetchall() == expected
-    with pytest.raises(exdbsql.NotSupportedError, match="large objects in a start-up schema"):
-        load_startup_schema(b"".join(parts).decode())
+    refusal = load_startup_schema(b"".join(parts).decode()).seed.refusal
+    assert isinstance(refusal, exdbsql.NotSupportedError) and "large objects in a start-up schema" in refusal.message
 
 
 def test_discarded_objects_are_saved(database, tmp_path):
