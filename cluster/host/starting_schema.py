@@ -24,6 +24,7 @@ from exdbsql.cluster.parameters import ClusterParams
 from exdbsql.cluster.transport.discover import ask_who_is_there
 from exdbsql.cluster.transport.handshake import Hello, Refusal
 from exdbsql.schema.errors import Error
+from exdbsql.schema.threads.supervisor import PROCESS
 
 log = logging.getLogger("exdbsql.cluster")
 
@@ -98,8 +99,7 @@ class SchemaAdmission:
         if not refusal.fatal or refusal.level >= LEVEL_6_FORMS:
             return False
         if self._fetcher is None or not self._fetcher.is_alive():
-            self._fetcher = Thread(target=self._fetch, args=(addr,), name="exdbsql definitions", daemon=True)
-            self._fetcher.start()
+            self._fetcher = PROCESS.start("definitions", self._fetch, addr)
         return True
 
     def _fetch(self, addr: str) -> None:
