@@ -259,9 +259,10 @@ class PrivilegeChanges(RoleChanges):
         return keys
 
     def _built_in_keys(self, action: actions.GrantPrivileges, name: RoutineName) -> list[ObjectKey]:
-        """The key of a built-in function. A dump may grant one that only PostgreSQL has."""
+        """The key of a built-in function. A script may name one that only PostgreSQL has, which nobody can call."""
         found = built_in_privileges.meant_by(self.dictionary, self._database, name)
-        if not (found or action.revoke):
+        is_absent = not built_in_privileges.overloads(self.dictionary, self._database, name.name)
+        if not found and (is_absent or not action.revoke):
             self.notices.append(f"WARNING: function {bare_name(name.name)} does not exist, skipping")
             return []
         if len(found) > 1 and name.arguments is None:

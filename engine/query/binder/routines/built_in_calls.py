@@ -1,6 +1,7 @@
 """Records the privileges that the call of a built-in function needs (:mod:`exdbsql.schema.model.objects.built_ins`)."""
 
 from contextlib import suppress
+from typing import Final
 
 from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.binder.routines.routine_lookup import named_type, values_of
@@ -10,10 +11,16 @@ from exdbsql.engine.query.semantics.overloads import Candidate
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.syntax import nodes as syntax
 
+_SLEEPS: Final = ("pg_sleep_for", "pg_sleep_until")
+"""In PostgreSQL these call ``pg_sleep`` with the privileges of their caller."""
+
 
 def require_execute(binder: ExpressionBinder, node: syntax.Call) -> None:
     """Require EXECUTE on the overload that a call means. If that is not clear, require it on all that are in doubt."""
     context = binder.context
+    if node.name in _SLEEPS:
+        for folder, _, one in REGISTRY.named("pg_sleep"):
+            context.require_built_in(one.of(folder))
     if node.name not in context.dictionary.guarded_built_ins:
         return
     installed, count = context.names.extensions, len(node.args)
