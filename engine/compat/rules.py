@@ -19,7 +19,8 @@ from exdbsql.engine.compat.level_1 import (
     renames,
     texts,
 )
-from exdbsql.schema.versioning.overrides import register_fallback
+from exdbsql.engine.query.semantics.collation_derivation import with_collation
+from exdbsql.schema.versioning.overrides import Overrides, register_fallback
 
 MODULES: Final = (
     binding,
@@ -43,4 +44,5 @@ MODULES: Final = (
 LEVEL_0_RULES: Final = LEVEL_0.overrides(LEVEL_1.overrides())
 LEVEL_1_RULES: Final = LEVEL_1.overrides(fallback=LEVEL_0_RULES)
 
-register_fallback(LEVEL_1_RULES)
+# Releases up to 0.5.0 ignored code point collations as level 1 did, also in text that level 1 cannot bind.
+register_fallback(Overrides({with_collation: LEVEL_1_RULES.functions[with_collation]}, LEVEL_1_RULES))

@@ -63,6 +63,11 @@ def former_rules() -> AbstractContextManager[None]:
     return overriding(_active.get() or _without_replacements(_fallback))
 
 
+def without_fallbacks() -> AbstractContextManager[None]:
+    """Make `bind_stored` try only the current behaviour."""
+    return overriding(_without_replacements(None))
+
+
 def with_overrides(scope: dict[str, Any]) -> dict[str, Any]:
     """The globals of generated code, with the replacements that are active."""
     active = _active.get()

@@ -17,6 +17,7 @@ from exdbsql.commands.copy.writing import RowWriter
 from exdbsql.commands.syntax.copy_options import CopyOptions
 from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.query.binder.catalog_source import BoundSource
+from exdbsql.engine.query.bound.ignored_collations import without_ignored_collations
 from exdbsql.engine.query.bound.refused_expressions import CHECKS_EXPRESSIONS, has_refused_expressions
 from exdbsql.engine.query.catalog.object_names import ObjectNames
 from exdbsql.schema.bound.dump_script import DumpScript, large_object_script
@@ -62,7 +63,7 @@ def write_dump(
                 raise
             info, unreachable = back_up(all_nodes=False), error
         with open_backup(path, lambda done, total: progress(info.rows + done, 2 * info.rows)) as backup:
-            dictionary = backup.manifest.dictionary
+            dictionary = without_ignored_collations(backup.manifest.dictionary)
             database = name if dictionary.has_database(name) else ""
             script = DumpScript(dictionary, database)
             has_own_tables = any(table.kind is not TableKind.REPLICATED for table in script.tables)

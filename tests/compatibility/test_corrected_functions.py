@@ -1,11 +1,14 @@
 """The indexes that release 0.5.0 has built with results that have since been corrected."""
 
+import io
 from contextlib import closing
 
 import pytest
 import released
+from sql_scripts import run_script
 
 import exdbsql
+from exdbsql.shell.execution.dump import write_dump
 
 pytestmark = pytest.mark.slow
 
@@ -67,3 +70,41 @@ def test_the_indexes_are_rebuilt_and_duplicates_stay(tmp_path, storage, end):
             assert con.execute("UPDATE t SET code = code WHERE id < 3").rowcount == 2
             with pytest.raises(exdbsql.IntegrityError):
                 con.execute("INSERT INTO t (id, name) VALUES (3, 'Ames')")
+
+
+NOW_INVALID = r"""
+CREATE TABLE t (a text, b text, CHECK (a COLLATE "C" < b COLLATE "POSIX"));
+CREATE VIEW sorted AS SELECT DISTINCT a FROM t ORDER BY a COLLATE "C";
+CREATE VIEW grouped AS SELECT a FROM t GROUP BY a COLLATE pg_catalog."C";
+CREATE VIEW newer AS SELECT DISTINCT a, to_tsvector('simple', a)::text AS v FROM t ORDER BY a COLLATE "C";
+CREATE VIEW above AS SELECT upper(a COLLATE "C") AS a FROM sorted;
+CREATE MATERIALIZED VIEW kept AS SELECT DISTINCT a FROM t ORDER BY a COLLATE "C";
+CREATE TABLE code (c text CHECK (c ~ '^(.)(?!\1)') CHECK (c !~* '^(?=x)+X'));
+CREATE UNIQUE INDEX ON code (c) WHERE c ~ '(.)(?=\1)';
+INSERT INTO code VALUES ('abb');
+INSERT INTO t VALUES ('é', 'ü'), ('é', 'ü')
+"""
+
+
+def check_definitions(con):
+    con.execute("REFRESH MATERIALIZED VIEW kept")
+    for view in ("sorted", "grouped", "newer", "above", "kept"):
+        assert con.execute(f"SELECT a FROM {view}").fetchall() == [("é",)], view
+    con.execute("INSERT INTO code VALUES ('ab'), ('ab')")
+    for row in ("t VALUES ('b', 'a')", "code VALUES ('aa')", "code VALUES ('xy')", "code VALUES ('abb')"):
+        with pytest.raises(exdbsql.IntegrityError):
+            con.execute(f"INSERT INTO {row}")
+
+
+def test_definitions_that_are_now_invalid_work_and_can_be_dumped(tmp_path):
+    released.run(RUN, tmp_path / "db", "close", *NOW_INVALID.strip().split(";\n"), commit=released.LEVEL_5_COMMIT)
+    with closing(exdbsql.connect(tmp_path / "db")) as con, closing(exdbsql.connect()) as restored:
+        con.autocommit = restored.autocommit = True
+        check_definitions(con)
+        run_script(con, "TRUNCATE t, code")
+        write_dump(con, (script := io.BytesIO()).write, lambda *_: None)
+        run_script(restored, script.getvalue().decode())
+        run_script(restored, "INSERT INTO code VALUES ('abb'); INSERT INTO t VALUES ('é', 'ü')")
+        check_definitions(restored)
+        with pytest.raises(exdbsql.DataError):
+            con.execute(r"SELECT 'ab' ~ '^(.)(?!\1)'")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import suppress
 from itertools import product
 from typing import Any, Final
@@ -15,13 +16,14 @@ from exdbsql.engine.query.functions.relative_dates import without_clock
 from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Expr, null
 from exdbsql.engine.query.ir.plan import output_columns, rewrite, walk
 from exdbsql.engine.query.ir.zone_dependence import evaluated_in_utc
+from exdbsql.engine.query.runtime.regular_expressions import regexp_ilike, regexp_like
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.collation_derivation import c_collations
 from exdbsql.engine.query.semantics.collation_keys import collate_definition
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.padding_keys import padded_definition
 from exdbsql.engine.query.semantics.scope import table_source
-from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError, invalid_table
+from exdbsql.schema.errors import DataError, Error, NotSupportedError, ProgrammingError, invalid_table
 from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.objects.access import BUILT_IN
@@ -40,6 +42,7 @@ from exdbsql.schema.versioning.overrides import Overrides, active_overrides, bin
 ROW_REL = 1
 """The number of the relation that is the row."""
 _CACHED_LENGTH: Final = 500
+_MATCHERS: Final = {"regexp_like": regexp_like, "regexp_ilike": regexp_ilike}
 
 IMMUTABLE_PLACES: Final = {
     "GENERATED": "generation expression is not immutable",
@@ -54,7 +57,29 @@ def stored_expression(
 ) -> tuple[StatementContext, syntax.Expression, Expr]:
     """Like `new_expression`, for a stored definition, which an earlier version may have accepted."""
     context, node, value = bind_stored(new_expression, text, dictionary, table, rel, place, **options)
+    value = rewrite(value, _with_former_pattern)
     return context, node, rewrite(value, preset_option) if place in IMMUTABLE_PLACES else value
+
+
+def _with_former_pattern(call: Expr) -> Expr | None:
+    """For `rewrite`: a constant pattern that only a fallback accepts keeps that meaning, or it would refuse all rows."""
+    if not isinstance(call, Call) or (matcher := _MATCHERS.get(call.template.partition("(")[0])) is None:
+        return None
+    if not isinstance(pattern := call.args[1], Const) or pattern.value is None or _accepts(matcher, pattern.value):
+        return None
+    for rules in filter(None, (active_overrides(), *fallbacks())):
+        if (former := rules.functions.get(matcher)) is not None and _accepts(former, pattern.value):
+            name, args = f"former_{matcher.__name__}", rewrite(call.args, _with_former_pattern)
+            return replace(call, template=name + "({0}, {1})", args=args, names=((name, former),))
+    return None
+
+
+def _accepts(matcher: Callable[[str, str], bool], pattern: str) -> bool:
+    try:
+        matcher("", pattern)
+    except (DataError, NotSupportedError):
+        return False
+    return True
 
 
 def new_expression(

@@ -92,7 +92,7 @@ def _context(parsed: ParsedStatement, dictionary: Dictionary, routine: Routine |
 def _bind_expression(stored: StoredText, node: syntax.Expression, context: StatementContext) -> None:
     (_, place, owner, member), scope, target = stored, Scope(context), None
     if place != "argument":
-        table = _row_of(stored, context.dictionary)
+        table = row_of(stored, context.dictionary)
         if place == "policy":
             policy_condition(QueryBinder(context), node, policy_row(table, context.new_rel()))
             return
@@ -110,7 +110,8 @@ def _bind_expression(stored: StoredText, node: syntax.Expression, context: State
         assigned(context, node, value, target, member)
 
 
-def _row_of(stored: StoredText, dictionary: Dictionary) -> Table:
+def row_of(stored: StoredText, dictionary: Dictionary) -> Table:
+    """The table whose columns an expression can name."""
     _, place, owner, _ = stored
     if place.startswith("domain"):
         return as_table(owner)
