@@ -40,6 +40,10 @@ def release(request):
     return recorded | {"flags": (DATA / "flags.txt").read_text().splitlines()}
 
 
+SAFER_DEFAULTS = ("is_disk", "all_nodes")
+"""The changelog has the upgrade steps for these parameters."""
+
+
 def positional(parameters):
     return [name for name, kind, _ in parameters if kind.startswith("POSITIONAL")]
 
@@ -55,7 +59,8 @@ def test_released_calls_keep_their_meaning(release):
         assert positional(new)[: len(positional(old))] == positional(old), name
         defaults = {parameter: default for parameter, _, default in new}
         for parameter, _, default in old:
-            assert parameter in defaults and default in (None, defaults[parameter]), (name, parameter)
+            assert parameter in defaults, (name, parameter)
+            assert default in (None, defaults[parameter]) or parameter in SAFER_DEFAULTS, (name, parameter)
         required = {parameter for parameter, kind, default in new if default is None and not kind.startswith("VAR")}
         assert required <= {parameter for parameter, _, _ in old}, name
 

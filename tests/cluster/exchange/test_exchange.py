@@ -255,7 +255,7 @@ def test_a_named_node_that_is_not_there_voids_the_operation() -> None:
     net.lose(C)
     with pytest.raises(ClusterError, match="node 2 cannot be reached"):
         net.do("scatter", A, None, [B, C])
-    assert net.do("scatter", A, None, None).travelled == {("x", A, B): 1}
+    assert net.do("scatter", A, None, "connected").travelled == {("x", A, B): 1}
 
 
 def test_a_target_lost_before_the_verdict_voids_the_operation() -> None:

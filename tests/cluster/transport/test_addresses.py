@@ -27,6 +27,7 @@ def names(monkeypatch):
 
 def start(made, node_id, addresses, **more):
     nodes = [ClusterNodeParams(addr) for addr in addresses]
+    more |= {"secret_required": False, "tls_required": False}  # The names only look like those of a network.
     made.start(node_id, nodes, disk=FileDisk(made.tmp_path / f"disk{node_id}"), **more)
 
 

@@ -238,7 +238,7 @@ def test_members_need_not_be_online_together(start):
     hub.run("DELETE FROM t")
     for away, left in ((1, 2), (2, 0)):
         hub.network.offline = {away}
-        hub.do("scatter", None, None)
+        hub.do("scatter", None, "connected")
         assert swept(hub) == [left]
 
 

@@ -23,7 +23,7 @@ VALUES = {
 
 
 class Variables:
-    has_stored_names = False
+    has_stored_names = is_stored_text = False
 
     def __init__(self, on_conflict="error"):
         self.on_conflict, self.row_limit, self.reads_statement_start = on_conflict, None, False
