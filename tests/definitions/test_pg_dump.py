@@ -66,6 +66,8 @@ def test_round_trip(postgresql, tmp_path, options):
     dump, folder = tmp_path / "dump.sql", tmp_path / "database"
     subprocess.run(["pg_dump", *options.split(), "-f", dump, "-d", target], check=True)
     shell = [sys.executable, "-c", "from exdbsql.shell.cli import main; main()", "shell", folder, "-f", dump]
+    with exdbsql.connect(folder) as empty:
+        empty.execute(f'CREATE ROLE "{reference.info.user}"')
     for _ in range(2 if "--clean" in options else 1):
         done = subprocess.run(shell, capture_output=True, text=True, check=False)
         assert done.returncode == 0, done.stderr[-1000:]

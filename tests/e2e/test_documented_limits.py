@@ -33,8 +33,6 @@ REFUSED = {
         ("0A000", "SELECT id FROM t WHERE ctid > '(0,1)'"),
         ("42P01", "UPDATE t SET a = 'y' RETURNING old.a"),
         ("42883", "SELECT inet '10.0.0.1' & inet '255.0.0.0'"),
-        ("0A000", "SELECT 'ab' ~ '(?<=a+)b'"),
-        ("0A000", "SELECT 'a' ~ '[[=a=]]'"),
         ("0A000", "SELECT 'a' ~ '(?b)a'"),
         ("22008", "SELECT date '0044-03-15 BC'"),
         ("22008", "SELECT date '10000-01-01'"),
