@@ -298,7 +298,7 @@ def open_database(
     open_it = open_durable if is_disk else open_in_memory
     settings = None if storage == "auto" else StorageSettings(storage)
     database = open_it(dbname, dictionary, clusterParams, state_dir, memory_limit, runtime.is_debug, settings)
-    database.start_archive(archive, without_archive)
+    database.start_archive(archive, without_archive, archive_marker(dbname, state_dir, clusterParams, is_disk=is_disk))
     return database
 
 
@@ -395,6 +395,15 @@ def _require_disk(parameter: str) -> None:
 def state_folder(dbname: str, state_dir: str | Path | None) -> Path:
     """The given state directory, or the default one."""
     return Path(state_dir) if state_dir is not None else platformdirs.user_state_path("exdbsql") / dbname
+
+
+def archive_marker(
+    name: str, state_dir: str | Path | None, node: ClusterParams | None, *, is_disk: bool
+) -> Path | None:
+    """The file that tells that a database in memory has been archived. A durable one notes that in its history."""
+    if is_disk or (node is None and state_dir is None):
+        return None
+    return state_folder(name, state_dir) / ("archived" if node is None else f"archived-{node.nodeId}")
 
 
 def _memory_limit(db_segment_size: int | None) -> int | None:

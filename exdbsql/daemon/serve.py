@@ -23,7 +23,7 @@ from time import monotonic
 from types import FrameType
 from typing import TYPE_CHECKING, Final
 
-from exdbsql.api import open_durable, open_in_memory, state_folder
+from exdbsql.api import archive_marker, open_durable, open_in_memory, state_folder
 from exdbsql.backup.salvage import back_up
 from exdbsql.backup.schedule import BackupSchedule
 from exdbsql.cluster.information import NodeInfo
@@ -341,11 +341,13 @@ def open_configured(config: NodeConfig, notify: Callable[[int, NodeInfo], None] 
     open_it = open_durable if section.is_disk else open_in_memory
     budget = None if section.memory is None else budget_bytes(section.memory)
     archive = None if config.archive is None else config.archive.parameters(config.resolve)
+    params = None if cluster is None else cluster.parameters(notify, config.resolve)
+    state_dir = None if section.state_dir is None else config.resolve(section.state_dir)
     database = open_it(
         name,
         dictionary,
-        None if cluster is None else cluster.parameters(notify, config.resolve),
-        None if section.state_dir is None else config.resolve(section.state_dir),
+        params,
+        state_dir,
         section.db_segment_size or (budget and row_limit(budget)),
         section.is_debug,
         section.storage_settings(),
@@ -355,7 +357,9 @@ def open_configured(config: NodeConfig, notify: Callable[[int, NodeInfo], None] 
         database.watch.budget = MemoryBudget(database.engine, budget)
         database.engine.disk.add_ticker(Ticker("memory", database.watch.budget.tick, database.engine.supervisor))
     database.engine.history.limit_bytes = size_bytes(section.history_limit) if section.history_limit else LIMIT_BYTES
-    database.start_archive(archive, section.without_archive)
+    database.start_archive(
+        archive, section.without_archive, archive_marker(name, state_dir, params, is_disk=section.is_disk)
+    )
     return database
 
 

@@ -8,12 +8,14 @@ without network access.
 from __future__ import annotations
 
 from collections.abc import Collection
-from contextlib import closing
+from contextlib import ExitStack, closing
 from contextvars import copy_context
 from functools import partial
+from pathlib import Path
 from time import monotonic
 from typing import TYPE_CHECKING, Final, Self, cast
 
+from exdbsql.backup.files import file_errors
 from exdbsql.backup.source import BackupSource
 from exdbsql.cluster.features import LEVEL_3_DDL
 from exdbsql.cluster.threads import callbacks
@@ -41,6 +43,7 @@ from exdbsql.schema.errors import (
     NoQuorumError,
     OperationalError,
 )
+from exdbsql.schema.files.disk_sync import make_folder, sync_folder
 from exdbsql.schema.model.names.search_path import SearchPath
 from exdbsql.schema.model.objects.access import SUPERUSER
 from exdbsql.schema.sqlstate import OBJECT_NOT_IN_PREREQUISITE_STATE
@@ -197,12 +200,20 @@ class Database:
             raise
         return session
 
-    def start_archive(self, params: ArchiveParams | None, without_archive: WithoutArchive | None = None) -> None:
-        """Archive until the database closes, unless `params` is None.
+    def start_archive(
+        self, params: ArchiveParams | None, without_archive: WithoutArchive | None = None, marker: Path | None = None
+    ) -> None:
+        """Archive until the database closes, unless `params` is None. A database in memory notes that in `marker`.
 
         Raises:
-            OperationalError: 55000, the directory has been archived, and both arguments are None. The database is closed.
+            OperationalError: 55000, the directory has been archived, and the first two arguments are None. 58030, the
+                marker cannot be written. The database is closed in both cases.
         """
+        if marker is not None:
+            with ExitStack() as on_error, file_errors(marker):
+                on_error.callback(self.close)
+                _update_marker(marker, self.name, params, without_archive)
+                on_error.pop_all()
         if params is None and self._archiver is None and self.engine.history.is_archived:
             if without_archive is None:
                 self.close()
@@ -456,6 +467,17 @@ def _end_sessions(sessions: Collection[Session], name: str) -> None:
     for session in list(sessions):
         if session.path.database == name:
             session.end_later(CLOSE_WAIT_S)
+
+
+def _update_marker(path: Path, name: str, params: ArchiveParams | None, without_archive: WithoutArchive | None) -> None:
+    if params is not None:
+        make_folder(path.parent)
+        path.touch()
+        sync_folder(path.parent)
+    elif without_archive == "end":
+        path.unlink(missing_ok=True)
+    elif without_archive is None and path.exists():
+        raise _lacks_archive(name)
 
 
 def _lacks_archive(name: str) -> OperationalError:
