@@ -74,9 +74,14 @@ FUNCTIONS: Final = [
     ),
     activity_function("pg_postmaster_start_time", (), TIMESTAMPTZ, "views.start_time"),
     activity_function("pg_stat_clear_snapshot", (), TEXT, "scope.clear_snapshot"),
-    *(activity_function("pg_stat_statements_reset", (BIGINT,) * n, TEXT, "views.reset_statements") for n in range(4)),
     *(
-        activity_function("pg_terminate_backend", args, BOOLEAN, "scope.terminate")
+        activity_function(
+            "pg_stat_statements_reset", (BIGINT,) * n, TEXT, "views.reset_statements", volatility="volatile"
+        )
+        for n in range(4)
+    ),
+    *(
+        activity_function("pg_terminate_backend", args, BOOLEAN, "scope.terminate", volatility="volatile")
         for args in ((INTEGER,), (INTEGER, BIGINT))
     ),
 ]
