@@ -19,7 +19,8 @@ def test_a_backup_takes_all_nodes_through_either_version(tmp_path):
                 con.execute("INSERT INTO l VALUES (?)", [node])
         for node in (1, 0):
             with cluster.connect(node) as con:
-                assert [con.backup(path, all_nodes=all_nodes).rows for all_nodes in (True, False)] == [3, 1]
+                assert con.backup(path).rows == 3
+                assert con.backup(path, all_nodes=False, replace=True).rows == 1
         assert "is intact" in released.run(released.CLI, "verify", path, commit=commit)
         released.run(released.CLI, "backup", cluster.address(0), path, commit=commit)
         assert exdbsql.verify(path).backup.rows == 3

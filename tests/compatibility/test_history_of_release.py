@@ -119,7 +119,7 @@ def test_a_rolling_upgrade_a_downgrade_and_the_activation(tmp_path, is_disk):
             cluster.change_version(node, stop)
 
         for statements in level_4.statements(COMMIT):  # The release accepts them, so they activate nothing.
-            cluster.run(0, *statements)
+            cluster.run(0, "SET exdbsql.check_new_expressions = off", *statements)  # One check reads the time zone.
         cluster.run(0, "BEGIN", "INSERT INTO shift DEFAULT VALUES", "DELETE FROM shift WHERE day IS NULL", "COMMIT")
         cluster.cli("backup", cluster.address(0), "backup")
         saved_rows = cluster.rows
