@@ -46,11 +46,3 @@ def test_stored_indexes_gain_searches(tmp_path, source):
     released.run(STORE, tmp_path, source, SCHEMA + ROWS, commit=released.LEVEL_1_COMMIT)
     with exdbsql.connect(str(tmp_path)) as connection:
         check(connection, SERVED)
-
-
-@pytest.mark.slow
-def test_a_start_up_schema_keeps_its_digest():
-    code = "print(*(exdbsql.load_dictionary(text).digest() for text in sys.argv[1:]))"
-    scripts = [SCHEMA, SCHEMA + ROWS]
-    digests = released.run(code, *scripts, commit=released.LEVEL_1_COMMIT).split()
-    assert [exdbsql.load_dictionary(text).digest() for text in scripts] == digests

@@ -27,7 +27,7 @@ from exdbsql.engine.durability.replay import Replay
 from exdbsql.engine.log.redo import Redo, read, runs_from_wire
 from exdbsql.engine.log.unapplied import cannot_apply
 from exdbsql.engine.log.wal import GAP, LogReader, WriteAheadLog
-from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.query.dictionary import new_dictionary
 from exdbsql.engine.replication.snapshot_import import SnapshotImport, is_head
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
@@ -74,6 +74,7 @@ class NodeRecovery:
     Attributes:
         schema, base, is_alone, has_detached_changes: the head of the checkpoint. The replay updates the last one.
         first_index, last_index: the first saved entry, and the last one that is known to be committed.
+        detached_at: the log position and the definitions on which the changes of `take_former_changes` were made.
         damage: what a member that may repair itself has found damaged.
         replication: receives the in-doubt commits. It must be set before the replay.
         before_record: called before each entry and local record, with the numbers of the applied ones and of all.
@@ -98,7 +99,8 @@ class NodeRecovery:
         self._image: Iterator[bytes] | None = None
         self._parts = LoggedParts(self._engine.disk)
         self._own = RecordQueue(self._temporary_folder)
-        self._former_changes: dict[tuple[int, Key], Row | None] = {}
+        self._former_changes: dict[tuple[int, Key], LocalChange] = {}
+        self.detached_at = 0, engine.dictionary
 
     def read_files(self, node_id: int) -> Saved | None:
         """Read the checkpoint and the log. Return the replicated log, if there is one."""
@@ -290,9 +292,10 @@ class NodeRecovery:
         changes = [(record[2], (record[3],), (record[4],))] if record[0] == "row" else record[2]
         own = []
         for table_id, keys, rows in changes:
-            if self._engine.tables_by_id[table_id].kind is TableKind.REPLICATED:
+            if (store := self._engine.tables_by_id[table_id]).kind is TableKind.REPLICATED:
+                self.detached_at = self._engine.head[1], self._engine.dictionary
                 for key, row in rows.writes(None).items() if isinstance(rows, Parts) else zip(keys, rows, strict=True):
-                    self._former_changes[table_id, key] = row
+                    self._former_changes[table_id, key] = LocalChange(store, key, store.newest(key), row)
             else:
                 own.append((table_id, keys, rows))
         more = record[3:] if record[0] == "rows" else ((),)
@@ -320,12 +323,7 @@ class NodeRecovery:
 
     def take_former_changes(self) -> list[LocalChange]:
         """Return and forget the changes to replicated tables that a member made while it was detached."""
-        tables = self._engine.tables_by_id
-        changes = [
-            LocalChange(store, key, before, row)
-            for (table_id, key), row in self._former_changes.items()
-            if (store := tables.get(table_id)) is not None and (before := store.newest(key)) != row
-        ]
+        changes = [one for one in self._former_changes.values() if one.before != one.after]
         self._former_changes.clear()
         return changes
 

@@ -42,7 +42,8 @@ from exdbsql.engine.mvcc.base.empty_stack import with_room
 from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.query.dictionary import new_dictionary
 from exdbsql.engine.txn.commits import PreparedCommit
-from exdbsql.replication.detached.local_changes import LocalChange
+from exdbsql.replication.detached.discarded_rows import write_script
+from exdbsql.replication.detached.local_changes import LocalChange, script_of
 from exdbsql.replication.durability.node_records import (
     detached_records,
     member_records,
@@ -295,10 +296,19 @@ class NodeStorage:
         log.warning("the start-up schema differs from the cluster's definitions and is ignored:\n%s", mismatch.detail)
 
     def take_former_changes(self) -> list[LocalChange]:
-        """After `start`, return the changes that a member made while it was detached. The replay has not applied them."""
+        """After `start`, return the changes that a member made while it was detached. The replay has not applied them.
+
+        A node that is leaving saves entries without applying them. If the replay has applied such entries, the changes
+        may not fit the tables any more. They then go into a script, and the log takes precedence.
+        """
         has_records = self._recovery.has_former_changes
-        if not (changes := self._recovery.take_former_changes()) and has_records:
-            self.joined()  # They were undone, and must not be compared with the rows of later entries.
+        changes, (position, dictionary) = self._recovery.take_former_changes(), self._recovery.detached_at
+        if changes and position != self.engine.head[1]:
+            path = write_script(self._log.folder.parent, "local changes", script_of(changes, dictionary))
+            log.warning("changes made to replicated tables while this node was detached are saved in %s", path)
+            changes = []
+        if has_records and not changes:
+            self.joined()  # The records must not be compared with the rows of later entries.
         return changes
 
     def joined(self) -> None:

@@ -57,7 +57,7 @@ from exdbsql.schema.model.objects.table import View
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.sql_types import BOOLEAN, DOUBLE, SqlType
-from exdbsql.schema.versioning.overrides import bind_stored, has_current_rules
+from exdbsql.schema.versioning.overrides import bind_stored
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.binder.queries.query import QueryBinder
@@ -317,12 +317,8 @@ class _JoinBinder:
         own, target = chosen.expr().type, common_type([a.expr().type, b.expr().type])
         if own is not None and own.is_text and target is not None and target.is_text:
             return self._merged_strings(node, a, b, chosen)
-        if own is None or target is None or own.name == target.name or own.is_text:
+        if own is None or target is None or own.name == target.name or own.is_text or target.is_integer:
             return chosen
-        if target.is_integer and not has_current_rules():
-            return chosen
-        if target.is_integer and node.kind == "inner":
-            return b
         return Visible(a.name, None, 0, convert(replace(chosen.expr(), nullable=True), target))
 
     def _merged_strings(self, node: syntax.Join, a: Visible, b: Visible, chosen: Visible) -> Visible:

@@ -1,0 +1,31 @@
+"""A node whose removal times out has saved entries that it has not applied. Its detached changes may not fit them."""
+
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from waiting import eventually
+
+from ..real_nodes import nodes
+
+SCHEMA = "CREATE TABLE p (id int PRIMARY KEY, a text, u int UNIQUE)"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("ddl", ["ALTER TABLE p ADD b int", "ALTER TABLE p DROP a", "COMMENT ON TABLE p IS 'x'"])
+def test_a_restart_saves_the_changes_instead_of_applying_them_to_later_rows(tmp_path, monkeypatch, ddl):
+    with nodes(tmp_path, (1, 1, 1), SCHEMA, is_disk=True) as made, ThreadPoolExecutor() as pool:
+        node = 1 if made.node(0).status().leader == 2 else 2
+        member, leaver, asked = made.connect(0), made.connect(node), []
+        monkeypatch.setattr(type(made.node(node)._runtime.replica.core.membership), "leave", lambda _: asked.append(1))
+        detaching = pool.submit(leaver.detach)
+        eventually(lambda: asked)
+        member.execute("INSERT INTO p VALUES (1, 'cluster', 7)")
+        member.execute(ddl)
+        detaching.result()
+        leaver.execute("INSERT INTO p VALUES (2, 'detached', 7)")
+        made.crash(node)
+        made.start(node)
+        assert made.connect(node).execute("SELECT id, u FROM p").fetchall() == [(1, 7)]
+        (script,) = tmp_path.glob("*/discarded-local-changes-*.sql")
+        assert "'detached'" in script.read_text()
