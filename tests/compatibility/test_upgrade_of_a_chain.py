@@ -63,6 +63,7 @@ class Chain(DeployedCluster, released.MixedCluster):
             self.edit(SITE, f':{peers[voter]}" }}', f':{relayed[voter]}" }}')
         for node in self.nodes:
             self.edit(node, 'interval = "10s"', 'interval = "1s"')
+            self.edit(node, "admin_password_file", "# admin_password_file")  # as the changelog advises
         self.start_all()
         self.start(SITE)
         self.wait_active(self.nodes)
@@ -320,7 +321,7 @@ def test_nodes_consumers_and_restores_have_every_acknowledged_write(tmp_path):
             chain.set_online(False)
             shipped = ledger.readings.copy()
             collect(chain, ledger)
-            with pytest.raises(psycopg.NotSupportedError, match="level 5"):
+            with pytest.raises(psycopg.NotSupportedError, match="level 6"):
                 chain.run(0, "ALTER CLUSTER UPGRADE")
             chain.shut_down(SITE)
             chain.start_upgraded(SITE)

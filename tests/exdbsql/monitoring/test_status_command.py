@@ -123,7 +123,6 @@ def test_a_cluster_with_a_released_member(tmp_path):
         cluster.wait_for(1, lambda: run(cluster.address(1)).exit_code == 0)
         assert members(1, "version") == [None, VERSION, None]
         cluster.start(2)
-        cluster.wait_ready(1)
         cluster.start(0)
         for node in range(3):
             cluster.wait_ready(node)

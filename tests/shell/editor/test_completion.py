@@ -131,7 +131,7 @@ def test_node_ids_and_settings(offered):
     assert offered("ALTER CLUSTER REMOVE NODE ") == ["0", "1", "2"]
     assert offered("ALTER CLUSTER TRANSFER LEADERSHIP TO NODE ") == ["0", "1", "2"]
     assert offered("ALTER CLUSTER PREFER LEADER ")[:3] == ["0", "1", "2"]
-    assert offered("\\scatter sites to ") == ["0", "1", "2", "all"]
+    assert offered("\\scatter sites to ") == ["0", "1", "2", "all", "connected"]
     assert offered("SET LOCAL lock_t")[0] == offered("show lock_t")[0] == "lock_timeout"
 
 
