@@ -16,6 +16,7 @@ SCHEMA = """
     CREATE TABLE t (k int PRIMARY KEY, u int UNIQUE, m mood[] DEFAULT '{ok}', z timestamptz DEFAULT now());
     CREATE TABLE log (n int, hidden text);
     CREATE TABLE booked (k int PRIMARY KEY, r int4range, EXCLUDE USING gist (r WITH &&));"""
+LOGIN = "user=feed&password=feed"
 WORK = """
     UPDATE t SET u = -u; UPDATE t SET u = -u % 20 + 1; UPDATE t SET k = k + 20 WHERE u = 1;
     INSERT INTO log SELECT max(k), 'secret' FROM t;
@@ -53,7 +54,8 @@ def test_a_subscriber_copies_under_writes_and_outlives_its_node(tmp_path, subscr
         con.execute(f"{SCHEMA} CREATE PUBLICATION p FOR TABLE t, booked, log (n) WHERE (n % 2 = 0)")
         con.execute("INSERT INTO t SELECT g, g FROM generate_series(1, 20) g")
         con.execute("INSERT INTO booked VALUES (1, '[0,2)'), (2, '[2,4)')")
-        url = f"{cluster.multi_host_url}&connect_timeout=2"
+        con.execute("CREATE ROLE feed SUPERUSER LOGIN PASSWORD 'feed'")  # PostgreSQL may run under another account.
+        url = f"{cluster.multi_host_url}&connect_timeout=2&{LOGIN}"
         subscriber.execute(f"CREATE SUBSCRIPTION s CONNECTION '{url}' PUBLICATION p WITH ({options})")
         ready = "SELECT bool_and(srsubstate = 'r') FROM pg_subscription_rel"
         eventually(
@@ -64,7 +66,7 @@ def test_a_subscriber_copies_under_writes_and_outlives_its_node(tmp_path, subscr
         for _ in range(5):
             eventually(works, "the other nodes commit")
         if fault == "pause":  # A subscriber has no timeout for connecting.
-            subscriber.execute(f"ALTER SUBSCRIPTION s CONNECTION '{cluster.url(1)}'")
+            subscriber.execute(f"ALTER SUBSCRIPTION s CONNECTION '{cluster.url(1)}?{LOGIN}'")
             subscriber.execute("SELECT pg_terminate_backend(pid) FROM pg_stat_subscription")
         eventually(is_equal, "the subscriber has the same rows")
         if fault == "pause":

@@ -10,6 +10,7 @@ import psycopg
 import pytest
 
 import exdbsql
+from exdbsql.shell.connection.targets import connect_to
 from tests.containers import guide
 from tests.containers.clients import query
 from tests.containers.engine import Container, volume
@@ -82,7 +83,7 @@ def test_the_backup_and_the_archive_of_the_guide(create, tmp_path):
     assert server.stop() == 0
     exdbsql.restore(tmp_path / "archive", tmp_path / "from_archive")
     for folder in (tmp_path / "tmp/copy", tmp_path / "from_archive"):
-        with exdbsql.connect(folder) as con:
+        with connect_to(str(folder), "postgres") as con:
             assert con.execute("TABLE kept").fetchall() == [(47,)]
 
 
@@ -128,7 +129,7 @@ def test_a_database_with_a_start_up_schema_is_not_new(create, scripts):
     (scripts / "1.sql").write_text("an error")
     (scripts / "schema").write_text("CREATE TABLE kept (n integer)")
     server = create(POSTGRES_PASSWORD="secret", EXDBSQL_DATABASE_SCHEMA=f"{SCRIPTS}/schema").start().wait_ready()
-    assert query(target(server, "exdb"), "TABLE kept") == []
+    assert query(target(server, "exdb", "exdb"), "TABLE kept") == []
 
 
 FAILURES = {

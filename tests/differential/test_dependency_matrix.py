@@ -213,6 +213,7 @@ def test_a_dump_creates_the_used_object_first(case):
         con.autocommit = copy.autocommit = True
         run(con, script)
         dump = DumpScript(con._session.dictionary, "")
+        copy.execute("CREATE ROLE matrix_owner")
         run(copy, "\n".join([*dump.before_rows(), *dump.after_rows({})]))
         assert copy._session.dictionary.difference(con._session.dictionary) == []
 

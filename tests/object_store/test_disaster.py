@@ -99,12 +99,13 @@ def test_the_subscriber_and_the_archive_miss_nothing(s3, tmp_path):
         run(pgbench, "-i", "-Idtp", subscriber)
         ask(url, "CREATE LOCAL TABLE note (node int); CREATE DISTRIBUTED TABLE visit (node int PRIMARY KEY)")
         ask(url, f"CREATE PUBLICATION bank FOR TABLE {', '.join(TABLES)}")
+        ask(url, "CREATE ROLE feed SUPERUSER LOGIN PASSWORD 'feed'")  # PostgreSQL may run under another account.
         await_archives(cluster, lambda status: status["last_backup"])
 
         with ThreadPoolExecutor() as pool, ExitStack() as loading:
             loading.callback(stop.set)
             pool.map(load, cluster.nodes)
-            ask(subscriber, f"CREATE SUBSCRIPTION bank CONNECTION '{url}' PUBLICATION bank")
+            ask(subscriber, f"CREATE SUBSCRIPTION bank CONNECTION '{url}&user=feed&password=feed' PUBLICATION bank")
             await_commits(subscriber)
             kill_and_restart(cluster, subscriber, leads)
             with s3.paused():
