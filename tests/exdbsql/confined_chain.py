@@ -4,6 +4,7 @@ import shutil
 from contextlib import contextmanager
 
 import exdbsql
+from exdbsql.auth.authenticator import AuthPolicy
 from exdbsql.common.address import Address
 from exdbsql.daemon.certificates import Authority, new_key, public_key_of
 from exdbsql.server.service import SqlService
@@ -16,6 +17,8 @@ SECRET = "the secret of the voters of this hub"
 
 class ConfinedChain:
     """The voters have the lowest node IDs. Site n acts as the role `site<n>`, a member of the role `sites`."""
+
+    auth = "auto"
 
     def __init__(self, made):
         self.made, self.node, self.connect = made, made.node, made.connect
@@ -43,7 +46,7 @@ class ConfinedChain:
 
     def start(self, node, **changed):
         database = self.made.start(node, **(self.settings(node) | changed))
-        self.services[node] = SqlService(database, Address("127.0.0.1", 0))
+        self.services[node] = SqlService(database, Address("127.0.0.1", 0), auth=AuthPolicy(self.auth))
         self.services[node].start()
 
     def stop(self, node):

@@ -3,6 +3,7 @@
 import pytest
 
 import exdbsql
+from exdbsql.auth.peer import Peer
 from exdbsql.daemon.certificates import new_key, public_key_of
 from exdbsql.engine.ddl import resolution
 from exdbsql.replication.large.stage_sender import StageSender
@@ -21,7 +22,14 @@ BOSS = make_verifier("boss")
 USERS = (f"CREATE USER boss PASSWORD '{BOSS}'", "CREATE USER till PASSWORD 'till'")
 READABLE = "SELECT rolname FROM pg_authid WHERE rolpassword IS NOT NULL ORDER BY 1"
 OF_BOSS = "SELECT passwd FROM pg_shadow WHERE usename = 'boss'"
+REMOTE = Peer.of(("192.0.2.1", 1))
 NEW_SECRET = "another secret, which is long enough too"
+
+
+@pytest.fixture(autouse=True)
+def trusting_nodes(monkeypatch):
+    """The tests act as exdb also where its password is sealed. A password that they give is still checked."""
+    monkeypatch.setattr(ConfinedChain, "auth", "trust")
 
 
 def opened(chain, user, password=None):
@@ -82,7 +90,11 @@ def test_passwords_from_before_the_first_admission(tmp_path):
             made.ready(2)
             assert (opened(chain, "boss"), opened(chain, "till")) == ([0, 1], [2])
             chain.run(1, "ALTER ROLE till PASSWORD 'new'", "ALTER ROLE exdb PASSWORD 'exdb'")
-            assert (opened(chain, "exdb"), opened(chain, "till", "new"), opened(chain, "till")) == ([0, 1], [2], [])
+            assert (opened(chain, "till", "new"), opened(chain, "till")) == ([2], [])
+            for node in (0, 1):
+                assert chain.services[node].authenticator.check_password(REMOTE, "exdb", "exdb") == "exdb"
+            with pytest.raises(exdbsql.OperationalError, match="password authentication failed"):
+                chain.services[2].authenticator.check_password(REMOTE, "exdb", "exdb")
             assert (chain.run(2, READABLE), chain.run(0, OF_BOSS)) == ([("till",)], [(BOSS,)])
         finally:
             for node in list(chain.services):
