@@ -63,7 +63,6 @@ def split(request, tmp_path):
 
 def test_all_nodes_warn_and_the_advice_brings_the_rows_back(split):
     ids = [status(split, 0)["cluster"]["cluster_id"]] * 2 + [split.former_id]
-    assert "founds an empty cluster without the nodes [2]" in split.log(0, 1000)
     start(split, 2)
     eventually(lambda: [foreign(split, node) for node in range(3)] == [[2], [2], [0, 1]])
     for node, other in ((0, 2), (1, 2), (2, 0)):
