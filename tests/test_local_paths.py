@@ -161,6 +161,7 @@ def test_every_public_path_parameter_is_tested():
         for name, parameter in inspect.signature(function).parameters.items()
         if "Path" in str(parameter.annotation)
     }
+    found.remove(("start_archive", "marker"))  # The manual does not have this method. The path lies in state_dir.
     assert {("verify", "path"), ("backup", "path")} <= found <= set(CALLS)
 
 
