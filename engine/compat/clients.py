@@ -64,7 +64,7 @@ def _without_zones(packed: Any) -> Any:
 def _for_level_1(dictionary: Dictionary) -> dict[str, Any]:
     """The oldest clients get simpler types, tables and indexes. Later ones prefer those under the keys "declared_"."""
     indexes = {name: one.with_padding(is_ignored=False) for name, one in sorted(dictionary.indexes.items())}
-    hidden: dict[str, Any] = dict.fromkeys(("common_settings", "database_flags"), persistent({}))
+    hidden: dict[str, Any] = dict.fromkeys(("common_settings", "database_flags", "database_ctypes"), persistent({}))
     packed = visible_parts_to_wire(replace(dictionary, indexes=persistent(indexes), **hidden))
     if (databases := sorted(set(dictionary.databases).difference(RESERVED_DATABASES))) != [""]:
         packed["databases"] = {name: {} for name in databases}

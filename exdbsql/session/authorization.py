@@ -87,6 +87,7 @@ class Authorization:
         if "role" in defaults and not (defaults["role"] in access.roles and access.is_member(name, defaults["role"])):
             del defaults["role"]
         self._login = role
+        self._settings.report(lc_ctype=dictionary.ctype_of(database))
         defaults.pop("session_authorization", None)
         self._settings.set_defaults({"session_authorization": name, **defaults})
 

@@ -13,7 +13,7 @@ from exdbsql.schema.changes.privilege_changes import with_owner, without_grantee
 from exdbsql.schema.changes.role_changes import changed_settings
 from exdbsql.schema.changes.schema_objects import with_moved_objects
 from exdbsql.schema.changes.type_rules import require_new_type, require_no_such_type
-from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import (
     PUBLIC_SCHEMA,
     SEPARATOR,
@@ -44,6 +44,7 @@ from exdbsql.schema.model.statements import ddl_statements as ddl
 from exdbsql.schema.model.system_databases import is_initial
 from exdbsql.schema.model.table_rules import TakenNames, require_new_relation
 from exdbsql.schema.structures.copies import replace
+from exdbsql.schema.types.collations import DEFAULT_CTYPE
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.versioning.overrides import overridable
 
@@ -230,6 +231,13 @@ def create_database(dictionary: Dictionary, statement: ddl.CreateDatabase) -> Di
             raise denied("permission denied to copy the template database")
     if template is None or is_initial(dictionary, template):
         dictionary = replace(dictionary, schemas=dictionary.schemas | {public})
+        dictionary = _with_ctype(dictionary, name, statement.ctype or DEFAULT_CTYPE)
+    elif statement.ctype not in (None, ctype := dictionary.ctype_of(template)):
+        raise DataError(
+            f"new LC_CTYPE ({statement.ctype}) is incompatible with the LC_CTYPE of the template database ({ctype})",
+            sqlstate=sqlstate.INVALID_PARAMETER_VALUE,
+            hint="Use the same LC_CTYPE as in the template database, or use template0 as template.",
+        )
     else:
         dictionary = _with_copy(dictionary, statement, template)
     if public in dictionary.schemas and ObjectKey("schema", public) not in dictionary.access.objects:
@@ -244,6 +252,11 @@ def _with_flags(dictionary: Dictionary, name: str, flags: DatabaseFlags) -> Dict
         raise NotSupportedError("ALLOW_CONNECTIONS false for the default database is not supported")
     entry = None if flags == initial_flags(name) else flags
     return replace(dictionary, **with_entries(dictionary, {("database_flags", name): entry}))
+
+
+def _with_ctype(dictionary: Dictionary, name: str, ctype: str) -> Dictionary:
+    entry = None if ctype == DEFAULT_CTYPE else ctype
+    return replace(dictionary, **with_entries(dictionary, {("database_ctypes", name): entry}))
 
 
 def _with_copy(dictionary: Dictionary, statement: ddl.CreateDatabase, template: str) -> Dictionary:
@@ -305,6 +318,7 @@ def drop_database(dictionary: Dictionary, statement: ddl.DropDatabase) -> Dictio
     if dictionary.flags_of(gone.name).is_template:
         raise ProgrammingError("cannot drop a template database", sqlstate=sqlstate.WRONG_OBJECT_TYPE)
     schemas = [ObjectKey("schema", name) for name in _schemas_of(dictionary, gone.name)]
+    dictionary = _with_ctype(dictionary, gone.name, DEFAULT_CTYPE)
     made = without_owned(_with_flags(dictionary, gone.name, initial_flags(gone.name)), schemas, cascade=True)
     access, term = made.access, ("database", gone.name)
     roles = {name: access.roles[name].with_settings({}, gone.name) for name in made.structure.keys(term, "roles")}

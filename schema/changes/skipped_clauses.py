@@ -36,7 +36,7 @@ def without_skipped_clauses(statement: DdlStatement) -> DdlStatement:
         case CreateDomain(Domain() as domain):
             return replace(statement, type=domain.without_code_point_collation())
         case CreateDatabase(flags=flags):
-            return replace(statement, flags=tuple(one for one in flags if one[0] != "is_template"))
+            return replace(statement, flags=tuple(one for one in flags if one[0] != "is_template"), ctype=None)
         case CommentOn(key) if key.is_public_schema:
             return NoEffect("COMMENT", role=statement.role)
     return statement

@@ -9,6 +9,7 @@ from exdbsql.schema.lexer.tokens import Token
 from exdbsql.schema.model.entries.optional_parts import DatabaseFlags
 from exdbsql.schema.model.statements import ddl_statements as ddl
 from exdbsql.schema.syntax.reader import END
+from exdbsql.schema.types.collations import DEFAULT_CTYPE
 from exdbsql.schema.types.utility_reader import UtilityReader
 
 _TEXT_OPTIONS: Final = {
@@ -91,7 +92,10 @@ def _read_create_database(reader: UtilityReader) -> ddl.CreateDatabase:
             template = value.value
         elif option in _TEXT_OPTIONS and value.value.lower().replace("-", "") not in _TEXT_OPTIONS[option]:
             ignored.append(f'{option.upper()} "{value.value}"')
-    return ddl.CreateDatabase(name, owner, tuple(ignored), template, flags)
+    locales = (values.get(option) for option in ("builtin_locale", "lc_ctype", "locale"))
+    locale = next((one.value for one in locales if one and not one.is_word("default")), None)
+    ctype = locale and ("C" if locale.lower() in ("c", "posix") else DEFAULT_CTYPE)
+    return ddl.CreateDatabase(name, owner, tuple(ignored), template, flags, ctype)
 
 
 def _read_alter_database(reader: UtilityReader) -> ddl.AlterDatabase:

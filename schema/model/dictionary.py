@@ -52,6 +52,7 @@ from exdbsql.schema.model.statements.ddl_statements import (
 )
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.structures.persistent_map import EMPTY_MAP, PersistentMap, persistent
+from exdbsql.schema.types.collations import DEFAULT_CTYPE
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.versioning.overrides import active_overrides
 
@@ -91,6 +92,7 @@ class Dictionary(ABC):
         event_triggers, search_configurations, search_dictionaries: by name.
         common_settings: the values of ALTER ROLE ALL SET.
         database_flags: by database, except the initial ones.
+        database_ctypes: "C" for each database whose default collation knows only the letters of ASCII.
         aliases: the reserved names that stand for the default database (:mod:`exdbsql.schema.model.system_databases`).
         layouts: the permanent IDs of columns and labels. Only a commit updates them; `with_ddl` does not.
         column_ids: see `column_ids_of`. Only a commit updates them. They are neither stored nor sent.
@@ -127,6 +129,7 @@ class Dictionary(ABC):
     search_dictionaries: PersistentMap[str, SearchDictionary] = field(default_factory=PersistentMap, kw_only=True)
     common_settings: PersistentMap[str, str] = field(default_factory=PersistentMap, kw_only=True)
     database_flags: PersistentMap[str, DatabaseFlags] = field(default_factory=PersistentMap, kw_only=True)
+    database_ctypes: PersistentMap[str, str] = field(default_factory=PersistentMap, kw_only=True)
     aliases: frozenset[str] = field(default=frozenset(), compare=False, kw_only=True)
     layouts: Layouts = field(default=NO_LAYOUTS, compare=False, repr=False)
     column_ids: PersistentMap[int, Mapping[str, object]] = field(
@@ -385,6 +388,10 @@ class Dictionary(ABC):
     def flags_of(self, database: str) -> DatabaseFlags:
         """IS_TEMPLATE and ALLOW_CONNECTIONS of a database."""
         return self.database_flags.get(database) or initial_flags(database)
+
+    def ctype_of(self, database: str) -> str:
+        """LC_CTYPE of a database."""
+        return self.database_ctypes.get(database, DEFAULT_CTYPE)
 
     def changed(self, **parts: Any) -> Self:
         """A copy with `parts` replaced and the next version. Comments on dropped objects are removed."""

@@ -213,7 +213,8 @@ def _has_types(table: Table, waiting: Mapping[str, Table]) -> bool:
 def _namespaces_sql(dictionary: Dictionary) -> list[str]:
     implied = {stored_schema(name, PUBLIC_SCHEMA) for name in dictionary.databases}
     created = sorted(set(dictionary.databases).difference(RESERVED_DATABASES))
-    script = [f"CREATE DATABASE {quote_name(name)};" for name in created if name]
+    locales = {name: f" TEMPLATE template0 LOCALE '{ctype}'" for name, ctype in dictionary.database_ctypes.items()}
+    script = [f"CREATE DATABASE {quote_name(name)}{locales.get(name, '')};" for name in created if name]
     script += [f"DROP SCHEMA {quote_name(name)};" for name in sorted(implied - dictionary.schemas)]
     script += [f"CREATE SCHEMA {quote_name(name)};" for name in sorted(dictionary.schemas - implied)]
     return script + [sql for _, one in sorted(dictionary.extensions.items()) for sql in create_extension_sql(one)]

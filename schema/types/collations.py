@@ -15,6 +15,7 @@ from exdbsql.schema.lexer.identifiers import quote_name
 C_COLLATIONS: Final = ("C", "POSIX", "ucs_basic")
 """They know only the letters and classes of ASCII."""
 CODE_POINT_COLLATIONS: Final = (*C_COLLATIONS, "default")
+DEFAULT_CTYPE: Final = "C.UTF-8"
 ICU_SUFFIX: Final = "-x-icu"
 COLLATION_HINT: Final = 'Use "C", an ICU collation such as "en-US-x-icu", or CREATE COLLATION.'
 

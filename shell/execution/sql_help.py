@@ -122,7 +122,7 @@ ALTER TEXT SEARCH CONFIGURATION name {ADD | ALTER} MAPPING FOR token_type, ... W
     "DROP SCHEMA": ("remove schemas", "DROP SCHEMA [IF EXISTS] name, ... [CASCADE]"),
     "CREATE DATABASE": (
         "create a database",
-        "CREATE DATABASE name [OWNER role] [TEMPLATE database] [IS_TEMPLATE bool]",
+        "CREATE DATABASE name [OWNER role] [TEMPLATE database] [LOCALE name] [IS_TEMPLATE bool]",
     ),
     "ALTER DATABASE": (
         "change a database",

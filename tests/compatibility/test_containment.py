@@ -112,7 +112,7 @@ def test_the_optional_fields_that_level_1_lacks():
             "ConfigureRole.from_current",
             "AlterDatabase.from_current",
         ),
-        *("CreateDatabase.template", "CreateDatabase.flags", "AlterDatabase.flags"),
+        *("CreateDatabase.template", "CreateDatabase.flags", "CreateDatabase.ctype", "AlterDatabase.flags"),
         "Column.is_virtual",
         "Check.uses_session_zone",
         "UniqueKey.include",  # Level 1 parses and discards it.

@@ -237,3 +237,47 @@ def test_the_default_database_may_have_a_reserved_name(name):
 def test_a_locale_is_honoured_or_refused(db, options, is_honoured):
     assert run(db.connect(), f"CREATE DATABASE d TEMPLATE template0 {options}") == ([] if is_honoured else "0A000")
     assert db.dictionary.has_database("d") == is_honoured
+
+
+IN_LOCALE = """CREATE DOMAIN word AS text CHECK (VALUE ~ '^\\w+$');
+CREATE FUNCTION low(x text) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT lower(x) FROM (SELECT) s';
+CREATE TABLE w (a text, d text DEFAULT lower('ÉA'), g text GENERATED ALWAYS AS (low(a)) STORED, o word,
+  u text GENERATED ALWAYS AS (upper(a COLLATE "und-x-icu")) STORED);
+CREATE UNIQUE INDEX ON w (lower(a)); CREATE VIEW v AS SELECT upper(a) FROM w;
+CREATE MATERIALIZED VIEW m AS SELECT initcap('éa'); INSERT INTO w (a, o) VALUES ('Éé', 'a');
+ALTER TABLE w ADD b text DEFAULT upper('éa'); REFRESH MATERIALIZED VIEW m"""
+LOCALE_RESULTS = {
+    "SELECT d, g, u, b, upper, initcap FROM w, v, m": [("Éa", "Éé", "ÉÉ", "éA", "Éé", "éA")],
+    "SELECT 'É' ILIKE 'é', 'é' ~ '\\w', lower('É' COLLATE \"default\"), 'a'::word": [(False, False, "É", "a")],
+    "SELECT count(*) FROM w WHERE lower(a) = 'Éé'": [(1,)],
+    "BEGIN; INSERT INTO w (a) VALUES ('éé') ON CONFLICT (lower(a)) DO NOTHING; SELECT count(*) FROM w": [(2,)],
+    "SELECT 'é'::word": "23514",
+    "INSERT INTO w (o) VALUES ('é')": "23514",
+    "CREATE TEMP TABLE x (g text GENERATED ALWAYS AS (lower('É')) STORED); INSERT INTO x DEFAULT VALUES; TABLE x": [
+        ("É",)
+    ],
+    "SELECT datctype, current_setting('lc_ctype') FROM pg_database WHERE datname = current_database()": [("C", "C")],
+}
+
+
+def test_the_locale_c_knows_only_ascii(db):
+    main = db.connect()
+    assert run(main, "CREATE DATABASE c TEMPLATE template0 LOCALE 'C.UTF-8' LC_CTYPE 'POSIX'") == []
+    with db.connect("c") as con:
+        assert run(con, IN_LOCALE) == []
+    assert run(main, "CREATE DATABASE copy TEMPLATE c LOCALE 'C.UTF-8'") == "22023"
+    assert run(main, "CREATE DATABASE copy TEMPLATE c; ALTER DATABASE c RENAME TO moved") == []
+    for name in ("copy", "moved"):
+        for script, expected in LOCALE_RESULTS.items():
+            with db.connect(name) as con:
+                assert run(con, script) == expected, script
+    assert dictionary_from_wire(Dictionary, dictionary_to_wire(db.dictionary)).ctype_of("moved") == "C"
+    assert run(main, "DROP DATABASE moved; CREATE DATABASE moved") == []
+    query = "SELECT datctype, lower('É') FROM pg_database WHERE datname = current_database()"
+    assert run(main, query) == run(db.connect("moved"), query) == [("C.UTF-8", "é")]
+
+
+def test_the_type_name_has_the_locale_c(db):
+    query = """CREATE TABLE n AS SELECT 'É'::name AS a; SELECT lower(a), lower(a::text), lower(a || 'É'), a ~* 'é',
+        lower(a COLLATE "default"), lower('É'::name), lower(b) FROM n, (SELECT a::text FROM n) s (b)"""
+    assert run(db.connect(), query) == [("É", "É", "ÉÉ", False, "é", "É", "É")]

@@ -114,7 +114,7 @@ def new_expression(
     value, is_key = in_utc(binder.bind, node), place == "an index expression"
     if is_key and value.type is not None and (value.type.element or value.type).name == "record":
         raise context.error(node, "an index column cannot have the pseudo-type record", INVALID_TABLE_DEFINITION)
-    value = collate_definition(dictionary, with_definition_names(context, value), table, rel, is_key=is_key)
+    value = collate_definition(context, with_definition_names(context, value), table, rel, is_key=is_key)
     return context, node, padded_definition(context, value, is_key=is_key)
 
 

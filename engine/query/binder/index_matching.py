@@ -135,7 +135,7 @@ def _bind_text(table: Table, text: str, dictionary: Dictionary) -> tuple[Stateme
     context.owner, context.next_rel = table.name, REL + 1
     node = selected(parsed)
     expr = rewrite(row_binder(context, "an index", row).bind(node), preset_option)
-    expr = padded_definition(context, collate_definition(dictionary, expr, table, REL, is_key=True), is_key=True)
+    expr = padded_definition(context, collate_definition(context, expr, table, REL, is_key=True), is_key=True)
     return context, operators.typed(context, node, expr)
 
 

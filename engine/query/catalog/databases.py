@@ -5,6 +5,7 @@ from exdbsql.engine.query.catalog.source import CatalogSource, Rows, row
 from exdbsql.engine.query.functions.coordination_functions import frozen_id
 from exdbsql.schema.model.entries.oids import RESERVED_DATABASES
 from exdbsql.schema.model.objects.access import ObjectKey
+from exdbsql.schema.types.collations import DEFAULT_CTYPE
 
 
 def pg_database(source: CatalogSource) -> Rows:
@@ -12,7 +13,7 @@ def pg_database(source: CatalogSource) -> Rows:
 
     An alias has no data of its own. Its `datallowconn` is false, so that tools visit each database once.
     """
-    common = row(encoding=6, datlocprovider="c", datconnlimit=-1, datcollate="C", datctype="C")
+    common = row(encoding=6, datlocprovider="c", datconnlimit=-1, datcollate="C", datctype=DEFAULT_CTYPE)
     common |= row(dattablespace=oids.TABLESPACE, datfrozenxid=frozen_id, datminmxid=1)
     for name in source.dictionary.database_names():
         key, flags = ObjectKey("database", name), source.dictionary.flags_of(name)
@@ -20,6 +21,7 @@ def pg_database(source: CatalogSource) -> Rows:
             oid=source.oid_of.database(name),
             datname=source.database_name(name),
             datdba=roles.owner_id(source.access, key),
+            datctype=source.dictionary.ctype_of(name),
             datistemplate=flags.is_template,
             datallowconn=flags.allow_connections,
             datacl=roles.acl_items(source.access, key),

@@ -41,5 +41,5 @@ def under_c_locale(call: Call) -> Call:
 
 
 def with_c_pattern(template: str) -> str:
-    """The template of a match in the locale C."""
-    return template.replace("{1}", "in_c_locale({1})")
+    """The template of a match in the locale C. A domain's check has its locale before it joins a statement."""
+    return template if "_locale({1})" in template else template.replace("{1}", "in_c_locale({1})")

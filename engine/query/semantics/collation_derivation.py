@@ -35,10 +35,14 @@ _INDETERMINATE_COLLATION: Final = "42P22"
 
 
 class Derivation(NamedTuple):
-    """No name means the default collation. Several names are an error only where a collation is needed."""
+    """No name means the default collation. Several names are an error only where a collation is needed.
+
+    A value `is_from_name` if it derives from the type ``name``. That has the locale C, and conflicts with no collation.
+    """
 
     names: frozenset[str] = frozenset()
     strength: int = 0
+    is_from_name: bool = False
 
 
 def stored_collation(names: Names, parts: tuple[str, ...]) -> str:
@@ -94,6 +98,11 @@ def is_collatable(expr: Expr) -> bool:
     return expr.type is not None and (expr.type.element or expr.type).is_text
 
 
+def is_name(node: object) -> bool:
+    """Whether a node is an expression of the type ``name``, or an array of that."""
+    return isinstance(node, Expr) and node.type is not None and (node.type.element or node.type).name == "name"
+
+
 def row_members(call: Expr) -> tuple[Attribute, ...]:
     """The fields of a function in FROM that returns a composite type, or has an output of a collated domain."""
     match call:
@@ -117,7 +126,7 @@ def _merged(parts: Iterable[Derivation]) -> Derivation:
         first, second, *_ = sorted(names)
         message = f'collation mismatch between explicit collations "{first}" and "{second}"'
         raise ProgrammingError(message, sqlstate=_COLLATION_MISMATCH)
-    return Derivation(names, strength)
+    return Derivation(names, strength, any(part.is_from_name for part in found))
 
 
 class Collations:
@@ -125,15 +134,16 @@ class Collations:
 
     Attributes:
         passes_icu: false in the expressions of tables and indexes, whose results must not depend on a node's ICU.
+        has_c_locale: see `StatementContext.has_c_locale`.
     """
 
     def __init__(
         self, dictionary: Dictionary, nodes: list[Any], tables: Mapping[int, Table], ctes: Mapping[int, p.Plan]
     ) -> None:
         self._tables, self._nodes = tables, nodes
-        self.passes_icu = True
+        self.passes_icu, self.has_c_locale = True, False
         self._rules = {name: one.rule for name, one in dictionary.collations.items()}
-        self._in_c_locale = c_collations(dictionary)
+        self._in_c_locale, self._defined = c_collations(dictionary), dictionary.collations
         self.has_key_rules = any(map(is_nondeterministic, self._rules.values()))
         self.relations = {node.rel: node for node in nodes if isinstance(node, p.RELATIONS)}
         self._ctes = dict(ctes)
@@ -151,8 +161,11 @@ class Collations:
     def _rule(self, name: str) -> str | None:
         return name if is_icu(name) else self._rules.get(name)
 
+    def _common(self, operands: Iterable[Expr | Derivation]) -> Derivation:
+        return _merged(one if isinstance(one, Derivation) else self._of(one) for one in operands)
+
     def _names(self, operands: Iterable[Expr | Derivation]) -> frozenset[str]:
-        return _merged(one if isinstance(one, Derivation) else self._of(one) for one in operands).names
+        return self._common(operands).names
 
     def of_result(self, plan: p.Plan) -> dict[int, str]:
         """See `StatementContext.result_collations`."""
@@ -161,8 +174,15 @@ class Collations:
 
     def is_c_locale(self, *operands: Expr | Derivation) -> bool:
         """Whether the collation of some operands knows only the letters and classes of ASCII."""
+        found = self._common(operands)
+        if names := found.names - {"default"}:
+            return names <= self._in_c_locale
+        return self.has_c_locale or (found.is_from_name and not found.names)
+
+    def has_icu_provider(self, *operands: Expr | Derivation) -> bool:
+        """Whether the collation of some operands has the words and classes of ICU."""
         names = self._names(operands)
-        return bool(names) and names <= self._in_c_locale
+        return any(self._defined[name].provider == "icu" if name in self._defined else is_icu(name) for name in names)
 
     def portable(self, *operands: Expr | Derivation) -> str | None:
         """Like `passed_on`, without the built-in ICU collations."""
@@ -198,7 +218,8 @@ class Collations:
     @recursive
     def output(self, plan: Any, index: int) -> Derivation:
         """The collation of a query's output column. It is implicit outside the query."""
-        return Derivation(self._output(plan, index).names - {"default"})
+        found = self._output(plan, index)
+        return Derivation(found.names - {"default"}, is_from_name=found.is_from_name and not found.names)
 
     @recursive
     def _output(self, plan: Any, index: int) -> Derivation:
@@ -220,7 +241,8 @@ class Collations:
         if not isinstance(value, Expr) or not is_collatable(value):
             return Derivation()
         if id(value) not in self._known:
-            self._known[id(value)] = self._derive(value)
+            found = self._derive(value)
+            self._known[id(value)] = found._replace(is_from_name=True) if is_name(value) else found
         return self._known[id(value)]
 
     def _derive(self, expr: Expr) -> Derivation:

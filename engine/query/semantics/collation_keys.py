@@ -5,7 +5,7 @@ point order. :mod:`.nondeterministic` does the same for equality. Under the coll
 patterns get other forms.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from copy import copy
 from dataclasses import replace
 from functools import partial
@@ -27,6 +27,7 @@ from exdbsql.engine.query.semantics.collation_derivation import (
     COLLATE,
     Collations,
     domain_collation,
+    is_name,
     row_members,
     uses_collations,
     with_implicit_collation,
@@ -57,10 +58,10 @@ def collate_statement(
 
     `ctes` are the CTEs that it does not contain, and `rows` the tables of the relations that it does not scan.
     """
-    nodes, collations = _analyzed(context.dictionary, body, ctes, rows)
+    nodes, collations = _analyzed(context.dictionary, body, ctes, rows, has_c_locale=context.has_c_locale)
     context.result_collations = {}
     if collations is not None:
-        collations.passes_icu = not context.computes_stored_values
+        collations.passes_icu, collations.has_c_locale = not context.computes_stored_values, context.has_c_locale
         if isinstance(body, (p.Plan, Change)):
             context.result_collations = collations.of_result(_result(body))
         body = _Rewriter(collations, context).apply(body)
@@ -76,7 +77,12 @@ def result_collations(dictionary: Dictionary, query: p.Plan) -> dict[int, str]:
 
 
 def _analyzed(
-    dictionary: Dictionary, body: Any, ctes: tuple[tuple[int, p.Plan | Change], ...], rows: Mapping[int, Table] | None
+    dictionary: Dictionary,
+    body: Any,
+    ctes: tuple[tuple[int, p.Plan | Change], ...],
+    rows: Mapping[int, Table] | None,
+    *,
+    has_c_locale: bool = False,
 ) -> tuple[list[Any], Collations | None]:
     """The nodes of a statement, and its collations if it has any."""
     parts = body, *(part for _, part in ctes)
@@ -88,23 +94,23 @@ def _analyzed(
             tables[part.row.row_rel] = part.row.table
         if isinstance(part, Insert) and part.conflict is not None:
             tables[part.conflict.old_rel] = tables[part.conflict.excluded_rel] = part.row.table
-    if any(one.collation for table in tables.values() for one in table.columns) or any(map(_is_clause, nodes)):
+    if _has_collations(nodes, tables.values(), has_c_locale=has_c_locale):
         return nodes, Collations(dictionary, nodes, tables, {number: _result(part) for number, part in ctes})
     return nodes, None
 
 
 def collate_definition(
-    dictionary: Dictionary, expr: Expr, table: Table | None, rel: int, *, is_key: bool = False
+    context: StatementContext, expr: Expr, table: Table | None, rel: int, *, is_key: bool = False
 ) -> Expr:
     """Apply collations to an expression over a row, or to the key of an index.
 
     The expression must not need an ICU order, because ICU's version can differ between nodes.
     """
     nodes = list(p.walk(expr))
-    if not (table and any(one.collation for one in table.columns)) and not any(map(_is_clause, nodes)):
+    if not _has_collations(nodes, [table] if table else (), has_c_locale=context.has_c_locale):
         return expr
-    collations = Collations(dictionary, nodes, {rel: table} if table else {}, {})
-    collations.passes_icu = False
+    collations = Collations(context.dictionary, nodes, {rel: table} if table else {}, {})
+    collations.passes_icu, collations.has_c_locale = False, context.has_c_locale
     result: Expr = _Rewriter(collations, None).apply(expr)
     return key_call(icu.collation_key, result, collations.key_rule(expr) if is_key else None)
 
@@ -113,6 +119,13 @@ def column_key(table: Table, part: IndexColumn, rel: int) -> Expr:
     """The key of an index for a column with a `key_rule`."""
     column = Column(table.column(part.name).type, True, rel, table.column_index(part.name), part.name)
     return unpadded_key(column) if part.key_rule == PADDING_RULE else key_call(icu.collation_key, column, part.key_rule)
+
+
+def _has_collations(nodes: list[Any], tables: Iterable[Table], *, has_c_locale: bool) -> bool:
+    if any(one.collation for table in tables for one in table.columns) or any(map(_is_clause, nodes)):
+        return True
+    reads_locale = any(type(node) is Call and depends_on_locale(node) for node in nodes)
+    return reads_locale and (has_c_locale or any(map(is_name, nodes)))
 
 
 def _is_clause(node: Any) -> bool:

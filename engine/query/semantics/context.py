@@ -180,6 +180,13 @@ class StatementContext:
         return bool(self.owner) or self.is_isolated
 
     @property
+    def has_c_locale(self) -> bool:
+        """Whether the default collation knows only the letters and classes of ASCII."""
+        return (
+            bool(self.dictionary.database_ctypes) and self.dictionary.ctype_of(self.catalog_names.path.database) == "C"
+        )
+
+    @property
     def has_search_objects(self) -> bool:
         """Whether a value of regconfig or regdictionary may name a user-defined object."""
         return bool(self.dictionary.search_configurations or self.dictionary.search_dictionaries)

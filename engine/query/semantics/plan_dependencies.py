@@ -200,6 +200,7 @@ def _visible(names: Names) -> tuple[object, ...]:
         bool(names.dictionary.publications),
         names.has_operators,
         names.dictionary.collations,
+        names.dictionary.ctype_of(names.path.database),
         names.dictionary.search_configurations,
         names.dictionary.search_dictionaries,
         names.extensions,

@@ -115,6 +115,8 @@ def _execute(session: CommandSession, ddl: DdlText, trimming: list[AlterTable]) 
     if isinstance(statement, CreateObject) and isinstance(statement.definition, Collation):
         for tag in extensions_of(statement.definition.rule):
             session.database.require_level(LEVEL_6_FORMS, f"a collation with the subtag {tag}")
+    if isinstance(statement, CreateDatabase) and statement.ctype == "C":
+        session.database.require_level(LEVEL_6_FORMS, "a database with LC_CTYPE 'C'")
     if not session.engine.features.has_level_6() and _guards_built_ins(session, statement):
         session.database.require_level(LEVEL_6_FORMS, "a privilege on a function that is built in or of an extension")
     is_alone = session.block.autocommitting

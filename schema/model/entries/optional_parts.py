@@ -84,6 +84,14 @@ OPTIONAL_PARTS: Final[dict[str, OptionalPart]] = {
         moved=lambda name, flags, new_name: (new_name(name, "database"), flags),
         is_definition=False,
     ),
+    "database_ctypes": OptionalPart(
+        "LC_CTYPE of database",
+        str,
+        lambda name, ctype: [("database", name)],
+        guards=lambda name: [ObjectKey("database", name)],
+        moved=lambda name, ctype, new_name: (new_name(name, "database"), ctype),
+        is_definition=False,
+    ),
     "collations": OptionalPart(
         "collation",
         Collation,

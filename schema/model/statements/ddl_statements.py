@@ -425,6 +425,7 @@ class CreateDatabase(DdlStatement):
     ignored: tuple[str, ...] = ()
     template: str | None = None
     flags: tuple[tuple[str, bool], ...] = ()
+    ctype: str | None = None
 
 
 @lazy_dataclass(frozen=True)

@@ -106,7 +106,7 @@ def _as_in_an_index(
         context.owner = ""
     if isinstance(expr, Column):
         return expr
-    expr = collate_definition(context.dictionary, expr, source.table, source.rel, is_key=True)
+    expr = collate_definition(context, expr, source.table, source.rel, is_key=True)
     return padded_definition(context, expr, is_key=True)
 
 
