@@ -34,6 +34,8 @@ DEFINITIONS = {
     "ALTER TABLE t ADD g bool GENERATED ALWAYS AS (lt(s, 'B')) STORED": "0A000",
     """CREATE TABLE m (s text CHECK (early(s COLLATE "und-x-icu")))""": "0A000",
     "CREATE INDEX ON t (early(s))": "0A000",
+    """CREATE DOMAIN soon AS text COLLATE "und-x-icu" CHECK (early(VALUE))""": "0A000",
+    """ALTER TABLE t ADD h bool DEFAULT early('a' COLLATE "und-x-icu")""": "0A000",
     "CREATE VIEW v AS SELECT 'now'::timestamptz AS at": "42P17",
     "CREATE MATERIALIZED VIEW mv AS SELECT 'today'::date AS d WHERE false": "42P17",
     "ALTER TABLE t ADD CHECK (at <= 'today')": "42P17",
@@ -41,7 +43,14 @@ DEFINITIONS = {
     "CREATE POLICY p ON t USING (at > 'yesterday')": "42P17",
     "CREATE FUNCTION f() RETURNS date LANGUAGE sql RETURN 'today'::date": "42P17",
 }
+CALLER = """CREATE FUNCTION outer_day(timestamptz) RETURNS date LANGUAGE sql IMMUTABLE RETURN utc_day($1);
+ALTER TABLE t ADD d date GENERATED ALWAYS AS (outer_day(at)) STORED, ADD g bool GENERATED ALWAYS AS (filled(s)) STORED;"""
+UTC_DAY = "CREATE OR REPLACE FUNCTION utc_day(timestamptz) RETURNS date LANGUAGE sql IMMUTABLE"
 STATEMENTS = {
+    f"{CALLER} {UTC_DAY} RETURN $1::date": "42P17",
+    f"{CALLER} CREATE OR REPLACE FUNCTION filled(a text) RETURNS bool LANGUAGE sql IMMUTABLE RETURN a < 'B'": "0A000",
+    """ALTER FUNCTION any_day SET TimeZone = 'UTC'; ALTER TABLE t ADD d date GENERATED ALWAYS AS (any_day(at)) STORED;
+       ALTER FUNCTION any_day RESET ALL""": "42P17",
     "SELECT ARRAY[x, x] FROM t": "0A000",
     "SELECT ARRAY(SELECT x FROM t)": "0A000",
     "CREATE VIEW v AS SELECT ARRAY[x] FROM t": "0A000",
@@ -52,6 +61,7 @@ STATEMENTS = {
     f"{MOVING} 3": "0A000",
 }
 ACCEPTED = {
+    f"{CALLER} {UTC_DAY} RETURN timezone('UTC', $1)::date + 1; UPDATE t SET at = at RETURNING d::text": "2020-01-02",
     "ALTER TABLE t ADD d date GENERATED ALWAYS AS (utc_day(at)) STORED; SELECT d::text FROM t": "2020-01-01",
     """ALTER FUNCTION any_day SET TimeZone = 'Asia/Tokyo';
        CREATE TABLE n (at timestamptz, d date GENERATED ALWAYS AS (any_day(at)) STORED);

@@ -5,7 +5,7 @@ from typing import Any
 
 from exdbsql.engine.compat.level import LEVEL_1, AnyFunction
 from exdbsql.engine.query.catalog.directory import Trait, directory_of
-from exdbsql.engine.query.functions.c_locale import under_c_locale
+from exdbsql.engine.query.functions.c_locale import under_c_locale, under_icu
 from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.engine.query.library import byte_values, text_values
 from exdbsql.engine.query.runtime.text import character
@@ -18,7 +18,8 @@ from exdbsql.schema.values.single_bytes import char_to_integer
 
 
 @LEVEL_1.replaces(under_c_locale)
-def _under_any_locale(_: AnyFunction, call: Call) -> Call:
+@LEVEL_1.replaces(under_icu)
+def _under_any_locale(_: AnyFunction, call: Call, *rule: str) -> Call:
     return call
 
 

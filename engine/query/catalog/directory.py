@@ -19,7 +19,6 @@ from exdbsql.schema.model.entries.oids import Oids, SeedKey, derived_oid
 from exdbsql.schema.model.entries.parts import NO_PARTS, Entry, changed_entries, parts_of, value_of
 from exdbsql.schema.model.objects.table import CommentKey, Table
 from exdbsql.schema.threads.preemption import yielding
-from exdbsql.schema.types.collations import ICU_SUFFIX
 from exdbsql.schema.types.domain_types import Domain
 
 _SPARE_CHANGES: Final = 1000
@@ -88,7 +87,7 @@ def _keys(oid_of: Oids, part: str, name: Any, value: Any) -> Iterator[object]:
         yield from (array_type_name(bare_name(name)), *oid_of.row_types(name))
         if value.query is not None:
             yield oid_of.rule(name)
-            if ICU_SUFFIX in value.query:
+            if "collate" in value.query.lower():
                 yield Trait.COLLATED
     match part:
         case "tables":

@@ -1,4 +1,4 @@
-"""Finds the expressions of tables and indexes in which a routine would ignore the ICU collation of its arguments."""
+"""Finds the expressions of tables, indexes and domains in which a routine would ignore the ICU collation of its arguments."""
 
 from collections.abc import Iterator
 from contextlib import suppress
@@ -7,6 +7,7 @@ from typing import Final
 from exdbsql.engine.query.binder.definitions import ROW_REL, stored_expression
 from exdbsql.engine.query.binder.queries.query import row_binder
 from exdbsql.engine.query.binder.routines.inlining import inlined
+from exdbsql.engine.query.functions.c_locale import depends_on_locale
 from exdbsql.engine.query.ir.expressions import Call, Compare
 from exdbsql.engine.query.ir.plan import walk
 from exdbsql.engine.query.semantics.collation_derivation import Collations
@@ -14,18 +15,22 @@ from exdbsql.engine.query.semantics.scope import table_source
 from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entries.stored_texts import StoredText
+from exdbsql.schema.model.objects.domains import as_table
 from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.types.collations import is_icu
+from exdbsql.schema.types.domain_types import Domain
 
-_COLLATED: Final = ("<", "<=", ">", ">=", "greatest", "least", "lower", "upper", "initcap", "ILIKE")
+_PLACES: Final = ("generated", "check", "index", "default", "domain check", "domain default")
+_COLLATED: Final = ("<", "<=", ">", ">=", "greatest", "least")
 
 
 def lost_collation(stored: StoredText, dictionary: Dictionary) -> str | None:
     """A built-in ICU collation that a routine does not get and may need. DDL reports an invalid expression later."""
-    if stored.place not in ("generated", "check", "index") or not dictionary.routines:
+    if stored.place not in _PLACES or not dictionary.routines:
         return None
     table = dictionary.tables.get(stored.owner.table) if stored.place == "index" else stored.owner
-    if table and (any(one.collation for one in table.columns) or "collate" in stored.text.lower()):
+    table = as_table(table) if isinstance(table, Domain) else table
+    if isinstance(table, Table) and (any(one.collation for one in table.columns) or "collate" in stored.text.lower()):
         with suppress(DataError, NotSupportedError, ProgrammingError):
             return next(_lost(stored, dictionary, table), None)
     return None
@@ -47,4 +52,6 @@ def _lost(stored: StoredText, dictionary: Dictionary, table: Table) -> Iterator[
 def _may_use_collation(part: object) -> bool:
     if isinstance(part, Compare):
         return part.op in _COLLATED and part.left.known_type.is_text
-    return isinstance(part, Call) and (part.routine is not None or part.name.partition(" ")[0] in _COLLATED)
+    return isinstance(part, Call) and (
+        part.routine is not None or depends_on_locale(part) or part.name.partition(" ")[0] in _COLLATED
+    )

@@ -54,12 +54,24 @@ def refuse_zone_readers(before: Dictionary, made: Dictionary, owner: str) -> Non
         if new and owner in (new.name, *(one.name for c in new.columns for one in user_types(c.domain or c.type))):
             parent = new.partition_of and before.tables.get(new.partition_of.parent)
             if subject := next(_new_zone_readers(before, old or parent, made, new), None):
-                raise ProgrammingError(
-                    f'{subject} of "{bare_name(new.name)}" must not depend on the time zone',
-                    sqlstate=INVALID_OBJECT_DEFINITION,
-                    detail="All sessions and nodes must compute the same value.",
-                    hint="Name a zone with AT TIME ZONE. Pass such a timestamp to a routine, or give it SET TimeZone.",
-                )
+                raise _zone_error(subject, new)
+
+
+def refuse_zone_callers(before: Dictionary, made: Dictionary, table: Table) -> None:
+    """Like `refuse_zone_readers`, for a table whose routines have changed."""
+    former = set(_new_zone_readers(before, None, before, table))
+    for subject in _new_zone_readers(made, None, made, table):
+        if subject not in former:
+            raise _zone_error(subject, table)
+
+
+def _zone_error(subject: str, table: Table) -> ProgrammingError:
+    return ProgrammingError(
+        f'{subject} of "{bare_name(table.name)}" must not depend on the time zone',
+        sqlstate=INVALID_OBJECT_DEFINITION,
+        detail="All sessions and nodes must compute the same value.",
+        hint="Name a zone with AT TIME ZONE. Pass such a timestamp to a routine, or give it SET TimeZone.",
+    )
 
 
 def has_zone_readers(dictionary: Dictionary, table: Table) -> bool:

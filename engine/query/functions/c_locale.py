@@ -1,5 +1,9 @@
-"""The forms that text functions have under the collations C and POSIX, where only ASCII has letters and classes."""
+"""The forms that text functions have under the collations C and POSIX, where only ASCII has letters and classes.
 
+`under_icu` has the forms for the words and classes of ICU.
+"""
+
+import re
 from dataclasses import replace
 from typing import Final
 
@@ -21,8 +25,8 @@ def depends_on_locale(call: Call) -> bool:
 
 
 def was_corrected(call: Call) -> bool:
-    """Whether stored rows may have had another result of a call, because it matches a pattern or is in the locale C."""
-    return call.template in _CASE_TEMPLATES.values() or _matches_pattern(call)
+    """Whether stored rows may have had another result of a call, because it matches a pattern or has another locale."""
+    return call.template in _CASE_TEMPLATES.values() or call.template.startswith("icu_") or _matches_pattern(call)
 
 
 def _matches_pattern(call: Call) -> bool:
@@ -37,9 +41,17 @@ def _matches_pattern(call: Call) -> bool:
 @overridable
 def under_c_locale(call: Call) -> Call:
     """The form of a call for which `depends_on_locale` holds. Its arguments stay, because indexes examine them."""
-    return replace(call, template=_CASE_TEMPLATES.get(call.template) or with_c_pattern(call.template))
+    return replace(call, template=_CASE_TEMPLATES.get(call.template) or with_pattern_in("c", call.template))
 
 
-def with_c_pattern(template: str) -> str:
-    """The template of a match in the locale C. A domain's check has its locale before it joins a statement."""
-    return template if "_locale({1})" in template else template.replace("{1}", "in_c_locale({1})")
+@overridable
+def under_icu(call: Call, rule: str) -> Call:
+    """The form of `initcap` or of a regular expression under the rule of an ICU collation."""
+    if call.template == "initcap({0})":
+        return replace(call, template=f"icu_initcap({{0}}, {bool(re.match('nl[-_ ]', rule))})")
+    return replace(call, template=with_pattern_in("icu", call.template))
+
+
+def with_pattern_in(locale: str, template: str) -> str:
+    """The template of a match in "c" or "icu". A domain's check has its locale before it joins a statement."""
+    return template if "_locale({1})" in template else template.replace("{1}", f"in_{locale}_locale({{1}})")

@@ -87,7 +87,7 @@ def cot_degrees(x: float) -> float:
         return x
     angle, _, sign = _first_quadrant(x)
     below = _sine(angle)
-    return sign * math.inf if below == 0 else sign * (_cosine(angle) / below / _COT_45) + 0.0
+    return sign * math.copysign(math.inf, below) if below == 0 else sign * (_cosine(angle) / below / _COT_45) + 0.0
 
 
 def _checked(x: float) -> None:

@@ -163,8 +163,10 @@ def require_case_rules(function: str, collation: str | None) -> None:
         raise NotSupportedError(message, hint='Add COLLATE "default" to the argument.')
 
 
-def collation_lower(text: str, collation: str) -> str:
-    """Apply Unicode's full lowercase mapping. It does not need the library, so definitions can use it."""
+def collation_lower(text: Any, collation: str) -> Any:
+    """Apply Unicode's full lowercase mapping to a text or an array. It needs no library, so definitions can use it."""
+    if not isinstance(text, str):
+        return None if text is None else text.map(partial(collation_lower, collation=collation))
     return (text.replace("I", "ı").replace("İ", "i") if collation.startswith(_DOTLESS_I) else text).lower()
 
 

@@ -70,7 +70,7 @@ def cotangent(x: float) -> float:
     if math.isinf(x):
         raise beyond_range("input is out of range")
     tangent = math.tan(x)
-    return math.inf if tangent == 0 else check_float(1 / tangent, x)
+    return math.copysign(math.inf, tangent) if tangent == 0 else check_float(1 / tangent, x)
 
 
 def area_tangent(x: float) -> float:

@@ -4,7 +4,7 @@ import re
 from typing import Final
 
 from exdbsql.engine.query.library.regex_values import substring_pattern
-from exdbsql.engine.query.runtime.letter_case import C_LOCALE
+from exdbsql.engine.query.runtime.letter_case import split_locale
 from exdbsql.engine.query.runtime.regular_expressions import regexp_like
 from exdbsql.engine.query.runtime.text import check_escape
 from exdbsql.schema.errors import DataError
@@ -33,7 +33,8 @@ def similar_to_escape(pattern: str, escape: str = "\\") -> str:
 
 @text_cache(512)
 def _translated(pattern: str, escape: str) -> str:
-    return C_LOCALE * pattern.startswith(C_LOCALE) + similar_to_escape(pattern.removeprefix(C_LOCALE), escape)
+    locale, pattern = split_locale(pattern)
+    return locale + similar_to_escape(pattern, escape)
 
 
 def _parts(pattern: str, escape: str) -> list[str]:

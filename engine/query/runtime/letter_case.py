@@ -9,6 +9,8 @@ from typing import Any, Final
 
 C_LOCALE: Final = "***\0"
 """An internal prefix. The pattern after it has the classes and the letter case of the locale C."""
+ICU_LOCALE: Final = "***\1"
+"""Likewise, for a regular expression with the classes of ICU."""
 
 _ASCII_LOWER: Final = str.maketrans(ascii_uppercase, ascii_lowercase)
 _ASCII_UPPER: Final = str.maketrans(ascii_lowercase, ascii_uppercase)
@@ -35,6 +37,16 @@ def ascii_lower(text: str) -> str:
 def ascii_upper(text: str) -> str:
     """``upper`` in the locale C."""
     return text.upper() if text.isascii() else text.translate(_ASCII_UPPER)
+
+
+def split_locale(pattern: str) -> tuple[str, str]:
+    """The internal prefix of a pattern, or "", and the rest."""
+    return (pattern[:4], pattern[4:]) if pattern.startswith((C_LOCALE, ICU_LOCALE)) else ("", pattern)
+
+
+def in_icu_locale(pattern: Any) -> Any:
+    """Like `in_c_locale`, with the prefix `ICU_LOCALE`."""
+    return ICU_LOCALE + pattern if isinstance(pattern, str) else None if pattern is None else pattern.map(in_icu_locale)
 
 
 def in_c_locale(pattern: Any) -> Any:

@@ -17,10 +17,10 @@ from functools import cached_property
 from itertools import islice
 from typing import Any, Final, Protocol, TypeAlias
 
-from exdbsql.engine.query.runtime.letter_case import C_LOCALE
+from exdbsql.engine.query.runtime.letter_case import C_LOCALE, ICU_LOCALE, split_locale
 from exdbsql.engine.query.runtime.regexps import backtracking
 from exdbsql.engine.query.runtime.regexps.automata import Subject
-from exdbsql.engine.query.runtime.regexps.character_sets import compiled_wide
+from exdbsql.engine.query.runtime.regexps.character_sets import ICU, compiled_wide
 from exdbsql.engine.query.runtime.regexps.dissection import Spans, divided, match_at, possible_starts
 from exdbsql.engine.query.runtime.regexps.syntax import parse, with_options
 from exdbsql.engine.query.runtime.regexps.tree import REFERS
@@ -204,7 +204,8 @@ def regular_expression(pattern: str, flags: str) -> Matcher:
 @text_cache(512)
 def _compiled(pattern: str, flags: str) -> Expression:
     options = with_options(re.DOTALL, flags.replace("g", ""), sqlstate.INVALID_PARAMETER_VALUE)
-    return Expression(pattern.removeprefix(C_LOCALE), options | re.ASCII * pattern.startswith(C_LOCALE))
+    locale, pattern = split_locale(pattern)
+    return Expression(pattern, options | {C_LOCALE: re.ASCII, ICU_LOCALE: ICU}.get(locale, 0))
 
 
 def regexp_like(text: str, pattern: str) -> bool:

@@ -14,6 +14,12 @@ from exdbsql.schema.types.text_types import utf8
 
 _MAX_STEPS: Final = 2**22
 """The number of character comparisons allowed in one call into C."""
+_SPACED_LETTER: Final = r"[^\W\d_\u0e00-\u0eff\u3040-\u9fff]"
+"""A letter, except in the scripts that write no spaces between words."""
+_ICU_WORD: Final = (
+    rf"(?:{_SPACED_LETTER}|\d)(?:{_SPACED_LETTER}|[\d_\xad\u0300-\u036f]|(?<=[^\W\d_])['\u2019.\xb7](?={_SPACED_LETTER})"
+    r"|(?<=\d)['\u2019.,;](?=\d))*+"
+)
 
 
 @text_cache(512)
@@ -259,6 +265,18 @@ def initcap(text: str) -> str:
 def ascii_initcap(text: str) -> str:
     """`initcap` in the locale C, where any character outside ASCII ends a word."""
     return re.sub("[0-9A-Za-z]+", _capitalized, text)
+
+
+def icu_initcap(text: str, is_dutch: bool) -> str:
+    """`initcap` under an ICU collation. It has the full mappings of case, and the words of Unicode's annex 29."""
+
+    def titled(word: re.Match[str]) -> str:
+        if preempted:
+            give_way()
+        first, lower = word[0][0], word[0].lower()
+        return "IJ" + lower[2:] if is_dutch and lower[:2] == "ij" else first.title() + lower[len(first.lower()) :]
+
+    return re.sub(_ICU_WORD, titled, text)
 
 
 def _capitalized(word: re.Match[str]) -> str:

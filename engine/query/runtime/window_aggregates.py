@@ -105,7 +105,7 @@ def _in_range(sums: list[Any]) -> list[Any]:
 
 
 def checked_floats(sums: list[Any], mine: Sequence[float]) -> list[Any]:
-    """Sums of floats, unless one is infinite though no value is."""
+    """Sums or means of floats, unless one is infinite though no value is."""
     if isfinite(sum(sums)):
         return sums
     infinite = next((v for v in mine if isinf(v)), 0.0)
@@ -118,7 +118,7 @@ def _running_numerics(mine: Sequence[Any]) -> list[Any]:
 
 
 def _running_means(mine: Sequence[float]) -> list[Any]:
-    return list(map(truediv, islice(accumulate(yielding(mine), initial=0.0), 1, None), count(1)))
+    return checked_floats(list(map(truediv, islice(accumulate(yielding(mine), initial=0.0), 1, None), count(1))), mine)
 
 
 def _running_numeric_means(mine: Sequence[Any]) -> list[Any]:
@@ -157,7 +157,7 @@ def sliding(mine: Sequence[Any], start: int, end: int, aggregation: Aggregation)
         return aggregation.function(mine[max(0, place + start) : max(0, place + end + 1)])
 
     found = make(shifted, width)
-    if aggregation.kind == "sum_float":
+    if aggregation.kind in ("sum_float", "avg_float"):
         found = checked_floats(found, mine)
     return [*map(at, range(first)), *found, *map(at, range(first + inner, size))]
 

@@ -60,8 +60,8 @@ def with_implicit_collation(arg: Expr, name: str) -> Expr:
 
 
 def with_variable_collation(context: StatementContext, arg: Expr, name: str) -> Expr:
-    """The value of a variable. Its built-in collation overrides that of a column, where PostgreSQL has a conflict."""
-    kind = "implicit" if name in context.dictionary.collations else "variable"
+    """The value of a variable. In stored values, its built-in collation overrides that of a domain."""
+    kind = "variable" if context.computes_stored_values and name not in context.dictionary.collations else "implicit"
     return Call(arg.type, arg.nullable, COLLATE, "{0}", (arg,), names=((kind, name),))
 
 

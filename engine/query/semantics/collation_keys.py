@@ -1,7 +1,7 @@
 """Applies collations to a bound statement, before it is optimized.
 
 Operations that depend on order get sort keys as their operands. The optimizer and the indexes therefore know only code
-point order. :mod:`.nondeterministic` does the same for equality. Under the collation C, the functions of case and
+point order. :mod:`.nondeterministic` does the same for equality. Under the collations of C and ICU, the functions of case and
 patterns get other forms.
 """
 
@@ -12,7 +12,7 @@ from functools import partial
 from typing import Any, Final, TypeVar
 
 from exdbsql.engine.query.functions.aggregates import RANKS, find_aggregate
-from exdbsql.engine.query.functions.c_locale import depends_on_locale, under_c_locale
+from exdbsql.engine.query.functions.c_locale import depends_on_locale, under_c_locale, under_icu
 from exdbsql.engine.query.ir import plan as p
 from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Const, Expr, Quantified
 from exdbsql.engine.query.ir.statements import (
@@ -46,6 +46,7 @@ from exdbsql.schema.versioning.overrides import has_current_rules
 T = TypeVar("T")
 
 _INEQUALITIES: Final = ("<", "<=", ">", ">=")
+_ILIKE: Final = ("ILIKE", "ilike ANY", "ilike ALL")
 
 
 def collate_statement(
@@ -226,9 +227,12 @@ class _Rewriter:
             return replace(new, args=self._pairs(old.args, new.args))
         if old.name in icu.MISSING_CASE_RULES and has_current_rules():
             icu.require_case_rules(old.name, self._name(*old.args))
-        if old.name not in ("greatest", "least", "lower", "upper", "ILIKE") or not (name := self._name(*old.args)):
+        if old.name not in ("greatest", "least", "lower", "upper", *_ILIKE):
+            is_icu = depends_on_locale(old) and self._collations.has_icu_provider(*old.args)
+            return under_icu(new, self._name(*old.args) or "") if is_icu else new
+        if not (name := self._name(*old.args)):
             return new
-        if old.name == "ILIKE":
+        if old.name in _ILIKE:
             return replace(
                 new, args=(*(key_call(icu.collation_lower, arg, name) for arg in new.args[:2]), *new.args[2:])
             )

@@ -12,13 +12,15 @@ from exdbsql.engine.query.binder.queries.view_rules import view_row_type
 from exdbsql.engine.query.bound.refused_expressions import CHECKS_EXPRESSIONS, relative_word
 from exdbsql.engine.query.bound.retyping import require_old_literals
 from exdbsql.engine.query.definitions.lost_collations import lost_collation
-from exdbsql.engine.query.definitions.time_zones import refuse_zone_readers
+from exdbsql.engine.query.definitions.time_zones import refuse_zone_callers, refuse_zone_readers
 from exdbsql.schema import sqlstate
 from exdbsql.schema.bound.new_texts import with_new_texts
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError, invalid_table
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.entries.stored_texts import StoredText
+from exdbsql.schema.model.entries.parts import changed_entries, parts_of
+from exdbsql.schema.model.entries.stored_texts import StoredText, texts_of
+from exdbsql.schema.model.names.named_routines import named_objects
 from exdbsql.schema.model.objects.table import ForeignKey, View
 from exdbsql.schema.model.partitioning.partition_tree import subtree_of
 from exdbsql.schema.model.statements import ddl_statements as ddl
@@ -27,6 +29,7 @@ from exdbsql.schema.values.session_zone import in_utc
 from exdbsql.schema.versioning.overrides import bind_stored, has_current_rules
 
 _REPLACE_HINT: Final = "Drop the view and create it again."
+_CALLING_PARTS: Final = ("tables", "indexes", "types")
 
 
 def check_new_definition(session: CommandSession, before: Dictionary, statement: ddl.DdlStatement) -> None:
@@ -36,6 +39,7 @@ def check_new_definition(session: CommandSession, before: Dictionary, statement:
     checks_expressions = session.settings.get(CHECKS_EXPRESSIONS) == "on"
     if checks_expressions:
         with_new_texts(statement, before, _checked_text)
+        _check_callers(before, statement)
     if (owner := _owner(statement)) is None:
         return
     try:
@@ -53,6 +57,28 @@ def check_new_definition(session: CommandSession, before: Dictionary, statement:
     _refuse_disabled_keys(before, statement, owner)
     if checks_expressions:
         refuse_zone_readers(before, made, owner)
+
+
+def _check_callers(before: Dictionary, statement: ddl.DdlStatement) -> None:
+    """A changed routine must not make a definition that calls it read the zone or lose a collation."""
+    replaces = isinstance(statement, ddl.CreateRoutine) and statement.routine.name in before.routines
+    if not (replaces or (isinstance(statement, ddl.AlterRoutine) and (statement.options or statement.settings))):
+        return
+    try:
+        made = before.preview(statement)
+    except (Error, RecursionError):
+        return
+    changed = {key for part, key, _, _ in changed_entries(parts_of(before), parts_of(made)) if part == "routines"}
+    for name in before.routines:
+        callers = [(part, key) for part in _CALLING_PARTS for key in before.references.keys(("routine", name), part)]
+        if not callers or changed.isdisjoint([name, *named_objects(before, before.routines[name])[0]]):
+            continue
+        for part, key in callers:
+            for text in texts_of(part, getattr(before, part)[key]):
+                if not lost_collation(text, before):
+                    _refuse_lost_collation(text, made)
+            if part == "tables":
+                refuse_zone_callers(before, made, before.tables[key])
 
 
 def _owner(statement: ddl.DdlStatement) -> str | None:
@@ -117,13 +143,17 @@ def _refuse_disabled_keys(before: Dictionary, statement: ddl.DdlStatement, owner
                 )
 
 
-def _checked_text(new: StoredText, known: Dictionary) -> str:
-    """The unchanged text. Raises if it has a `lost_collation` or a `relative_word`."""
-    if collation := lost_collation(new, known):
+def _refuse_lost_collation(text: StoredText, known: Dictionary) -> None:
+    if collation := lost_collation(text, known):
         raise NotSupportedError(
-            f'passing collation "{collation}" to a routine in a table or index definition is not supported',
+            f'passing collation "{collation}" to a routine in the definition of "{bare_name(text.owner.name)}" is not supported',
             hint='Add COLLATE "default" to the argument.',
         )
+
+
+def _checked_text(new: StoredText, known: Dictionary) -> str:
+    """The unchanged text. Raises if it has a `lost_collation` or a `relative_word`."""
+    _refuse_lost_collation(new, known)
     if word := relative_word(new, known):
         raise ProgrammingError(
             f"cannot use '{word}' in the expression of a definition",

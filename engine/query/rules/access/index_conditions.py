@@ -11,7 +11,7 @@ from dataclasses import replace
 from functools import cached_property
 from typing import Final
 
-from exdbsql.engine.query.functions.c_locale import with_c_pattern
+from exdbsql.engine.query.functions.c_locale import with_pattern_in
 from exdbsql.engine.query.ir import expressions as e
 from exdbsql.engine.query.ir.expressions import COMMUTATORS, Call, Column, Compare, Const, Expr, Logical, conjuncts
 from exdbsql.engine.query.ir.immutable import immutable
@@ -39,7 +39,9 @@ _PLAIN_PATTERNS: Final = {
     "{0}.startswith({1})": ("^@", None),
 }
 """By the template of a match, its operator and the function that restates its pattern for that operator."""
-_PATTERNS: Final = _PLAIN_PATTERNS | {with_c_pattern(one): found for one, found in _PLAIN_PATTERNS.items()}
+_PATTERNS: Final = _PLAIN_PATTERNS | {
+    with_pattern_in(locale, one): found for one, found in _PLAIN_PATTERNS.items() for locale in ("c", "icu")
+}
 _WITH_ARRAY: Final = {
     "quantified_array({0}, {1}, compare_eq, False)": "==",
     "quantified_array({0}, {1}, compare_lt, False)": "<",

@@ -1,4 +1,4 @@
-"""Sets of characters, with the classes and the letter case of the locale C.UTF-8 or C.
+"""Sets of characters, with the classes and the letter case of the locale C.UTF-8 or C, or of ICU.
 
 A set also has a bit mask, from which the overlap of two sets follows. It has one bit for each ASCII character. Three
 further bits stand for all other letters, all other spaces, and the rest.
@@ -13,6 +13,9 @@ from exdbsql.engine.query.runtime.letter_case import lower_case, upper_case
 from exdbsql.engine.query.runtime.regexps.tree import Character, Source, invalid_pattern
 from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.versioning.outside_data import note_library
+
+ICU: Final = 1 << 21
+"""The flag for the classes of ICU."""
 
 _LETTERS: Final = 1 << 128
 _SPACES: Final = 1 << 129
@@ -42,6 +45,21 @@ _CLASSES: Final = {
     "ascii": ("\x00\x7f", "", 0),
 }
 """For each class: the bounds of its ranges in every locale, its further members in C.UTF-8, and their bits."""
+_ICU_CLASSES: Final = _CLASSES | {
+    name: (bounds, rf"[[{members}]--\p{{ASCII}}]", bits)
+    for name, bounds, members, bits in (
+        ("alpha", "AZaz", r"\p{L}", _BEYOND_ASCII),
+        ("alnum", "09AZaz", r"\p{L}\p{Nd}", _LETTERS),
+        ("word", "09AZaz__", r"\p{L}\p{Nd}", _LETTERS),
+        ("upper", "AZ", r"\p{Lu}", _BEYOND_ASCII),
+        ("lower", "az", r"\p{Ll}", _BEYOND_ASCII),
+        ("space", "\t\r\x1c ", r"\p{Z}\x85", _SPACES),
+        ("print", " ~", r"\P{C}", _BEYOND_ASCII),
+        ("graph", "!~", r"^\p{Cc}\p{Cf}\p{Cs}\p{Cn}\p{Z}", _BEYOND_ASCII),
+        ("punct", "!#%*,/:;?@[]__{{}}", r"\p{P}", _BEYOND_ASCII),
+        ("digit", "09", r"\p{Nd}", _BEYOND_ASCII),
+    )
+}
 
 
 class CharacterSet:
@@ -49,6 +67,7 @@ class CharacterSet:
 
     def __init__(self, flags: int) -> None:
         self._ignores_case, self._is_ascii = bool(flags & re.IGNORECASE), bool(flags & re.ASCII)
+        self._classes = _ICU_CLASSES if flags & ICU else _CLASSES
         self._narrow: list[str] = []
         self._wide: list[str] = []
         self._needs_unicode = False
@@ -74,7 +93,7 @@ class CharacterSet:
         """Add a named class, or all characters outside it."""
         if name not in _CLASSES:
             raise invalid_pattern(f'invalid character class "{name}"', f"the classes are {', '.join(_CLASSES)}")
-        bounds, further, bits = _CLASSES["alpha" if self._ignores_case and name in ("upper", "lower") else name]
+        bounds, further, bits = self._classes["alpha" if self._ignores_case and name in ("upper", "lower") else name]
         ranges = sorted(zip(map(ord, bounds[::2]), map(ord, bounds[1::2]), strict=True))
         if is_complement:
             edges = [-1, *(edge for one in ranges for edge in one), 128]
@@ -84,7 +103,8 @@ class CharacterSet:
         if further and not self._is_ascii:
             self._needs_unicode = True
             self._wide.append(rf"[^\p{{ASCII}}{further}]" if is_complement else further)
-            bits ^= _BEYOND_ASCII * is_complement
+            if is_complement and bits != _BEYOND_ASCII:
+                bits ^= _BEYOND_ASCII
             self._some |= bits
             self._all |= 0 if bits == _BEYOND_ASCII else bits
         elif is_complement:

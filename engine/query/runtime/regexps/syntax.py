@@ -41,6 +41,8 @@ _COMMENTS: Final = re.compile(r"(?>\(\?#[^)]*\)?)*+")
 _COMMENTS_AND_SPACE: Final = re.compile(r"(?a)(?>\(\?#[^)]*\)?|\s|#.*)*+")
 _QUANTIFIER: Final = re.compile(r"(?:([*+?])|\{([0-9]+)(,([0-9]*))?\})(\??)")
 _SPACED_QUANTIFIER: Final = re.compile(r"(?:([*+?])|\{\s*([0-9]+)\s*(,\s*([0-9]*)\s*)?\})(\??)")
+_BOUND: Final = re.compile(r"\{[0-9]")
+_SPACED_BOUND: Final = re.compile(r"\{\s*[0-9]")
 _CLASS: Final = re.compile(r"\[:(.*?):\]|\\([dswDSW])")
 _COLLATING: Final = re.compile(r"\[([.=])(.*?)\1\]", re.DOTALL)
 _RANGE: Final = re.compile(r"-(?=[^]])")
@@ -186,6 +188,8 @@ class _Parser:
             self._opened = number = self._opened + 1
             group = self._groups[number] = tree.Group(number, self._enclosed())
             return group
+        if self._take(_SPACED_BOUND if self._flags & re.VERBOSE else _BOUND):
+            raise invalid_pattern("invalid repetition count(s)", r"write \{ for a brace before a digit")
         if self._skip("["):
             return self._bracket()
         if self._skip("."):
@@ -241,17 +245,16 @@ class _Parser:
         return members.node(is_negated=True)
 
     def _element(self, members: CharacterSet) -> None:
-        if self._class(members):
-            if self._text[self._at - 2] == "\\" and self._take(_RANGE):
+        if not self._class(members):
+            low = self._member()
+            if not self._take(_RANGE):
+                members.add_character(low)
+            elif self._take(_CLASS):
                 raise invalid_pattern("invalid character range")
-            return
-        low = self._member()
-        if not self._take(_RANGE):
-            members.add_character(low)
-        elif self._take(_CLASS):
-            raise invalid_pattern("invalid character range")
-        else:
-            members.add_range(low, self._member())
+            else:
+                members.add_range(low, self._member())
+        if self._take(_RANGE):
+            raise invalid_pattern("invalid character range", "put a literal hyphen last in the brackets")
 
     def _member(self) -> int:
         if (found := self._take(_COLLATING)) is None:
