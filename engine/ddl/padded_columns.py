@@ -34,19 +34,41 @@ def stores_padding(database: EngineState) -> bool:
     return database.features.has_level_4() and compiles_current_values()
 
 
-def keeping_padding(statement: CreateTable) -> CreateTable:
-    """Stop the trimming of bpchar in the columns of a table, except in keys."""
-    table = statement.table
-    if statement.exclusions or not any((one.type.element or one.type).trimmed for one in table.columns):
-        return statement
-    keyed = {name for keys in (table.unique_keys, table.foreign_keys) for key in keys for name in key.columns}
-    keyed.update(key_columns(table))
+def keeping_padding(dictionary: Dictionary, statement: DdlStatement) -> DdlStatement:
+    """Stop the trimming of bpchar in the new columns of a statement, unless it compares their stored values."""
+    match statement:
+        case CreateTable(table) if not statement.exclusions and any(map(_trims, table.columns)):
+            primary = table.declared_primary_key
+            keys = [AddConstraint(key, key == primary) for key in table.unique_keys]
+            keys += map(AddConstraint, table.foreign_keys)
+            trimmed = _compared_names(dictionary, table, keys).union(key_columns(table))
+            if table.kind is not TableKind.REPLICATED:  # A cluster could not convert its keys for a later foreign key.
+                trimmed.update(name for key in table.unique_keys for name in key.columns)
+            return replace(statement, table=replace(table, columns=tuple(_padded(c, trimmed) for c in table.columns)))
+        case AlterTable(name, actions) if name in dictionary.tables:
+            added = [one.column for one in actions if isinstance(one, AddColumn)]
+            if any(map(_trims, added)):
+                table = dictionary.tables[name]
+                steps = [step for one in actions for step in (one.constraints if isinstance(one, AddColumn) else [one])]
+                trimmed = _compared_names(dictionary, replace(table, columns=(*table.columns, *added)), steps)
+                made = (
+                    replace(a, column=_padded(a.column, trimmed)) if isinstance(a, AddColumn) else a for a in actions
+                )
+                return replace(statement, actions=tuple(made))
+    return statement
 
-    def padded(column: Column) -> Column:
-        applies = (column.type.element or column.type).trimmed and column.domain is None and column.name not in keyed
-        return replace(column, type=column.type.unconstrained) if applies else column
 
-    return replace(statement, table=replace(table, columns=tuple(map(padded, table.columns))))
+def _trims(column: Column) -> bool:
+    return (column.type.element or column.type).trimmed and column.domain is None
+
+
+def _padded(column: Column, trimmed: set[str]) -> Column:
+    return replace(column, type=column.type.unconstrained) if _trims(column) and column.name not in trimmed else column
+
+
+def _compared_names(dictionary: Dictionary, table: Table, actions: Sequence[AlterAction]) -> set[str]:
+    known = replace(dictionary, tables=dictionary.tables.set(table.name, table))  # It may reference itself.
+    return {column.name for group in _compared(known, table, actions) for owner, column in group if owner is table}
 
 
 def trimming_steps(dictionary: Dictionary, statement: DdlStatement) -> list[AlterTable]:

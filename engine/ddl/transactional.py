@@ -16,7 +16,6 @@ from exdbsql.schema.lexer.stored_names import sibling_name
 from exdbsql.schema.model.statements.ddl_statements import (
     AlterTrigger,
     CreateIndex,
-    CreateTable,
     DdlStatement,
     DropTable,
 )
@@ -25,8 +24,8 @@ from exdbsql.schema.structures.copies import replace
 
 def execute_in_transaction(database: EngineState, transaction: Transaction, statement: DdlStatement) -> None:
     """Apply a statement to the private catalog of a transaction, or to its temporary tables."""
-    if isinstance(statement, CreateTable) and stores_padding(database):
-        statement = keeping_padding(statement)
+    if stores_padding(database):
+        statement = keeping_padding(transaction.dictionary, statement)
     before = transaction.catalog, transaction.temporary, dict(transaction.by_table), transaction.deferral
     try:
         for step in (*trimming_steps(transaction.dictionary, statement), statement):

@@ -5,9 +5,11 @@ import pytest
 import exdbsql
 
 CASES = {
-    "CREATE TABLE n (a bpchar PRIMARY KEY)": "trailing spaces",
+    "CREATE TABLE n (a bpchar PRIMARY KEY)": None,
+    "CREATE TABLE n (a bpchar UNIQUE DEFERRABLE)": "trailing spaces",
+    "ALTER TABLE t ADD b bpchar REFERENCES t (k)": "trailing spaces",
     "CREATE TABLE n (a bpchar, b char(3) PRIMARY KEY, c char)": None,
-    "ALTER TABLE t ADD b bpchar[]": "trailing spaces",
+    "ALTER TABLE t ADD b bpchar[]": None,
     "ALTER TABLE t ALTER a TYPE bpchar": "trailing spaces",
     "ALTER TABLE t ALTER a TYPE bigint": None,
     "ALTER TABLE t RENAME d TO e": None,

@@ -12,6 +12,7 @@ from exdbsql.shell.execution.dump import write_dump
 
 SCHEMA = """
 CREATE DOMAIN pair AS int[];
+CREATE DOMAIN word AS text COLLATE "und-x-icu";
 CREATE TABLE t (at timestamptz, s text COLLATE "und-x-icu", x pair, b box);
 INSERT INTO t VALUES ('2020-01-01 23:00+00', 'a', '{1,2}', '(2,2),(1,1)');
 CREATE FUNCTION day(timestamptz) RETURNS date LANGUAGE sql IMMUTABLE AS 'SELECT $1::date';
@@ -34,7 +35,8 @@ DEFINITIONS = {
     "ALTER TABLE t ADD g bool GENERATED ALWAYS AS (lt(s, 'B')) STORED": "0A000",
     """CREATE TABLE m (s text CHECK (early(s COLLATE "und-x-icu")))""": "0A000",
     "CREATE INDEX ON t (early(s))": "0A000",
-    """CREATE DOMAIN soon AS text COLLATE "und-x-icu" CHECK (early(VALUE))""": "0A000",
+    """CREATE DOMAIN soon AS text CHECK (early(VALUE COLLATE "und-x-icu"))""": "0A000",
+    """CREATE DOMAIN soon_word AS word CHECK (early(VALUE))""": "0A000",
     """ALTER TABLE t ADD h bool DEFAULT early('a' COLLATE "und-x-icu")""": "0A000",
     "CREATE VIEW v AS SELECT 'now'::timestamptz AS at": "42P17",
     "CREATE MATERIALIZED VIEW mv AS SELECT 'today'::date AS d WHERE false": "42P17",
@@ -49,7 +51,8 @@ UTC_DAY = "CREATE OR REPLACE FUNCTION utc_day(timestamptz) RETURNS date LANGUAGE
 STATEMENTS = {
     f"{CALLER} {UTC_DAY} RETURN $1::date": "42P17",
     f"{CALLER} CREATE OR REPLACE FUNCTION filled(a text) RETURNS bool LANGUAGE sql IMMUTABLE RETURN a < 'B'": "0A000",
-    """ALTER FUNCTION any_day SET TimeZone = 'UTC'; ALTER TABLE t ADD d date GENERATED ALWAYS AS (any_day(at)) STORED;
+    """ALTER FUNCTION any_day SET TimeZone = 'UTC';
+       CREATE TABLE n (at timestamptz, d date GENERATED ALWAYS AS (any_day(at)) STORED);
        ALTER FUNCTION any_day RESET ALL""": "42P17",
     "SELECT ARRAY[x, x] FROM t": "0A000",
     "SELECT ARRAY(SELECT x FROM t)": "0A000",

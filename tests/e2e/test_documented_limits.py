@@ -155,7 +155,7 @@ REFUSED = {
 
 TRUE = {
     "sql": [
-        "CREATE TABLE u (b bpchar UNIQUE); INSERT INTO u VALUES ('a ') RETURNING octet_length(b) = 1",
+        "CREATE TABLE u (b bpchar UNIQUE DEFERRABLE); INSERT INTO u VALUES ('a ') RETURNING octet_length(b) = 1",
     ],
     "functions": ["SELECT pg_column_size(1) = 4 AND pg_column_size('abc'::text) = 7", "SELECT upper('ß') = 'ß'"],
     "search#full-text-search": ["SELECT count(*) = 29 FROM pg_ts_config"],

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from contextlib import suppress
+from dataclasses import replace
 from typing import Final
 
 from exdbsql.engine.query.binder.definitions import ROW_REL, stored_expression
@@ -29,7 +30,9 @@ def lost_collation(stored: StoredText, dictionary: Dictionary) -> str | None:
     if stored.place not in _PLACES or not dictionary.routines:
         return None
     table = dictionary.tables.get(stored.owner.table) if stored.place == "index" else stored.owner
-    table = as_table(table) if isinstance(table, Domain) else table
+    if isinstance(domain := table, Domain):  # VALUE has the collation of the base type.
+        table = as_table(domain)
+        table = replace(table, columns=(replace(table.columns[0], collation=domain.base_collation),))
     if isinstance(table, Table) and (any(one.collation for one in table.columns) or "collate" in stored.text.lower()):
         with suppress(DataError, NotSupportedError, ProgrammingError):
             return next(_lost(stored, dictionary, table), None)

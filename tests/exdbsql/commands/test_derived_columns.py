@@ -35,9 +35,9 @@ def test_a_query_agrees_with_the_index_that_calls_its_function(con):
     assert con.execute("SELECT n FROM a WHERE f(s) = false").fetchall() == [(1,)]
 
 
-def test_the_collation_of_a_variable_overrides_that_of_a_column(con):
-    con.execute("""DO $$ DECLARE v text COLLATE "C" := 'B'; BEGIN DELETE FROM a WHERE s > v; END $$""")
-    assert con.execute("TABLE a").fetchall() == []
+def test_the_collation_of_a_variable_conflicts_with_that_of_a_column(con):
+    with pytest.raises(exdbsql.ProgrammingError, match="could not determine which collation"):
+        con.execute("""DO $$ DECLARE v text COLLATE "C" := 'B'; BEGIN DELETE FROM a WHERE s > v; END $$""")
 
 
 def test_a_value_is_not_checked_against_its_own_domain(con):
