@@ -391,10 +391,10 @@ SELECT d.datname as "Name",
 FROM pg_catalog.pg_database d
 ORDER BY 1
 -- PostgreSQL lists its own databases.
--- = ('memory', 'exdb', 'UTF8', 'C', 'C', None, 'libc', None)
--- = ('postgres', 'exdb', 'UTF8', 'C', 'C', None, 'libc', None)
--- = ('template0', 'exdb', 'UTF8', 'C', 'C', None, 'libc', None)
--- = ('template1', 'exdb', 'UTF8', 'C', 'C', None, 'libc', None)
+-- = ('memory', 'exdb', 'UTF8', 'C', 'C.UTF-8', None, 'libc', None)
+-- = ('postgres', 'exdb', 'UTF8', 'C', 'C.UTF-8', None, 'libc', None)
+-- = ('template0', 'exdb', 'UTF8', 'C', 'C.UTF-8', None, 'libc', None)
+-- = ('template1', 'exdb', 'UTF8', 'C', 'C.UTF-8', None, 'libc', None)
 ;
 SELECT n.nspname AS "Name",
   pg_catalog.pg_get_userbyid(n.nspowner) AS "Owner"
