@@ -164,10 +164,32 @@ def to_rows(batch: Any, names: Sequence[str]) -> Iterator[Row]:
         columns = []
         for name in names:
             try:
-                columns.append(from_array(part.column(name)))
+                columns.append(exact_values(part.column(name)))
             except (pa.ArrowException, ValueError, OverflowError) as error:
                 raise DataError(f'column "{name}" has a value that cannot be converted: {error}') from error
         yield from zip(*columns, strict=True)
+
+
+def exact_values(array: Any) -> Sequence[Any]:
+    """Like `from_array`, but it raises ValueError instead of dropping nanoseconds."""
+    if _has_nanoseconds(array):
+        raise ValueError('it has nanoseconds; round it to microseconds, as with .dt.round("us")')
+    return from_array(array)
+
+
+def _has_nanoseconds(array: Any) -> bool:
+    kind = array.type
+    if "[ns" not in str(kind) and "nano" not in str(kind):
+        return False
+    if isinstance(array, pa.ChunkedArray):
+        return any(map(_has_nanoseconds, array.chunks))
+    if pa.types.is_dictionary(kind):
+        return _has_nanoseconds(array.dictionary_decode())
+    if pa.types.is_nested(kind):
+        return any(map(_has_nanoseconds, array.flatten() if pa.types.is_struct(kind) else [array.values]))
+    if pa.types.is_interval(kind):
+        return any(span.nanoseconds % 1000 for span in array.drop_null().to_pylist())
+    return pa.types.is_temporal(kind) and any(count % 1000 for count in array.drop_null().cast(pa.int64()).to_pylist())
 
 
 def from_array(array: Any) -> Sequence[Any]:

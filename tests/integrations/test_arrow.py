@@ -108,13 +108,31 @@ def test_a_value_that_arrow_cannot_hold_is_an_error(con, value, reason):
 
 
 @pytest.mark.parametrize(
+    ("kind", "array"),
+    [
+        ("timestamp", pa.array([None, 1_001], pa.timestamp("ns"))),
+        ("timestamptz", pa.array([-1], pa.timestamp("ns", "UTC")).dictionary_encode()),
+        ("timestamp[]", pa.array([[1]], pa.list_(pa.timestamp("ns")))),
+        ("jsonb", pa.array([{"at": 1}], pa.struct({"at": pa.timestamp("ns")}))),
+        ("time", pa.array([1], pa.time64("ns"))),
+        ("interval", pa.array([1], pa.duration("ns"))),
+        ("interval", pa.array([(0, 0, 1)], pa.month_day_nano_interval())),
+    ],
+)
+def test_nanoseconds_are_refused(con, kind, array):
+    con.execute(f"CREATE TABLE t (v {kind})")
+    with pytest.raises(exdbsql.DataError, match=r'column "v" .* nanoseconds; round it'):
+        con.cursor().insert_arrow("t", pa.table({"v": array}))
+
+
+@pytest.mark.parametrize(
     ("kind", "array", "expected"),
     [
-        ("timestamp", pa.array([1_999], pa.timestamp("ns")), "1970-01-01 00:00:00.000001"),
+        ("timestamp", pa.array([1_000], pa.timestamp("ns")), "1970-01-01 00:00:00.000001"),
         ("timestamptz", pa.array([1], pa.timestamp("s", "Asia/Tokyo")), "1970-01-01 00:00:01+00"),
         ("timestamp[]", pa.array([[1_000]], pa.list_(pa.timestamp("ns"))), '{"1970-01-01 00:00:00.000001"}'),
         ("date", pa.array([86_400_000], pa.date64()), "1970-01-02"),
-        ("time", pa.array([1_999], pa.time64("ns")), "00:00:00.000001"),
+        ("time", pa.array([1_000], pa.time64("ns")), "00:00:00.000001"),
         ("interval", pa.array([(14, 2, 3_000)], pa.month_day_nano_interval()), str(Interval(14, 2, 3))),
         ("numeric", pa.array([2**64 - 1], pa.uint64()), str(2**64 - 1)),
         ("text", pa.array(["a"]).dictionary_encode(), "a"),

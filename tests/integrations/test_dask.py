@@ -15,6 +15,7 @@ import dask.dataframe as dd
 import duckdb
 import numpy as np
 import pandas as pd
+import pyarrow as pa
 import pytest
 from dask.distributed import Client, LocalCluster
 
@@ -312,6 +313,19 @@ def test_objects_of_a_pandas_frame_keep_their_types(nodes, url):
         (UUID(int=1), "{a}", '{"a": 1}', b"\xff"),
         (UUID(int=2), None, '{"b": [2]}', None),
     ]
+
+
+def test_keys_that_differ_in_nanoseconds_are_not_merged(nodes, url):
+    nodes[0].execute("CREATE TABLE t (at timestamp PRIMARY KEY)")
+    with pytest.raises(exdbsql.DataError, match="nanoseconds"):
+        write_table(pd.DataFrame({"at": pd.to_datetime([1, 2], unit="ns")}), url, "t")
+
+
+def test_only_what_pandas_counts_as_missing_is_null(nodes, url):
+    nodes[0].execute("CREATE TABLE t (id integer PRIMARY KEY, a float8, b float8)")
+    distinct = pd.arrays.ArrowExtensionArray(pa.array([np.nan, None]))
+    write_table(pd.DataFrame({"id": [1, 2], "a": [np.nan, None], "b": distinct}), url, "t")
+    assert nodes[0].execute("SELECT a, b::text FROM t ORDER BY id").fetchall() == [(None, "NaN"), (None, None)]
 
 
 def test_a_retried_task_duplicates_no_row(nodes, url, monkeypatch):

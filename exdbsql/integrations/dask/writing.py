@@ -12,7 +12,7 @@ import pandas as pd
 import pyarrow as pa
 
 from exdbsql.common.result import ColumnInfo, Row
-from exdbsql.dbapi.arrow import from_array
+from exdbsql.dbapi.arrow import exact_values
 from exdbsql.engine.distributed.pieces import slices
 from exdbsql.integrations.dask.segments import Segments, find_segments
 from exdbsql.schema import sqlstate as states
@@ -75,7 +75,7 @@ def _values(column: Any) -> Sequence[Any]:
     if column.dtype == object:
         return adapt_all(column.where(column.notna(), None).tolist())
     try:
-        return from_array(pa.array(column))
+        return exact_values(pa.array(column))
     except (pa.ArrowException, ValueError, OverflowError) as error:
         raise DataError(f'column "{column.name}" has a value that cannot be converted: {error}') from error
 
