@@ -43,7 +43,7 @@ def import_snapshot(engine: EngineState, transaction: Transaction, exported: Exp
             return False
         engine.snapshots.keep(transaction, exported.version)
         transaction.snapshot, transaction.position = exported.version, exported.position
-    transaction.shares_snapshot = True
+    transaction.shares_snapshot, transaction.streamed_kinds = True, exporter.streamed_kinds
     if exported.began_during_ddl:
         transaction.began_during_ddl, transaction.is_plain = True, False
     return True

@@ -27,6 +27,7 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.errors import ConflictError, Error, IntegrityError, InterfaceError
 from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
 from exdbsql.schema.isolation.lock_modes import TableLocks
+from exdbsql.schema.model.published import require_streamed
 from exdbsql.schema.threads.cancellation import BUSY
 from exdbsql.schema.threads.decimal_context import NumericContext
 from exdbsql.session.commits import Committer
@@ -188,6 +189,8 @@ class Pipeline:
             else:
                 locks.lock_weakly(wanted)
         if self._in_cluster:
+            if transaction is not None and transaction.streamed_kinds:
+                require_streamed(planned.dictionary, planned.tables, transaction.streamed_kinds)
             if self._consistency.catches_up:
                 self._consistency.before_snapshot(planned.uses_replicated, planned)
             elif self._consistency.lags and planned.writes_replicated and locks.queued_by is None:

@@ -9,6 +9,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import NotSupportedError, OperationalError
 from exdbsql.schema.isolation.isolation_levels import REPEATABLE_READ
 from exdbsql.schema.lexer.tokens import tokenize
+from exdbsql.schema.model.objects.table import TableKind
 from exdbsql.schema.types.utility_reader import UtilityReader
 from exdbsql.streaming.plugin import Options
 from exdbsql.streaming.sender import Sender
@@ -107,6 +108,10 @@ class Commands:
         ((_, lsn),) = self._slots.create(
             name, plugin, is_temporary, two_phase, bool if snapshot == "nothing" else block.enter
         )
+        if snapshot != "nothing" and self._session.database.replication is not None:
+            block.enter().streamed_kinds = frozenset(
+                kind for kind in TableKind if (kind is TableKind.REPLICATED) != self._slots.follows_node
+            )
         exported = self._session.snapshots.export() if self.is_exporting else None
         return {"slot_name": name, "consistent_point": str(lsn), "snapshot_name": exported, "output_plugin": plugin}
 

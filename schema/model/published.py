@@ -1,10 +1,10 @@
 """Decides what publications send of a table, by the rules of PostgreSQL 15 (its manual, sections 31.1 to 31.4)."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Container, Iterable, Mapping
 from typing import NamedTuple
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import NotSupportedError, OperationalError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import bare_name, schema_of, split_name
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.objects.publications import (
@@ -14,7 +14,7 @@ from exdbsql.schema.model.objects.publications import (
     PublicationMember,
     publication_name,
 )
-from exdbsql.schema.model.objects.table import Column, Table
+from exdbsql.schema.model.objects.table import Column, Table, TableKind
 from exdbsql.schema.model.partitioning.partition_tree import ancestors_of
 from exdbsql.schema.model.text.expressions import referenced_columns
 
@@ -39,6 +39,20 @@ class Published(NamedTuple):
 def is_publishable(table: Table) -> bool:
     """Whether a publication can have a table."""
     return table.id > 0 and table.query is None and not table.is_temporary
+
+
+def require_streamed(dictionary: Dictionary, names: Iterable[str], kinds: Container[TableKind]) -> None:
+    """Raise 55000 if a consumer would copy a table, and then get no changes from its slot, which follows `kinds`."""
+    for table in filter(None, map(dictionary.tables.get, sorted(names))):
+        if is_publishable(table) and table.kind not in kinds:
+            scope = "cluster" if table.kind is TableKind.REPLICATED else "node"
+            raise OperationalError(
+                f'cannot read {table.kind.value} table "{bare_name(table.name)}" in the snapshot of this replication slot',
+                sqlstate=sqlstate.OBJECT_NOT_IN_PREREQUISITE_STATE,
+                detail="The slot does not send the changes of that table, so a copy would become outdated.",
+                hint="Leave the table out of the publication or of the consumer's tables. "
+                f"Read it from another slot, with replication_slot_scope = {scope}.",
+            )
 
 
 def find_publication(dictionary: Dictionary, name: str) -> Publication:

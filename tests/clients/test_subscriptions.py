@@ -78,3 +78,15 @@ def test_a_subscriber_copies_under_writes_and_outlives_its_node(tmp_path, subscr
             eventually(lambda: serving.execute(confirmed).fetchone()[0], "the subscriber confirms everything")
         subscriber.execute("DROP SUBSCRIPTION s")
         assert con.execute("SELECT FROM pg_replication_slots WHERE slot_name = 's'").fetchall() == []
+
+
+def test_a_subscriber_of_all_tables_does_not_copy_a_local_one(tmp_path, subscriber):
+    with LocalCluster.create(tmp_path / "c") as cluster, psycopg.connect(cluster.url(0), autocommit=True) as con:
+        con.execute("CREATE TABLE log (n int); CREATE LOCAL TABLE own (n int); CREATE PUBLICATION p FOR ALL TABLES")
+        con.execute("CREATE ROLE feed SUPERUSER LOGIN PASSWORD 'feed'")
+        con.execute("INSERT INTO log VALUES (1); INSERT INTO own VALUES (1)")
+        subscriber.execute("CREATE TABLE own (n int)")
+        subscriber.execute(f"CREATE SUBSCRIPTION s CONNECTION '{cluster.url(0)}?{LOGIN}' PUBLICATION p")
+        state = "SELECT sync_error_count > 0, (SELECT count(*) FROM log), (SELECT count(*) FROM own)"
+        eventually(lambda: subscriber.execute(f"{state} FROM pg_stat_subscription_stats").fetchone() == (True, 1, 0))
+        subscriber.execute("DROP SUBSCRIPTION s")

@@ -174,3 +174,28 @@ def test_a_node_that_is_cut_off_ends_its_streams(tmp_path):
             cluster.kill(1)
             cluster.kill(2)
             assert "replication slot" in ending(wal)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("scope", "streamed", "other"), [("cluster", "t", "own"), ("node", "own", "t")])
+def test_the_snapshot_of_a_slot_has_only_the_tables_that_it_follows(tmp_path, scope, streamed, other):
+    def check(con):
+        con.execute(f"SELECT FROM {streamed}, pg_class LIMIT 1")
+        with pytest.raises(psycopg.errors.ObjectNotInPrerequisiteState, match=f'(?s)"{other}".*replication_slot_scope'):
+            con.execute(f"SELECT FROM {other}")
+        con.execute("ROLLBACK")
+        con.execute(f"SELECT FROM {other}")
+
+    with (
+        LocalCluster.create(tmp_path / "c", nodes=1) as cluster,
+        psycopg.connect(cluster.url(0), autocommit=True) as con,
+        closing(psycopg.connect(cluster.url(0), autocommit=True, replication="database")) as wal,
+    ):
+        con.execute("CREATE TABLE t (k int PRIMARY KEY); CREATE LOCAL TABLE own (k int PRIMARY KEY)")
+        wal.execute(f"SET replication_slot_scope = {scope}")
+        wal.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
+        wal.execute("CREATE_REPLICATION_SLOT used LOGICAL pgoutput USE_SNAPSHOT")
+        check(wal)
+        snapshot = wal.execute("CREATE_REPLICATION_SLOT exported LOGICAL pgoutput").fetchone()[2]
+        con.execute(f"BEGIN ISOLATION LEVEL REPEATABLE READ; SET TRANSACTION SNAPSHOT '{snapshot}'")
+        check(con)
