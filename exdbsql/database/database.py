@@ -195,6 +195,7 @@ class Database:
     def _log_in(session: Session, database: str | None) -> Session:
         try:
             session.log_in(SUPERUSER, database)
+            session.settings.require_stored_zone()
         except BaseException:
             session.close()
             raise

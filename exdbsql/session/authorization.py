@@ -83,7 +83,8 @@ class Authorization:
             )
         own = {**role.settings, **role.database_settings.get(database, {})}
         stored = {**dictionary.common_settings, **dictionary.databases.get(database, {}), **own}
-        defaults = usable_settings(stored, needs_time_zone=not role.superuser)  # A superuser must be able to mend it.
+        defaults = usable_settings(stored)
+        self._settings.missing_zone = None if "timezone" in defaults else stored.get("timezone")
         if "role" in defaults and not (defaults["role"] in access.roles and access.is_member(name, defaults["role"])):
             del defaults["role"]
         self._login = role

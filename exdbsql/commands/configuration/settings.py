@@ -62,6 +62,7 @@ class Settings:
         identity_changed: called when one of those roles has changed.
         is_restricted: whether a security-restricted operation is running.
         has_role: see `Access.has_role`.
+        missing_zone: the time zone of the role or database, if this node lacks it.
     """
 
     _custom: frozenset[str] = frozenset()  # a custom setting exists once it was set, even after a rollback
@@ -81,6 +82,7 @@ class Settings:
     is_restricted: bool = False
     is_standby: Callable[[], bool] = bool
     has_role: Callable[..., bool] = lambda role, *_: role == SUPERUSER
+    missing_zone: str | None = None
 
     def set_defaults(self, defaults: Mapping[str, str]) -> None:
         """Add defaults of the server or of a role, to which RESET returns. Errors are those of `set`."""
@@ -102,11 +104,23 @@ class Settings:
     def start_with(self, given: Mapping[str, str]) -> None:
         """Apply the settings of a client's login. Those that need no privilege become defaults."""
         rest = {name.lower(): value for name, value in given.items()}
+        if "timezone" not in rest:
+            self.require_stored_zone()
         roles = "session_authorization", "role"
         for name in (*roles, *(name for name in rest if name not in roles and find_setting(name).is_privileged)):
             if name in rest:
                 self.set(name, rest.pop(name))  # unlike set_defaults, this checks the privileges
         self.set_defaults(rest)
+
+    def require_stored_zone(self) -> None:
+        """Refuse a login that would compute dates in another time zone than that of its role or database."""
+        if self.missing_zone is not None:
+            raise ProgrammingError(
+                f'this node lacks the time zone "{self.missing_zone}", which the role or the database has set',
+                sqlstate=states.INVALID_PARAMETER_VALUE,
+                hint="Install the time zone on this node. Or connect to a server with options=-ctimezone=UTC, "
+                "and change the setting with ALTER ROLE or ALTER DATABASE.",
+            )
 
     def report(self, **values: str) -> None:
         """Replace the values of read-only settings with those of the node or the protocol."""
@@ -297,22 +311,13 @@ def _date_style(dates: str, zone_name: str, intervals: str, output: str, xml: st
     return style if zone is None else replace(style, zone=zone)
 
 
-def usable_settings(stored: Mapping[str, str], *, needs_time_zone: bool = False) -> dict[str, str]:
-    """The stored settings of a role or database, without the values that only another release or machine accepts.
-
-    With `needs_time_zone`, an unknown zone is an error instead, because the session would compute other dates.
-    """
+def usable_settings(stored: Mapping[str, str]) -> dict[str, str]:
+    """The stored settings of a role or database, without the values that only another release or machine accepts."""
     usable = dict(stored)
     for name, value in stored.items():
         try:
             Settings().set(name, value)
         except Error as error:
-            if needs_time_zone and name == "timezone":
-                error.hint = (
-                    "The role or the database has this setting. Install the time zone on this node, "
-                    "or let a superuser change it with ALTER ROLE or ALTER DATABASE."
-                )
-                raise
             log.warning('ignoring the stored setting "%s": %s', name, error.message)
             del usable[name]
     return usable

@@ -115,16 +115,19 @@ def test_tuning_settings_have_postgresql_s_definitions(conninfo):
         assert sorted(ours.execute(query, [[*TUNING]])) == sorted(theirs.execute(query, [[*TUNING]]))
 
 
-def test_a_login_needs_its_stored_time_zone(monkeypatch):
-    with exdbsql.connect() as con:
-        con.execute("CREATE ROLE ann LOGIN")
+def test_a_login_needs_its_stored_time_zone(database, service, conninfo, monkeypatch):
+    with psycopg.connect(conninfo) as con:
         con.execute("ALTER ROLE ALL SET timezone = 'Asia/Tokyo'")
+    monkeypatch.setattr(setting_definitions, "parse_zone", lambda name: parse_zone(name.replace("Asia", "Absent")))
+    url = f"exdb://{service.address}/"
+    for connect in database.connect, lambda: exdbsql.connect(url), lambda: psycopg.connect(conninfo):
+        with pytest.raises((exdbsql.Error, psycopg.Error), match=r"(?s)Asia/Tokyo.*ALTER ROLE"):
+            connect()
+    psycopg.connect(conninfo, options="-ctimezone=UTC").close()
+    with exdbsql.connect(f"{url}?options=-ctimezone=UTC") as con:
+        con.execute("ALTER ROLE ALL RESET timezone")
         con.commit()
-        monkeypatch.setattr(setting_definitions, "parse_zone", lambda name: parse_zone(f"Absent/{name}"))
-        with pytest.raises(exdbsql.Error, match=r"(?s)Asia/Tokyo.*ALTER ROLE"):
-            con.session.log_in("ann")
-        con.session.log_in("exdb")
-        assert con.execute("SHOW timezone").fetchone() == ("UTC",)
+    database.connect().close()
 
 
 def test_stored_settings_of_other_versions(caplog):
