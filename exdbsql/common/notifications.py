@@ -17,6 +17,12 @@ BATCH: Final = 100
 NOTIFICATIONS: Final = -(2**63)
 """For current reads (R12), a commit with notifications writes this id, which no table has. Listening sessions read it."""
 
+LOST: Final = ""
+"""No channel has this name. Its payload names a channel whose notifications were lost, or is empty for all channels.
+
+Release 0.5.0 ignores such a notification.
+"""
+
 
 class Notification(NamedTuple):
     """A message sent with NOTIFY. `pid` is the sender's ``pg_backend_pid()``."""
@@ -62,7 +68,10 @@ class NotificationQueue:
     def add(self, sent: Sent) -> None:
         """Queue those of the notifications that the session listens to."""
         for channel, payload in sent.messages:
-            if (sent.database, channel) in self.channels and not self._has_gap:
+            if channel == LOST:
+                if any(database == sent.database and payload in ("", name) for database, name in self.channels):
+                    self.mark_gap("Another node could not pass on its notifications.")
+            elif (sent.database, channel) in self.channels and not self._has_gap:
                 if self._added - self._taken + size_of(payload) > QUEUE_SIZE:
                     self.mark_gap("The session's queue was full.")
                 else:

@@ -182,7 +182,7 @@ class Replication:
         self.log.bound_chunks(max_rows, max_bytes)
         self.log.stop_serving = self.diverged
         self._stages = StageSender(self.log)
-        self._relay = NotificationRelay(self.log)
+        self._relay = NotificationRelay(self.log, self._relaying_node, engine.supervisor)
         self.log.broker.relay = self._relay_notifications
         self._part_prefix = early_data.new_token_prefix(node_id)
         self._builds = BuildService(engine, self.log, lambda: self.node, self.log.backup_marks)
@@ -480,8 +480,11 @@ class Replication:
         return bool(self.node.reads.is_cut_off)
 
     def _relay_notifications(self, sent: Sent) -> None:
-        if self._detachment is None and not self.confined and self.node.can_commit():
-            self._relay.send(self.node, sent)
+        if self._detachment is None and not self.confined:
+            self._relay.send(sent)
+
+    def _relaying_node(self) -> early_data.Sender | None:
+        return self.node if self._detachment is None and self.node.can_commit() else None
 
     def commit(self, transaction: Transaction, sent: Sent | None = None, attempt: int = 1) -> None:
         """Commit a transaction; it is over either way. With notifications (`sent`), it always uses the log.
@@ -896,6 +899,7 @@ class Replication:
         """Leave the cluster. Prepared commits stay on disk, because the next incarnation may receive them."""
         self._engine.disk.is_closing = True
         self._relay.wait()
+        self._relay.task.stop()
         self.node.close()
         self._has_cut_short = self._engine.disk.is_applying
         if self._ranges is not None:

@@ -92,6 +92,30 @@ def test_a_silent_hub_does_not_delay_a_notifying_commit(cluster, monkeypatch, ca
     assert caplog.text.count("other nodes miss notifications") == 1
 
 
+@pytest.mark.parametrize("cause", ["no quorum", "too many", "many channels", "lost entry"])
+def test_listeners_on_other_nodes_learn_of_lost_notifications(cluster, monkeypatch, cause):
+    listener, bystander, con = cluster.connect(HUB), cluster.connect(HUB), cluster.connect(SITE)
+    listener.execute("LISTEN a")
+    bystander.execute("LISTEN b")
+    con.execute("LISTEN a")
+    with monkeypatch.context() as patch:
+        if cause == "no quorum":
+            patch.setattr(cluster.node(SITE), "can_commit", lambda: False)
+        elif cause == "lost entry":
+            patch.setattr(cluster.node(SITE), "send_ahead", lambda _: Mock(result=exdbsql.NoQuorumError("lost")))
+        else:
+            patch.setattr(notification_relay, "MOST_PENDING", 0)
+        if cause == "many channels":
+            monkeypatch.setattr(notification_relay, "_MOST_CHANNELS", 0)
+        run(con, "BEGIN; INSERT INTO l VALUES (1); NOTIFY a, 'lost'; COMMIT")
+    with pytest.raises(exdbsql.OperationalError, match="may have been lost"):
+        payloads(listener, 1)
+    run(con, "NOTIFY a, 'next'; NOTIFY b, 'other'")
+    assert (payloads(listener, 1), payloads(con, 2)) == (["next"], ["lost", "next"])
+    if cause != "many channels":
+        assert payloads(bystander, 1) == ["other"]
+
+
 def test_a_notification_survives_the_loss_of_the_hub_during_its_commit(cluster, monkeypatch):
     proposed, con = [], cluster.connect(SITE)
     con.execute("LISTEN a")
