@@ -400,10 +400,14 @@ def state_folder(dbname: str, state_dir: str | Path | None) -> Path:
 def archive_marker(
     name: str, state_dir: str | Path | None, node: ClusterParams | None, *, is_disk: bool
 ) -> Path | None:
-    """The file that tells that a database in memory has been archived. A durable one notes that in its history."""
-    if is_disk or (node is None and state_dir is None):
+    """The file that tells that a database in memory has been archived.
+
+    A durable database notes that in its history, and has the file only if it was in memory before.
+    """
+    if node is None and state_dir is None:
         return None
-    return state_folder(name, state_dir) / ("archived" if node is None else f"archived-{node.nodeId}")
+    path = state_folder(name, state_dir) / ("archived" if node is None else f"archived-{node.nodeId}")
+    return None if is_disk and not path.exists() else path
 
 
 def _memory_limit(db_segment_size: int | None) -> int | None:

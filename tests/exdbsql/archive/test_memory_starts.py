@@ -13,9 +13,10 @@ from ..real_nodes import nodes
 
 
 @pytest.mark.parametrize("is_served", [False, True], ids=["embedded", "served"])
-def test_a_start_without_the_archive_needs_a_flag(archive, is_served, monkeypatch):
+@pytest.mark.parametrize("becomes_durable", [False, True])
+def test_a_start_without_the_archive_needs_a_flag(archive, is_served, becomes_durable, monkeypatch):
     def start(url=None, **keys):
-        keys |= {"is_disk": False, "state_dir": str(archive.folder / "state")}
+        keys |= {"is_disk": is_disk, "state_dir": str(archive.folder / "state")}
         if is_served:
             sections = {"database": {"name": "db", "schema": os.devnull, **keys}} | (
                 {"archive": {"url": url}} if url else {}
@@ -25,9 +26,11 @@ def test_a_start_without_the_archive_needs_a_flag(archive, is_served, monkeypatc
             exdbsql.open_database("db", exdbsql.Dictionary(), archive=url, **keys).close()
 
     monkeypatch.setattr("exdbsql.api._runtime", None)
-    exdbsql.init_runtime()
+    exdbsql.init_runtime(is_disk=True)
+    is_disk = False
     start()
     start(str(archive.path))
+    is_disk = becomes_durable
     start(without_archive="pause")
     with pytest.raises(exdbsql.OperationalError, match="names no archive") as caught:
         start()
