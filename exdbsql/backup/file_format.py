@@ -48,7 +48,7 @@ _END: Final = -3
 _HEADER: Final = Struct(">16sI")
 _FRAME: Final = Struct(">iQ")
 _COMPRESSION: Final = 1
-_FIELDS_OF_VERSION_5: Final = ("missing_nodes", "database_id")
+_FIELDS_OF_VERSION_5: Final = ("missing_nodes", "database_id", "has_node_local_tables")
 _INFO_BYTES: Final = 1 << 20
 
 

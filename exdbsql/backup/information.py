@@ -38,6 +38,7 @@ class BackupInfo:
         is_current: false if the node had no quorum or was detached, and so may have lacked recent commits.
         missing_nodes: the members whose LOCAL and DISTRIBUTED rows it lacks, other than confined sites.
         database_id: the ID of a standalone database, or else 0.
+        has_node_local_tables: whether the database has a LOCAL or DISTRIBUTED table.
     """
 
     database: str
@@ -50,6 +51,7 @@ class BackupInfo:
     is_current: bool
     missing_nodes: tuple[int, ...] = ()
     database_id: int = 0
+    has_node_local_tables: bool = False
 
     @property
     def source_id(self) -> int:

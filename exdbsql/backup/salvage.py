@@ -6,7 +6,7 @@ stops before it. Neither changes the directory.
 A standalone database is read around its damage. After a loss, records are expected to fail, and the replay skips them.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
@@ -19,6 +19,7 @@ from exdbsql.backup.readable_files import ReadableFiles
 from exdbsql.backup.source import BackupSource
 from exdbsql.backup.trial_recovery import SMALL, node_id_of, replay_node
 from exdbsql.backup.writer import write_backup
+from exdbsql.cluster.replica.membership_file import MembershipFile
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.image import load
 from exdbsql.engine.durability.replay import Replay
@@ -27,7 +28,7 @@ from exdbsql.engine.log.redo import read
 from exdbsql.engine.log.wal import NODE_FORMAT, LogReader
 from exdbsql.engine.query.dictionary import new_dictionary
 from exdbsql.replication.durability.node_storage import NodeStorage
-from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.errors import ClusterError, OperationalError
 from exdbsql.schema.files.faults import DAMAGE, classify
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.sqlstate import DATA_CORRUPTED, UNDEFINED_FILE
@@ -94,7 +95,9 @@ def salvage(path: PathName, file: PathName, progress: Progress | None = None, *,
                     losses = [reader.loss] if reader.loss else []
                     if isinstance(engine, MendedEngine) and (losses := engine.losses):
                         engine.mend()
-                    return Salvaged(back_up(engine, schema, file, progress, replace=replace), failure, omitted, losses)
+                    members = _members(reader, losses) if reader.format_version == NODE_FORMAT else []
+                    info = back_up(engine, schema, members, file, progress, replace=replace)
+                    return Salvaged(info, failure, omitted, losses)
             # A full or failing disk says nothing about the record.
             if failure is not None or cursor.done is None or classify(error) not in (None, *DAMAGE):
                 raise error
@@ -102,12 +105,28 @@ def salvage(path: PathName, file: PathName, progress: Progress | None = None, *,
 
 
 def back_up(
-    engine: Engine, schema: Dictionary | str, file: PathName, progress: Progress | None = None, *, replace: bool = False
+    engine: Engine,
+    schema: Dictionary | str,
+    members: Iterable[int],
+    file: PathName,
+    progress: Progress | None = None,
+    *,
+    replace: bool = False,
 ) -> BackupInfo:
     """Write a backup of an engine without asking its cluster. It may lack rows, so it counts as another database."""
-    source = BackupSource(engine, None)
+    source = BackupSource(engine, None, members=members)
     source.schema = schema
     return write_backup(partial(source.step, None), file, progress, replace=replace)
+
+
+def _members(reader: LogReader, losses: list[str]) -> list[int]:
+    """The members of a node's cluster. If they are unknown, `losses` gets a sentence."""
+    file = MembershipFile(reader.folder.resolve().parent, node_id_of(reader))
+    with suppress(ClusterError):
+        if marker := file.read() or file.read_left():
+            return [one.node_id for one in marker.members]
+    losses.append(f"{file.path} is missing or damaged, so the backup does not name the members whose rows it lacks")
+    return []
 
 
 def _data_directory(path: Path) -> Path:

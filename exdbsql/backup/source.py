@@ -62,9 +62,11 @@ class BackupSource:
         archive_figures: the columns of ``pg_stat_archiver``.
     """
 
-    def __init__(self, engine: Engine, replication: Replication | None, folder: Path | None = None) -> None:
-        """`folder` is the data directory of a durable standalone database."""
-        self._folder = folder
+    def __init__(
+        self, engine: Engine, replication: Replication | None, folder: Path | None = None, members: Iterable[int] = ()
+    ) -> None:
+        """`folder` is the data directory of a durable standalone database. `members` are those of a stopped node."""
+        self._folder, self._members = folder, tuple(members)
         self.schema: Dictionary | str = engine.dictionary
         self.schedule: ScheduleStatus | None = None
         self.archive_status: Callable[[], ArchiveStatus | None] = lambda: None
@@ -127,6 +129,7 @@ class BackupSource:
     def _capture(self, snapshot: _Snapshot, *, all_nodes: bool, allow_stale: bool) -> Manifest:
         if self._replication is None:
             snapshot.database_id = self._database_id
+            snapshot.note_members(self._members)
             snapshot.capture()
         else:
             snapshot.capture_in_cluster(self._replication, all_nodes=all_nodes, allow_stale=allow_stale)
@@ -156,6 +159,10 @@ class _Snapshot:
         self._is_current = True
         self._peers: list[int] = []
 
+    def note_members(self, members: Iterable[int]) -> None:
+        omitted = {self._engine.node_id, *self._engine.dictionary.access.admissions}
+        self._peers = [one for one in members if one not in omitted]
+
     def capture(self) -> None:
         with self._engine.commit_lock:
             self._capture_locked()
@@ -178,8 +185,7 @@ class _Snapshot:
         replication.wait_ready()
         stale = "it is detached" if replication.is_detached else _catch_up(replication, waits=not allow_stale)
         self._is_current, self._cluster_id = not stale, node.cluster_state().cluster_id
-        omitted = {node.node_id, *engine.dictionary.access.admissions}
-        self._peers = [one.node_id for one in node.quorum_report().members if one.node_id not in omitted]
+        self.note_members(one.node_id for one in node.quorum_report().members)
 
         def needs_peers() -> bool:
             """A detached node may not know the present members."""
@@ -238,9 +244,10 @@ class _Snapshot:
     def manifest(self, schema: str) -> Manifest:
         engine, nodes = self._engine, tuple(sorted(self._sections.keys() - {REPLICATED}))
         place = self._cluster_id, self._position, engine.node_id
-        missing = tuple(one for one in self._peers if one not in nodes) if _has_own_tables(self.dictionary) else ()
+        has_own = _has_own_tables(self.dictionary)
+        missing = tuple(one for one in self._peers if one not in nodes and has_own)
         info = BackupInfo(
-            engine.name, self._time, self._rows, *place, nodes, self._is_current, missing, self.database_id
+            engine.name, self._time, self._rows, *place, nodes, self._is_current, missing, self.database_id, has_own
         )
         return Manifest(info, schema, for_backup(self.dictionary, engine.keyring), self._sequences)
 

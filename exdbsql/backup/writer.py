@@ -57,7 +57,7 @@ def _why_needed(start: bytes, new: BackupInfo) -> str:
         return f"is a backup of another {'cluster' if old.cluster_id else 'database'} ({facts})"
     if old.is_current and not new.is_current:
         return f"may have commits that node {new.node_id} lacks ({facts})"
-    if lost := [node for node in old.nodes if node in new.missing_nodes]:
+    if lost := [node for node in old.nodes if new.has_node_local_tables and node not in new.nodes]:
         return f"has the LOCAL and DISTRIBUTED rows of node {lost[0]}, which the new backup lacks ({facts})"
     return ""
 

@@ -209,17 +209,17 @@ class NodeProcess:
     def _close_database(self) -> None:
         replication = self.database.replication
         if replication is not None and replication.storage is None and replication.log.has_failed:
-            self._save_rows()
+            self._save_rows([one.node_id for one in replication.node.status().members])
         self.database.close()
         if self._listening is not None:
             wait([self._listening], 10.0)
 
-    def _save_rows(self) -> None:
+    def _save_rows(self, members: list[int]) -> None:
         """An entry that stops this in-memory node may stop all others too, and no copy of the rows would remain."""
         database = self.database
         path = _state_folder(self._config) / f"salvaged-node{database.node_id}-{secrets.token_hex(4)}.backup"
         try:
-            info = back_up(database.engine, database.backups.schema, path)
+            info = back_up(database.engine, database.backups.schema, members, path)
             outcome = f"The rows up to log position {info.log_position} are saved in {path}."
         except Exception as problem:  # noqa: BLE001 - the process must still report the entry
             outcome = f"The rows could not be saved: {describe(problem)}"

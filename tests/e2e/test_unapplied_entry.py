@@ -62,6 +62,7 @@ def test_a_new_cluster_gets_all_earlier_commits(tmp_path, is_disk):
             shutil.move(re.search(r"are saved in (.*)\.", cluster.log(0))[1], tmp_path / "salvaged.backup")
         for node in cluster.nodes:
             (cluster.folder / f"state{node}").rename(tmp_path / f"old{node}")
+        assert exdbsql.verify(tmp_path / "salvaged.backup").backup.missing_nodes == (1, 2)
         follow_guide(tmp_path, "restore")
         for node in cluster.nodes:
             cluster.start(node)

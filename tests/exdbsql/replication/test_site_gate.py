@@ -101,6 +101,14 @@ def test_the_hub_waits_for_no_site(chain, monkeypatch, tmp_path):
     hub.stop(DEADLINE_S)
 
 
+def test_the_backup_of_a_hub_replaces_that_of_a_site_only_when_asked(chain, tmp_path):
+    with chain.connect(SITE) as site, chain.connect(HUB) as hub:
+        site.backup(path := tmp_path / "backup", all_nodes=False)
+        with pytest.raises(exdbsql.OperationalError, match=r"(?s)rows of node 1, which the new.*--replace"):
+            hub.backup(path)
+        assert hub.backup(path, replace=True).nodes == hub.backup(path).nodes == (HUB,)
+
+
 def test_notifications_do_not_cross_the_gate(chain, monkeypatch):
     monkeypatch.setattr(replicator, "ENTRY_BYTES", 2000)
     notify, long = "NOTIFY n, 'private row'", "UPDATE item SET name = repeat('x', 3000)"
