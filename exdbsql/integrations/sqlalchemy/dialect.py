@@ -33,6 +33,7 @@ from exdbsql.schema.lexer.tokens import TokenKind, scan
 from exdbsql.schema.sqlstate import FEATURE_NOT_SUPPORTED, INVALID_PARAMETER_VALUE, UNDEFINED_COLUMN, UNDEFINED_OBJECT
 
 _MANY_PARAMETERS: Final = 100
+_ARCHIVING: Final = ("archive", "without_archive")
 
 _CONVERTED_BY_ASSIGNMENT: Final = (types.Integer, types.Date, types.Time, types.DateTime)
 
@@ -135,9 +136,12 @@ class Dialect(PGDialect):
         database = options.get("database")
         if isinstance(database, exdbsql.Database | exdbsql.SharedDatabase):
             return database.connect()
+        archiving = {name: options.pop(name) for name in _ARCHIVING if name in options}
         target = target_of(*arguments, **options)
         if target is not None:
-            return exdbsql.connect(target)
+            return exdbsql.connect(target, **archiving)
+        if archiving:
+            raise exc.ArgumentError(f"an exdbsql URL without a directory does not accept {', '.join(archiving)}")
         with self._memory_lock:
             if self._memory is None:
                 from exdbsql.api import open_in_memory

@@ -71,6 +71,19 @@ def test_a_directory_is_durable(tmp_path):
         assert scalar(sa.create_engine(f"exdbsql:///{tmp_path}", poolclass=sa.NullPool), sql) == expected
 
 
+def test_an_archived_directory(tmp_path):
+    def select(query="", **arguments):
+        url = f"exdbsql:///{tmp_path / 'db'}{query}"
+        return scalar(sa.create_engine(url, poolclass=sa.NullPool, connect_args=arguments), "SELECT 1")
+
+    assert select(f"?archive={tmp_path / 'archive'}") == select(archive=exdbsql.ArchiveParams(tmp_path / "archive"))
+    with pytest.raises(sa.exc.OperationalError, match="names no archive"):
+        select()
+    assert select("?without_archive=pause") == select(without_archive="end") == select()
+    with pytest.raises(sa.exc.ArgumentError, match="without a directory does not accept archive"):
+        sa.create_engine(f"exdbsql://?archive={tmp_path}").connect()
+
+
 def test_an_open_database(database):
     for options in ({"creator": database.connect}, {"connect_args": {"database": database}}):
         engine = sa.create_engine("exdbsql://", **options)
