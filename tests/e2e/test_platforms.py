@@ -23,6 +23,7 @@ pytestmark = [pytest.mark.rocksdb, pytest.mark.skipif(sys.platform != "linux", r
 @pytest.fixture(autouse=True)
 def in_empty_folder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("HOME", str(tmp_path))  # Without the accounts of peers, a server writes ~/.exdbsql_password.
 
 
 def run(*words):
