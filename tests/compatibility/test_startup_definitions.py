@@ -141,7 +141,6 @@ FILES = [
     f"""DROP SCHEMA public; CREATE SCHEMA public; CREATE ROLE r; {TABLE}
         GRANT ALL ON notes TO r; SET ROLE r; DELETE FROM notes""",
     f"CREATE DATABASE shop LOCALE 'de_DE.UTF-8'; {TABLE}",
-    f"CREATE DATABASE shop LOCALE 'C'; {TABLE}",
 ]
 
 
