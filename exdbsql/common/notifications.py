@@ -18,10 +18,7 @@ NOTIFICATIONS: Final = -(2**63)
 """For current reads (R12), a commit with notifications writes this id, which no table has. Listening sessions read it."""
 
 LOST: Final = ""
-"""No channel has this name. Its payload names a channel whose notifications were lost, or is empty for all channels.
-
-Release 0.5.0 ignores such a notification.
-"""
+"""No channel has this name. Its payload names a channel whose notifications were lost, or is empty for all channels."""
 
 
 class Notification(NamedTuple):

@@ -2,7 +2,7 @@
 
 Such a commit has notified its own node already, and must not wait for the cluster. Its notifications follow in the log
 entry of an empty transaction. They are not sent again if that entry is lost or cannot be proposed. A later entry then
-tells the listeners of their channels.
+tells the listeners of their channels, once feature level 6 is active.
 """
 
 import itertools
@@ -14,13 +14,14 @@ from typing import Final
 
 from exdbsql.cluster.threads import fibers
 from exdbsql.common.notifications import LOST, QUEUE_SIZE, Sent, size_of
+from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.txn.certifying.write_set import WriteSet
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.replication.large.early_data import Sender, Sending
 from exdbsql.replication.state_machine import ReplicatedStateMachine, transaction_command, with_notifications
 from exdbsql.schema.errors import Error
 from exdbsql.schema.threads.locks import new_lock
-from exdbsql.schema.threads.supervisor import Supervisor, Task
+from exdbsql.schema.threads.supervisor import Task
 
 log = logging.getLogger("exdbsql.cluster")
 
@@ -40,10 +41,8 @@ class NotificationRelay:
         sender: returns the node, or None while it cannot commit.
     """
 
-    def __init__(
-        self, machine: ReplicatedStateMachine, sender: Callable[[], Sender | None], supervisor: Supervisor
-    ) -> None:
-        self._machine, self._sender = machine, sender
+    def __init__(self, machine: ReplicatedStateMachine, sender: Callable[[], Sender | None], engine: Engine) -> None:
+        self._machine, self._sender, self._features = machine, sender, engine.features
         self._numbers = itertools.count()
         self._pending: deque[tuple[Sending, Sent, int]] = deque()
         self._size = 0
@@ -51,7 +50,7 @@ class NotificationRelay:
         self._lost: dict[str, set[str]] = {}
         """By database, the channels whose listeners must still learn of a loss."""
         self._lock = new_lock()
-        self.task = Task("notifications", self._poll, supervisor)
+        self.task = Task("notifications", self._poll, engine.supervisor)
 
     def wait(self) -> None:
         """Wait up to `WAIT_S` until the entries so far have been applied or given up."""
@@ -81,7 +80,9 @@ class NotificationRelay:
             if isinstance(sending.result, Error):
                 self._note_loss(sent)
         for database, channels in list(self._lost.items()):
-            if self._propose(Sent(database, 0, tuple((LOST, one) for one in channels))):
+            if self._features.has_level_6() and self._propose(
+                Sent(database, 0, tuple((LOST, one) for one in channels))
+            ):
                 del self._lost[database]
 
     def _note_loss(self, sent: Sent) -> None:

@@ -182,7 +182,7 @@ class Replication:
         self.log.bound_chunks(max_rows, max_bytes)
         self.log.stop_serving = self.diverged
         self._stages = StageSender(self.log)
-        self._relay = NotificationRelay(self.log, self._relaying_node, engine.supervisor)
+        self._relay = NotificationRelay(self.log, self._relaying_node, engine)
         self.log.broker.relay = self._relay_notifications
         self._part_prefix = early_data.new_token_prefix(node_id)
         self._builds = BuildService(engine, self.log, lambda: self.node, self.log.backup_marks)

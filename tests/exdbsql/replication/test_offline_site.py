@@ -116,6 +116,20 @@ def test_listeners_on_other_nodes_learn_of_lost_notifications(cluster, monkeypat
         assert payloads(bystander, 1) == ["other"]
 
 
+def test_the_notice_of_lost_notifications_awaits_level_6(cluster, monkeypatch):
+    listener, con = cluster.connect(HUB), cluster.connect(SITE)
+    listener.execute("LISTEN a")
+    with monkeypatch.context() as below:
+        below.setattr(cluster.databases[SITE].engine.features, "has_level_6", lambda: False)
+        with monkeypatch.context() as patch:
+            patch.setattr(notification_relay, "MOST_PENDING", 0)
+            run(con, "BEGIN; INSERT INTO l VALUES (1); NOTIFY a, 'lost'; COMMIT")
+        run(con, "BEGIN; INSERT INTO l VALUES (2); NOTIFY a, 'next'; COMMIT")
+        assert payloads(listener, 1) == ["next"]
+    with pytest.raises(exdbsql.OperationalError, match="may have been lost"):
+        payloads(listener, 1)
+
+
 def test_a_notification_survives_the_loss_of_the_hub_during_its_commit(cluster, monkeypatch):
     proposed, con = [], cluster.connect(SITE)
     con.execute("LISTEN a")
