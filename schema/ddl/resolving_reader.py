@@ -215,6 +215,7 @@ class ResolvingReader(UtilityReader):
         names, name, binder = self._names, parts[-1], self._names.dictionary.binder
         visible = [one for one in names.routines(parts) if one.takes(len(types)) and not self._is_hidden(one, parts)]
         built_in, wanted = binder.built_in_inputs(name), ", ".join(types)
+        built_in = [tuple(f"pg_catalog.{t}" if f"pg_catalog.{t}" in types else t for t in one) for one in built_in]
         is_elsewhere = len(parts) == 2 and parts[0] != PUBLIC_SCHEMA and not listing("functions", name)
         if is_elsewhere and not (is_operator or names.routines(parts)):
             message = f"function {'.'.join(parts)}({', '.join(map(shown_type, types))}) does not exist"
@@ -283,7 +284,7 @@ class ResolvingReader(UtilityReader):
                 return
             if reference.kind == "relation" and parts == (self.recursive_name,):
                 return
-            if reference.kind == "type" and names_folder_type(parts, self.types):
+            if reference.kind == "type" and (names_folder_type(parts, self.types) or names.hides_type(parts)):
                 if reference.suffix is not None:
                     return
                 self.replacements[reference.start, reference.end] = f"pg_catalog.{quote_name(parts[-1])}"

@@ -90,6 +90,10 @@ class TypeScope(Mapping[str, SqlType]):
         """Whether a name with this qualifier can mean a member of a folder."""
 
     @abstractmethod
+    def hides(self, parts: Sequence[str]) -> bool:
+        """Whether a name means a type such as regclass, although a user-defined type has it too."""
+
+    @abstractmethod
     def require_database(self, name: str) -> None:
         """Raise 0A000 unless this is the current database."""
 
@@ -169,6 +173,8 @@ def read_declared_type(reader: UtilityReader, further: Mapping[str, SqlType] = _
         if (folder := unreserved_folder((parts := reader.next_name())[-1])) is not None:
             with reader.locating(token):
                 raise invisible_type(parts, folder)
+        if isinstance(reader.types, TypeScope) and reader.types.hides(parts):
+            reader.replacements[token.start, token.end] = f" pg_catalog.{token.value}"
         if reader.peek() == "." and token.value in ("pg_catalog", "public"):
             reader.move_to(reader.at + 2)
         with reader.locating(reader.token() or token):

@@ -20,7 +20,12 @@ CREATE FUNCTION utc_day(timestamptz) RETURNS date LANGUAGE sql IMMUTABLE RETURN 
 CREATE FUNCTION any_day(timestamptz) RETURNS date LANGUAGE plpgsql IMMUTABLE AS 'BEGIN RETURN $1::date; END';
 CREATE FUNCTION lt(a text, b text) RETURNS bool LANGUAGE sql IMMUTABLE RETURN a < b;
 CREATE FUNCTION early(a text) RETURNS bool LANGUAGE plpgsql IMMUTABLE AS $$ BEGIN RETURN a < 'B'; END $$;
-CREATE FUNCTION filled(a text) RETURNS bool LANGUAGE sql IMMUTABLE RETURN length(a) > 0
+CREATE FUNCTION filled(a text) RETURNS bool LANGUAGE sql IMMUTABLE RETURN length(a) > 0;
+CREATE FUNCTION width(box) RETURNS float8 LANGUAGE sql IMMUTABLE RETURN -1;
+CREATE FUNCTION wide(box) RETURNS float8 LANGUAGE plpgsql IMMUTABLE AS 'BEGIN RETURN width($1); END';
+CREATE FUNCTION own(box) RETURNS float8 LANGUAGE plpgsql IMMUTABLE AS 'BEGIN RETURN public.width($1); END';
+CREATE TYPE money AS ENUM ('cash');
+CREATE FUNCTION cash(box) RETURNS text LANGUAGE plpgsql IMMUTABLE AS $$ BEGIN RETURN 'cash'::money; END $$
 """
 MOVING = """
 CREATE TABLE tree (k int) PARTITION BY LIST (k); CREATE TABLE one PARTITION OF tree FOR VALUES IN (1, 2);
@@ -38,6 +43,8 @@ DEFINITIONS = {
     """CREATE DOMAIN soon AS text CHECK (early(VALUE COLLATE "und-x-icu"))""": "0A000",
     """CREATE DOMAIN soon_word AS word CHECK (early(VALUE))""": "0A000",
     """ALTER TABLE t ADD h bool DEFAULT early('a' COLLATE "und-x-icu")""": "0A000",
+    "CREATE INDEX ON t (wide(b))": "0A000",
+    "CREATE INDEX ON t (cash(b))": "0A000",
     "CREATE VIEW v AS SELECT 'now'::timestamptz AS at": "42P17",
     "CREATE MATERIALIZED VIEW mv AS SELECT 'today'::date AS d WHERE false": "42P17",
     "ALTER TABLE t ADD CHECK (at <= 'today')": "42P17",
@@ -72,6 +79,7 @@ ACCEPTED = {
     "CREATE INDEX ON t (day(at)); SET TimeZone = 'Asia/Tokyo'; SELECT count(*) FROM t WHERE day(at) = '2020-01-02'": 1,
     "ALTER TABLE t ADD g bool GENERATED ALWAYS AS (filled(s)) STORED; SELECT g FROM t": True,
     """ALTER TABLE t ADD g bool GENERATED ALWAYS AS (early(s COLLATE "default")) STORED; SELECT g FROM t""": False,
+    "CREATE INDEX ON t (own(b)); SELECT count(*) FROM t WHERE own(b) = -1": 1,
     "CREATE VIEW v AS SELECT 'now' AS word; TABLE v": "now",
     "SELECT ARRAY[x::int[], x::int[]]::text FROM t": "{{1,2},{1,2}}",
     "UPDATE t SET b[0] = point(3, 1) RETURNING b::text": "(3,1),(1,1)",
@@ -82,6 +90,7 @@ STORED = [
     """CREATE TABLE greek (s text COLLATE "el-x-icu", u text GENERATED ALWAYS AS (upper(s)) STORED, UNIQUE (s) INCLUDE (u))""",
     "CREATE INDEX ON greek (upper(s))",
     "CREATE VIEW nested AS SELECT ARRAY[x, x]::text AS a FROM t",
+    "CREATE VIEW hiding AS SELECT width(b), 'cash'::money::text FROM t",
 ]
 STORE = """
 import json
@@ -140,4 +149,5 @@ def test_stored_definitions_keep_working(tmp_path):
         assert con.execute("INSERT INTO greek VALUES ('ά') RETURNING u").fetchall() == [("Ά",)]
         assert con.execute("SELECT a, at = now() FROM nested, v").fetchall() == [("{{1,2},{1,2}}", True)]
         assert con.execute("UPDATE t SET n = 1 RETURNING d::text, g").fetchall() == [("2020-01-01", False)]
+        assert con.execute("SELECT hiding.*, width(b) FROM hiding, t").fetchall() == [(-1, "cash", 1)]
         con.execute("ALTER TABLE greek DROP CONSTRAINT greek_s_key")

@@ -19,7 +19,7 @@ from exdbsql.engine.query.catalog.object_names import ObjectNames
 from exdbsql.engine.query.definitions.expression_checks import check_row_filter
 from exdbsql.engine.query.definitions.partition_keys import check_partition_key, partition_key_types
 from exdbsql.engine.query.definitions.time_zones import reads_zone
-from exdbsql.engine.query.functions.established_names import established_names
+from exdbsql.engine.query.functions.established_names import competes_in_new_text, established_names
 from exdbsql.engine.query.functions.operator_functions import OPERATOR_FUNCTIONS
 from exdbsql.engine.query.functions.registry import REGISTRY, RoutineKind
 from exdbsql.engine.query.semantics.context import StatementContext
@@ -60,7 +60,7 @@ def built_ins(name: str | None) -> list[BuiltIn]:
 
 def built_in_inputs(name: str) -> list[tuple[str, ...]]:
     """The argument types of the built-in functions that compete with routines of a name."""
-    found = REGISTRY.named(name) if name in established_names() or name in OPERATOR_FUNCTIONS else ()
+    found = REGISTRY.named(name) if competes_in_new_text(name) or name in OPERATOR_FUNCTIONS else ()
     inputs = [one.args for folder, _, one in found if not (folder and folder.version)]
     return inputs + [tuple(_COMPATIBLE.get(kind, kind) for kind in one) for one in inputs if name in _TAKE_COMPATIBLE]
 
@@ -68,7 +68,8 @@ def built_in_inputs(name: str) -> list[tuple[str, ...]]:
 def is_hidden(function: Routine, types: Sequence[str]) -> bool:
     """Whether a stored call with these types and without a qualifier means a built-in function instead."""
     name, signatures = bare_name(function.name), {function.signature, ", ".join(types)}
-    return name not in OPERATOR_FUNCTIONS and any(", ".join(one) in signatures for one in built_in_inputs(name))
+    competes = name in established_names() and name not in OPERATOR_FUNCTIONS
+    return competes and any(", ".join(one) in signatures for one in built_in_inputs(name))
 
 
 def result_type(expression: str, dictionary: Dictionary) -> str:

@@ -224,7 +224,7 @@ class Lookups(PartitionLookups, ObjectFunctions):
         source = self._source.about(oid)
         own = (self.names.is_visible(name) for name in source.types if oid in self._source.oid_of.user_types(name))
         relations = (*source.tables, *source.views)
-        of_rows = (self.names.is_visible(name) for name in relations if oid in self._source.oid_of.row_types(name))
+        of_rows = (self.names.is_visible_type(name) for name in relations if oid in self._source.oid_of.row_types(name))
         registered = (
             folder is None or not self.names.qualifier(folder, t.name)
             for t, folder in source.registered_types.items()

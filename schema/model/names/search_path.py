@@ -35,6 +35,7 @@ from exdbsql.schema.model.objects.routines import Routine
 from exdbsql.schema.model.objects.row_types import relation_of, row_type, row_type_name, system_table
 from exdbsql.schema.model.text.references import Reference, replaced
 from exdbsql.schema.types.composite_types import composite_type
+from exdbsql.schema.types.identifier_types import OID_ALIASES
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.standard_domains import standard_domain
 from exdbsql.schema.types.type_names import (
@@ -44,10 +45,13 @@ from exdbsql.schema.types.type_names import (
     names_folder_type,
     unreserved_folder,
 )
+from exdbsql.schema.versioning.overrides import has_current_rules
 
 _QUOTED_STORED: Final = re.compile("""'"(\x01(?:[^"]|"")*)"'|(?:public\\.)?"(\x01(?:[^"]|"")*)\"""")
 """A stored name inside a string, as nextval takes it, or as an identifier."""
 _STORED_OPERATOR: Final = re.compile(r'\b(OPERATOR |operator\()(?:public\.)?"((?:[^"]|"")*[-+*/<>=~!@#%^&|`?])"')
+_OWN_RELATIONS: Final = ("exdb_", "pg_stat_statements")
+"""The prefixes of the relations that PostgreSQL lacks in pg_catalog."""
 
 
 class SearchPath(NamedTuple):
@@ -153,12 +157,18 @@ class Names:
             return True
         return own in self.searched if schema is None else schema == own and self.is_usable(own)
 
+    @property
+    def prefers_routines(self) -> bool:
+        """Whether a routine that fits a call hides a built-in function that is not established, as in stored text."""
+        return self.path.is_stored or not has_current_rules()
+
     def qualifier(self, folder: Manifest, name: str) -> str:
         """The schema and the dot that a member of a folder needs under this path, if any."""
         known, schema = self.dictionary, self.extensions.get(folder.name, "pg_catalog")
         holders: list[Container[str]] = [known.types, known.routines, known.tables] if folder.version else [known.types]
         holders += (known.tables, known.views) if name in SHARED_TYPE_NAMES else ()
-        is_hidden = any(one in holder for one in self.candidates((name,)) for holder in holders)
+        rivals = (one for one in self.candidates((name,)) if any(one in holder for holder in holders))
+        is_hidden = any(folder.version or not self.yields(one, schema) for one in rivals)
         return "" if self.reaches(folder, None) and not is_hidden else f"{quote_name(schema)}."
 
     def in_database(self, stored: str) -> bool:
@@ -191,18 +201,27 @@ class Names:
     def yields(self, stored: str, schema: str) -> bool:
         """Whether a built-in object or an extension's member in `schema` hides the user's object of its name.
 
-        Programs have objects whose names later releases added to pg_catalog. Unless the path lists that schema, a
-        permanent object of the current role or of a superuser therefore stays visible.
+        pg_catalog comes first unless the path lists it. Programs may use the names that PostgreSQL lacks there, so
+        these do not hide a permanent object of the current role or of a superuser.
         """
         own, listed, known = split_name(stored)[1], self._listed, self.dictionary
         if self.path.is_stored or own not in listed:
             return False
         if schema in listed:
             return listed.index(schema) < listed.index(own)
+        if has_current_rules() and not bare_name(stored).startswith(_OWN_RELATIONS):
+            return True
         note_names(ALL_NAMES)
         kind = "type" if stored in known.types else known.kind_of_relation(stored).lower()
         owner = known.access.acl(ObjectKey(kind, stored)).owner if kind not in ("index", "constraint") else ""
         return own == TEMPORARY_SCHEMA or not (owner == self.path.user or known.access.is_superuser(owner))
+
+    def hides_type(self, parts: Sequence[str]) -> bool:
+        """See `TypeScope.hides`."""
+        if len(parts) > 1 or not (parts[0] in OID_ALIASES or parts[0] == "refcursor") or not has_current_rules():
+            return False
+        stored = self.type_or_relation(parts)
+        return find_type(self.dictionary, stored) is not None and self.yields(stored, "pg_catalog")
 
     def type(self, parts: Sequence[str]) -> str:
         """Like `relation`, for a user-defined type."""
@@ -334,8 +353,15 @@ class Names:
 
     def is_visible(self, stored: str) -> bool:
         """Whether the unqualified name of a relation or type means that object."""
-        resolve = self.type_or_relation if stored in self.dictionary.types else self.relation
-        return resolve((bare_name(stored),)) == stored
+        if stored in self.dictionary.types:
+            return self.is_visible_type(stored)
+        return self.relation((bare_name(stored),)) == stored
+
+    def is_visible_type(self, stored: str) -> bool:
+        """Like `is_visible`, for a type or a row type, which a built-in type can hide."""
+        parts = (bare_name(stored),)
+        is_hidden = is_built_in(*parts) or names_folder_type(parts, self.types) or self.hides_type(parts)
+        return not is_hidden and self.type_or_relation(parts) == stored
 
     def qualified(self, stored: str) -> str:
         """``schema.name`` as SQL text."""
@@ -347,10 +373,8 @@ class Names:
         return quote_name(bare_name(stored)) if self.is_visible(stored) else self.qualified(stored)
 
     def shown_type(self, stored: str) -> str:
-        """Like `shown`, for a type or a row type, which a built-in type can hide."""
-        parts = (bare_name(stored),)
-        is_own = not (is_built_in(*parts) or names_folder_type(parts, self.types))
-        return quote_name(*parts) if is_own and self.type_or_relation(parts) == stored else self.qualified(stored)
+        """Like `shown`, for a type or a row type."""
+        return quote_name(bare_name(stored)) if self.is_visible_type(stored) else self.qualified(stored)
 
     def shown_sql(self, text: str) -> str:
         """Printed DDL without prefixes. Indexes and constraints are never qualified there."""
@@ -393,6 +417,9 @@ class _VisibleTypes(TypeScope):
     def reaches(self, folder: Manifest, schema: str | None) -> bool:
         return self._names.reaches(folder, schema)
 
+    def hides(self, parts: Sequence[str]) -> bool:
+        return self._names.hides_type(parts)
+
     def require_database(self, name: str) -> None:
         self._names.require_database(name)
 
@@ -403,6 +430,8 @@ class _VisibleTypes(TypeScope):
             stored, folder = names.type_or_relation((spelling,)), unreserved_folder(spelling)
             is_contested = folder and names.reaches(folder, None) and find_type(names.dictionary, stored)
             if folder and is_contested and names.yields(stored, names.extensions.get(folder.name, "pg_catalog")):
+                raise KeyError(spelling)
+            if names.hides_type((spelling,)):
                 raise KeyError(spelling)
         elif schema == TEMPORARY_SCHEMA:
             stored = temporary_name(name)

@@ -1,9 +1,9 @@
 """Rewrites a call with named arguments (``days => 1``) as a call with positional ones."""
 
+from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
-from exdbsql.engine.query.binder.routines.routine_lookup import by_name
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema import sqlstate
 from exdbsql.schema.syntax import nodes as syntax
@@ -59,3 +59,25 @@ def positional(context: StatementContext, node: syntax.Call) -> syntax.Call:
         hint = f"its parameters are {', '.join(name for name, _, _ in parameters)}" if parameters else None
         raise context.error(node, message, sqlstate.UNDEFINED_FUNCTION, hint)
     return replace(node, args=args)
+
+
+def positions_of(function: str, labels: Sequence[str | None], count: int) -> list[int]:
+    """The position of each argument among the first `count` parameters of a function. It is empty if they do not fit."""
+    parameters = [one.partition("=") for one in _PARAMETERS.get(function, "").split()[:count]]
+    known = {name: at for at, (name, _, _) in enumerate(parameters)}
+    positions = [at if label is None else known.get(label, count) for at, label in enumerate(labels)]
+    is_complete = all(default or at in positions for at, (_, _, default) in enumerate(parameters))
+    return positions if is_complete and max(positions) < count else []
+
+
+def by_name(context: StatementContext, node: syntax.Call) -> dict[str, syntax.Expression]:
+    """The named arguments, which must come last and differ in name."""
+    named: dict[str, syntax.Expression] = {}
+    for arg in node.args:
+        if isinstance(arg, syntax.NamedArgument):
+            if arg.name in named:
+                raise context.error(arg, f'argument name "{arg.name}" used more than once', sqlstate.SYNTAX_ERROR)
+            named[arg.name] = arg.value
+        elif named:
+            raise context.error(arg, "positional argument cannot follow named argument", sqlstate.SYNTAX_ERROR)
+    return named

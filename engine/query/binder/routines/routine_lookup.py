@@ -4,8 +4,9 @@ from collections.abc import Iterator, Sequence
 from functools import cache
 
 from exdbsql.engine.query.binder.clause import ExpressionBinder
+from exdbsql.engine.query.binder.functions.named_arguments import by_name, positions_of
 from exdbsql.engine.query.binder.row_types import routine_type
-from exdbsql.engine.query.functions.established_names import established_names
+from exdbsql.engine.query.functions.established_names import competes_in_new_text, established_names
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.ir.expressions import Call, Column, Const, Expr, Fold
 from exdbsql.engine.query.semantics import overloads
@@ -79,7 +80,7 @@ def best_routines(
 ) -> list[Candidate]:
     """The best candidates for the types of a call's arguments, among `routines` and the built-in functions."""
     labels = [arg.name if isinstance(arg, syntax.NamedArgument) else None for arg in node.args]
-    candidates = list(_built_in_candidates(context, names, node)) if is_built_in and not any(labels) else []
+    candidates = list(_built_in_candidates(context, names, node, labels)) if is_built_in else []
     for rank, routine in routines:
         parameters = parameters_of(routine, with_outputs=is_call)
         if (arranged := overloads.arrangement(parameters, labels, expands=not node.is_variadic)) is not None:
@@ -101,23 +102,31 @@ def domain_of(binder: ExpressionBinder, arg: Expr) -> SqlType | None:
     return None
 
 
-def _built_in_candidates(context: StatementContext, names: Names, node: syntax.Call) -> Iterator[Candidate]:
+def _built_in_candidates(
+    context: StatementContext, names: Names, node: syntax.Call, labels: Sequence[str | None]
+) -> Iterator[Candidate]:
+    if any(labels) and names.prefers_routines:
+        return
     searched, count, name = names.searched, len(node.args), bare_name(node.name)
     rank = searched.index("pg_catalog") if "pg_catalog" in searched else -1
+    competes = name in established_names() if names.prefers_routines else competes_in_new_text(name)
     for folder, types, is_variadic in _built_in_signatures(name):
-        if name not in established_names() and (folder is None or folder.version is None):
+        if not competes and (folder is None or folder.version is None):
             continue
         if folder is not None and not names.reaches(folder, node.schema):
             continue
         own = rank if folder is None or folder.version is None else _extension_rank(names, folder, node.schema)
         if _is_later_aggregate(name, types):
             own = len(searched) + 1
-        if is_variadic and count >= len(types):
+        if any(labels):
+            if positions := positions_of(name, labels, len(types)):
+                yield Candidate(None, own, tuple(types[at] for at in positions))
+        elif is_variadic and count >= len(types):
             yield Candidate(None, own, (*types, *types[-1:] * (count - len(types))), (), True)
         elif count == len(types):
             yield Candidate(None, own, types)
     for function in context.functions.get(node.name, ()):
-        if len(function.args) == count:
+        if len(function.args) == count and not any(labels):
             yield Candidate(None, -1, tuple(kind for kind in function.args if isinstance(kind, SqlType)))
 
 
@@ -164,16 +173,3 @@ def _no_match(
         return context.error(node, f"{kind} {signature(node, args)} is not unique", sqlstate.AMBIGUOUS_FUNCTION, hint)
     hint = f"No {kind} matches the given name and argument types. {advice}"
     return context.error(node, f"{kind} {signature(node, args)} does not exist", sqlstate.UNDEFINED_FUNCTION, hint)
-
-
-def by_name(context: StatementContext, node: syntax.Call) -> dict[str, syntax.Expression]:
-    """The named arguments, which must come last and differ in name."""
-    named: dict[str, syntax.Expression] = {}
-    for arg in node.args:
-        if isinstance(arg, syntax.NamedArgument):
-            if arg.name in named:
-                raise context.error(arg, f'argument name "{arg.name}" used more than once', sqlstate.SYNTAX_ERROR)
-            named[arg.name] = arg.value
-        elif named:
-            raise context.error(arg, "positional argument cannot follow named argument", sqlstate.SYNTAX_ERROR)
-    return named
