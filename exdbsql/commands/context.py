@@ -231,13 +231,13 @@ class CommandSession(Protocol):
     def object_names(self) -> Resolver:
         """The names and OIDs that the session sees now."""
 
-    def plan(self, sql: str, parameters: Parameters = None) -> PlannedStatement:
+    def plan(self, sql: str, parameters: Parameters = None, *, will_run: bool = True) -> PlannedStatement:
         """Plan a query or a data-modifying statement. `parameters` give the types that the text leaves open."""
 
     def try_plan(self, sql: str, parameters: Parameters) -> object:
         """The plan of a text, or None if it is invalid. Privileges are not checked."""
 
-    def plan_query(self, sql: str, parameters: Parameters = None) -> PlannedStatement:
+    def plan_query(self, sql: str, parameters: Parameters = None, *, will_run: bool = True) -> PlannedStatement:
         """Plan a query."""
 
     def check_preparable(self, sql: str, typed_sql: str) -> tuple[str, PlannedStatement]:

@@ -309,7 +309,7 @@ def _create_table_as(session: CommandSession, statement: CreateTableAs) -> Answe
             transaction.rollback_to(mark)
             raise
 
-    query = statement.planned or session.plan(statement.query, statement.parameters)
+    query = statement.planned or session.plan(statement.query, statement.parameters, will_run=statement.with_data)
     if query.shape.kind != "SELECT":
         raise ProgrammingError("expected a query", sqlstate=states.SYNTAX_ERROR)
     session.perform(make, replicated=query.uses_replicated or not is_temporary)

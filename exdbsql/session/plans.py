@@ -411,7 +411,7 @@ class SessionPlans:
             found = self._look_up(sql, parameters)  # the catalog may have changed
             self._confirm_login(wait=False)
         identity = self.authorization.identity
-        if identity is not None and isinstance(found, PlannedStatement):
+        if isinstance(found, PlannedStatement) and (identity is not None or found.is_denied):
             self._block.check_not_failed()
             self.authorization.authorize(found)
             self.statements.note_authorized(identity, sql, found)

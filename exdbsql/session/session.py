@@ -402,17 +402,21 @@ class Session:
         """Run one statement; the result is complete, with names."""
         return result_of(self.run(sql, params), tuple(self.take_notices()))
 
-    def plan(self, sql: str, parameters: Parameters = None) -> PlannedStatement:
+    def plan(self, sql: str, parameters: Parameters = None, *, will_run: bool = True) -> PlannedStatement:
         """Plan a query or a data-modifying statement, and take its table locks. Another statement raises 42601."""
+        if not will_run and self.dictionary.access.is_superuser(self.settings.current_user):
+            described = self.plans.try_plan(sql, parameters)
+            if isinstance(described, PlannedStatement) and described.is_denied:  # A dump grants privileges last.
+                return described
         while isinstance(found := self.plans.prepare(sql, parameters), PlannedStatement):
             self.pipeline.lock_weakly(self.pipeline.locks_of(found, parameters))
             if found.dictionary is self.dictionary:
                 return found
         raise ProgrammingError("expected a query or a data-modifying statement", sqlstate=states.SYNTAX_ERROR)
 
-    def plan_query(self, sql: str, parameters: Parameters = None) -> PlannedStatement:
+    def plan_query(self, sql: str, parameters: Parameters = None, *, will_run: bool = True) -> PlannedStatement:
         """Like `plan`, for a query that neither changes nor locks rows."""
-        found = self.plan(sql, parameters)
+        found = self.plan(sql, parameters, will_run=will_run)
         if not found.gives_rows or found.changes_rows or found.shape.kind == "CALL":
             raise ProgrammingError("expected a query that neither changes nor locks rows", sqlstate=states.SYNTAX_ERROR)
         return found

@@ -167,14 +167,6 @@ def test_refused_even_to_a_superuser(con, sql, expected):
     assert sqlstate(con, sql) == expected
 
 
-def test_exdb_reads_a_view_whose_owner_lacks_privileges(con):
-    con.execute("CREATE VIEW v AS TABLE t")
-    con.execute("ALTER VIEW v OWNER TO r")
-    assert con.execute("TABLE v").fetchall() == []
-    con.execute("SET ROLE r")
-    assert sqlstate(con, "TABLE v") == "42501"
-
-
 def test_a_leakproof_function_sees_no_hidden_row(con):
     con.execute("INSERT INTO t VALUES (0), (1)")
     con.execute("GRANT SELECT ON t TO r")

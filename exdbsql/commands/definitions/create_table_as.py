@@ -167,7 +167,7 @@ def collect_rows(
 
 def _bound_query(session: CommandSession, statement: CreateTableAs) -> tuple[PlannedStatement, tuple[Any, ...]]:
     """The plan for the types of the parameters, and its values."""
-    query = statement.planned or session.plan(statement.query, statement.parameters)
+    query = statement.planned or session.plan(statement.query, statement.parameters, will_run=statement.with_data)
     try:
         return query, query.bind(statement.parameters)
     except NeedsTypedPlan:

@@ -67,7 +67,7 @@ def materialize(session: CommandSession, statement: Materialize) -> tuple[str, i
 
 
 def _plan(session: CommandSession, query: str) -> PlannedStatement:
-    planned = session.plan_query(f"SELECT * FROM ({query}) AS materialized_view")
+    planned = session.plan_query(f"SELECT * FROM ({query}) AS materialized_view", will_run=False)
     if any(map(is_temporary_name, (*planned.tables, *read_relations(query)))):
         raise NotSupportedError("materialized views must not use temporary tables or views")
     return planned

@@ -102,6 +102,7 @@ class PlannedStatement:
         writes: whether it may change rows, if only through routines.
         changes_rows: whether it changes or locks rows itself.
         is_call: whether it is CALL or DO.
+        is_denied: whether the owner of a view lacks a privilege for it. No role may run it, so no text keeps it.
         tables: names of the tables that it touches.
         observed_tables: the names of the tables whose rows its result may show.
         reads_definitions: whether it scans a system catalog.
@@ -122,6 +123,7 @@ class PlannedStatement:
         "footprint",
         "gives_rows",
         "is_call",
+        "is_denied",
         "is_short",
         "literals",
         "may_change_node_local",
@@ -172,6 +174,11 @@ class PlannedStatement:
         written = statement.written_table
         self.changes_rows = written is not None
         self.is_call = statement.kind in ("call", "do")
+        self.is_denied = not all(
+            dictionary.access.allows(owner, key, privilege, columns=columns)
+            for key, privilege, owner, columns in statement.requirements
+            if owner
+        )
         self.writes_temporary = written is not None and dictionary.tables[written].is_temporary
         self.writes_replicated = written is not None and dictionary.tables[written].kind is TableKind.REPLICATED
         self.may_change_node_local = (self.writes or self.changes_rows) and not (
@@ -415,7 +422,7 @@ class StatementCache:
             planned = self._typed_plan(sql, placeholders, parameters)
             self._keep(self._only_typed, sql, placeholders)
             return planned
-        if keep:
+        if keep and not planned.is_denied:
             self._keep(self.planned, sql, planned, len(planned.literals))
         return planned
 
@@ -473,6 +480,8 @@ class StatementCache:
         kept when it has come twice.
         """
         planned = self.find_shape(sql)
+        if planned is not None and planned.is_denied:
+            return None
         if planned is not None and self._has_come_before(sql):
             self._keep(self.planned, sql, planned, len(planned.literals))
         return planned

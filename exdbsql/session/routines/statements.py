@@ -114,7 +114,7 @@ class NestedPlan:
         return now.database.dictionary if has_path and now.holds(self.planned.statement.dependencies) else None
 
     def _authorize(self, planned: PlannedStatement) -> None:
-        if (authorization := self._plans.authorization).identity is not None:
+        if (authorization := self._plans.authorization).identity is not None or planned.is_denied:
             authorization.authorize(planned if self._without_keys is None else self._without_keys.plan())
 
     def _prepare(self, cache: StatementCache) -> tuple[Bound, tuple[Variable, ...]]:
