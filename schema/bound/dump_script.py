@@ -42,6 +42,7 @@ from exdbsql.schema.model.script import (
     dictionary_sql,
     in_order,
     publications_sql,
+    shared_constraint_names,
     tables_in_order,
     triggers_sql,
 )
@@ -136,13 +137,16 @@ class DumpScript:
         return [items[at] for at in in_order(needs, 0)]
 
     def _remaining_constraints(self) -> Iterator[str]:
+        shared = shared_constraint_names(self._dictionary)
         for declared in deepest_first(self._dictionary, self.tables):
             table = self._dictionary.tables[declared.name]
             for check in table.checks:
                 if check not in declared.checks:
                     yield from self._late_check("TABLE", table.name, check)
             yield from (
-                f"{add_foreign_key_sql(table, k)};" for k in table.foreign_keys if k not in declared.foreign_keys
+                f"{add_foreign_key_sql(table, k, shared)};"
+                for k in table.foreign_keys
+                if k not in declared.foreign_keys
             )
         for made in self._dictionary.types.values():
             for one in made.checks if isinstance(made, Domain) else ():

@@ -34,7 +34,7 @@ def with_table(dictionary: Dictionary, table: Table, **parts: Any) -> Dictionary
     own = {table.name, *(key.name for key in old.unique_keys)}
     sequences = parts.get("sequences", dictionary.sequences)
     taken = TakenNames(dictionary.relation_names(), sequences, freed=own)
-    table = complete_foreign_keys(complete_table(table, taken), dictionary)
+    table = complete_foreign_keys(complete_table(table, taken, dictionary.tables_with_constraint), dictionary)
     return dictionary.changed(tables=dictionary.tables.set(table.name, table), **parts)
 
 

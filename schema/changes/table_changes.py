@@ -31,7 +31,7 @@ def create_table(dictionary: Dictionary, stmt: CreateTable) -> Dictionary:
             table, column, options, TakenNames(taken, [made.name for made in sequences])
         )
         sequences.append(sequence)
-    table = complete_table(table, TakenNames(taken, [made.name for made in sequences]))
+    table = complete_table(table, TakenNames(taken, [one.name for one in sequences]), dictionary.tables_with_constraint)
     table = replace(complete_foreign_keys(table, dictionary), id=dictionary.next_table_id)
     numbered = {made.name: replace(made, id=table.id + 1 + i) for i, made in enumerate(sequences)}
     changed = dictionary.changed(

@@ -53,6 +53,7 @@ from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.nested_types import user_types
 from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.versioning.overrides import has_current_rules
 
 
 class Item(NamedTuple):
@@ -166,11 +167,12 @@ def dictionary_sql(
     items = _types_sql(types, absent)
     items += [Item(f"{create_sequence_sql(made)};", "sequences", made.name) for made in free]
     ordered, later = tables_in_order({name: t for name, t in dictionary.tables.items() if t.query is None})
+    shared = shared_constraint_names(dictionary)
     for table in ordered:
-        sql = create_table_sql(table, dictionary.indexes_of(table.name), identities.values())
+        sql = create_table_sql(table, dictionary.indexes_of(table.name), identities.values(), shared)
         absent.remove(table.name)
         items += [Item(sql, "tables", table.name), *_types_sql(types, absent)]
-    items += [Item(f"{add_foreign_key_sql(dictionary.tables[name], key)};") for name, key in later]
+    items += [Item(f"{add_foreign_key_sql(dictionary.tables[name], key, shared)};") for name, key in later]
     items += [Item(f"{sequence_owner_sql(made)};") for made in free if made.owned_by is not None]
     materialized = {name: View(name, t.query) for name, t in dictionary.tables.items() if t.query is not None}
     for view in _views_in_order({**dictionary.views, **materialized}):
@@ -286,3 +288,9 @@ def publications_sql(dictionary: Dictionary, spelled: Callable[[str], str] = str
             yield f"ALTER {name} ADD TABLES IN SCHEMA {quote_name(spelled(schema))};"
         if one.comment:
             yield f"COMMENT ON {name} IS {quote_text(one.comment)};"
+
+
+def shared_constraint_names(dictionary: Dictionary) -> set[str]:
+    """The names that constraints of several tables have. A script spells them, or the later one would get a number."""
+    names = (one.name for table in dictionary.tables.values() for one in (*table.checks, *table.foreign_keys))
+    return {name for name in names if has_current_rules() and len(dictionary.tables_with_constraint(name)) > 1}

@@ -81,10 +81,11 @@ def require_new_constraint(table: str, name: str, known: Container[str]) -> None
         raise ProgrammingError(message, sqlstate=sqlstate.DUPLICATE_OBJECT)
 
 
-def complete_table(table: Table, taken: Container[str]) -> Table:
+def complete_table(table: Table, taken: Container[str], holders: Callable[[str], list[Table]]) -> Table:
     """`table` with the rules checked, all constraints named, and NOT NULL on the columns of the primary key.
 
     `taken`: names of all tables, indexes and keys of the dictionary, which no key of this table may bear (42P07).
+    `holders`: gives the tables that have a constraint of a name.
     """
     check_name(table.name)
     types: dict[str, SqlType] = {}
@@ -99,7 +100,7 @@ def complete_table(table: Table, taken: Container[str]) -> Table:
     check_counters(table)
     primary = table.declared_primary_key.columns if table.declared_primary_key else ()
     columns = tuple(replace(c, not_null=True) if c.name in primary and not c.not_null else c for c in table.columns)
-    return _name_constraints(replace(table, columns=columns), taken)
+    return _name_constraints(replace(table, columns=columns), taken, _OtherConstraints(table.name, holders))
 
 
 def _check_policy(table: Table) -> None:
@@ -200,7 +201,17 @@ def _check_key(columns: tuple[str, ...], known: Mapping[str, SqlType]) -> None:
         require_order(name, known[name])
 
 
-def _name_constraints(table: Table, taken: Container[str]) -> Table:
+class _OtherConstraints:
+    """The names of the constraints of other tables, which a default name avoids. In logged DDL it does not."""
+
+    def __init__(self, table: str, holders: Callable[[str], list[Table]]) -> None:
+        self._table, self._holders = table, holders
+
+    def __contains__(self, name: object) -> bool:
+        return has_current_rules() and any(one.name != self._table for one in self._holders(str(name)))
+
+
+def _name_constraints(table: Table, taken: Container[str], others: Container[str]) -> Table:
     """Unnamed constraints named as PostgreSQL does, in the order primary key, unique, check; explicit names first."""
     own: set[str] = set()
     relations = TakenNames((table.name,), taken)
@@ -216,9 +227,9 @@ def _name_constraints(table: Table, taken: Container[str]) -> Table:
         if one.name:
             return one
         if isinstance(one, Check):
-            name = default_check_name(table.name, one.expression, own)
+            name = default_check_name(table.name, one.expression, TakenNames(own, others))
         elif isinstance(one, ForeignKey):
-            name = combined_name(table.name, one.columns, "fkey", own)
+            name = combined_name(table.name, one.columns, "fkey", TakenNames(own, others))
         elif one is table.primary_key or one.is_primary:
             name = combined_name(table.name, (), "pkey", TakenNames(relations, own))
         else:

@@ -45,6 +45,7 @@ DEFINITIONS = {
     """ALTER TABLE t ADD h bool DEFAULT early('a' COLLATE "und-x-icu")""": "0A000",
     "CREATE INDEX ON t (wide(b))": "0A000",
     "CREATE INDEX ON t (cash(b))": "0A000",
+    "CREATE TABLE numbered (n int DEFAULT nextval('missing'))": "42P01",
     "CREATE VIEW v AS SELECT 'now'::timestamptz AS at": "42P17",
     "CREATE MATERIALIZED VIEW mv AS SELECT 'today'::date AS d WHERE false": "42P17",
     "ALTER TABLE t ADD CHECK (at <= 'today')": "42P17",
@@ -69,6 +70,7 @@ STATEMENTS = {
     """SELECT upper('ά' COLLATE "el-GR-x-icu")""": "0A000",
     """CREATE INDEX ON t (lower(s COLLATE "lt-x-icu"))""": "0A000",
     f"{MOVING} 3": "0A000",
+    "CREATE VIEW v AS SELECT j::text FROM (t TABLESAMPLE SYSTEM (9) CROSS JOIN (SELECT 1) u) j; ALTER TABLE t ADD n int": "0A000",
 }
 ACCEPTED = {
     f"{CALLER} {UTC_DAY} RETURN timezone('UTC', $1)::date + 1; UPDATE t SET at = at RETURNING d::text": "2020-01-02",
@@ -90,6 +92,9 @@ STORED = [
     """CREATE TABLE greek (s text COLLATE "el-x-icu", u text GENERATED ALWAYS AS (upper(s)) STORED, UNIQUE (s) INCLUDE (u))""",
     "CREATE INDEX ON greek (upper(s))",
     "CREATE VIEW nested AS SELECT ARRAY[x, x]::text AS a FROM t",
+    "CREATE TABLE pairs (a smallint, b bigint)",
+    """CREATE FUNCTION narrow() RETURNS TABLE (n smallint) LANGUAGE plpgsql
+       AS 'BEGIN RETURN QUERY SELECT k FROM pairs p (k) JOIN pairs q (x, k) USING (k); END'""",
     "CREATE VIEW hiding AS SELECT width(b), 'cash'::money::text FROM t",
 ]
 STORE = """
@@ -139,6 +144,20 @@ def test_a_dump_restores_a_refused_definition(con, definition):
     assert definitions(again) == definitions(script)
 
 
+def test_a_dump_keeps_the_names_that_tables_share(con):
+    names = "SELECT conrelid::regclass::text, conname FROM pg_constraint ORDER BY 1, 2"
+    run_script(
+        con,
+        """DELETE FROM t; CREATE TABLE z (n int PRIMARY KEY CHECK (n > 0) REFERENCES z); CREATE TABLE a (LIKE z INCLUDING ALL);
+           ALTER TABLE a ADD CONSTRAINT z_n_fkey FOREIGN KEY (n) REFERENCES a""",
+    )
+    write_dump(con, (script := io.BytesIO()).write, lambda *_: None)
+    with exdbsql.connect() as restored:
+        restored.autocommit = True
+        run_script(restored, script.getvalue().decode())
+        assert restored.execute(names).fetchall() == con.execute(names).fetchall()
+
+
 @pytest.mark.slow
 def test_stored_definitions_keep_working(tmp_path):
     statements = [*SCHEMA.split(";\n"), *DEFINITIONS, *STORED]
@@ -150,4 +169,5 @@ def test_stored_definitions_keep_working(tmp_path):
         assert con.execute("SELECT a, at = now() FROM nested, v").fetchall() == [("{{1,2},{1,2}}", True)]
         assert con.execute("UPDATE t SET n = 1 RETURNING d::text, g").fetchall() == [("2020-01-01", False)]
         assert con.execute("SELECT hiding.*, width(b) FROM hiding, t").fetchall() == [(-1, "cash", 1)]
+        assert con.execute("SELECT * FROM narrow()").fetchall() == []
         con.execute("ALTER TABLE greek DROP CONSTRAINT greek_s_key")

@@ -30,7 +30,7 @@ from exdbsql.schema.syntax.parse import ParsedStatement
 from exdbsql.schema.syntax.tree import walk
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.session_zone import in_utc
-from exdbsql.schema.versioning.overrides import bind_stored
+from exdbsql.schema.versioning.overrides import bind_stored, has_current_rules
 
 N = TypeVar("N", bound=syntax.Node)
 
@@ -215,11 +215,16 @@ class BoundDefinition:
     def is_equivalent(self, other: "BoundDefinition", changes: Changes) -> bool:
         """See `Definition`."""
         for (node, old), new in zip(self.joined_rows.items(), other.joined_rows.values(), strict=False):
-            if [one.name for one in old if one.ref not in changes.dropped] != [one.name for one in new]:
+            if (kept := [one.name for one in old if one.ref not in changes.dropped]) != [one.name for one in new]:
+                shows_more = len(new) > len(kept) and has_current_rules() and not self._is_counted(node)
                 sources = (self.log.sources.get(one.start) for one in self.items_of_row(node))
-                if any(one and one.owner in changes.reshaped and self.can_fix_columns(one) for one in sources):
+                reshaped = (one for one in sources if one and one.owner in changes.reshaped)
+                if any(shows_more or self.can_fix_columns(one) for one in reshaped):
                     return False
         return [one for _, one in self.meaning(changes)] == [one for _, one in other.meaning(Changes())]
+
+    def _is_counted(self, node: syntax.Node) -> bool:
+        return any(one.name == "count" and not one.is_distinct and node in one.args for one in self.all(syntax.Call))
 
     @cached_property
     def joined_rows(self) -> dict[syntax.Node, list[Referent]]:

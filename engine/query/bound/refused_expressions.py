@@ -10,11 +10,13 @@ from exdbsql.engine.query.functions.established_names import established_names
 from exdbsql.engine.query.functions.relative_dates import has_dates, stays_relative
 from exdbsql.engine.query.semantics.name_log import Author
 from exdbsql.schema.bound.refs import database_of
+from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.lexer.tokens import TokenKind, scan
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entries.stored_texts import StoredText, texts_of
 from exdbsql.schema.model.names.named_routines import named_objects, own_path
 from exdbsql.schema.model.names.search_path import STORED_PATH, Names
+from exdbsql.schema.model.text.references import references_in
 from exdbsql.schema.model.text.stored_calls import calls_in
 from exdbsql.schema.types.type_names import is_built_in
 
@@ -58,10 +60,22 @@ def contested_name(stored: StoredText, dictionary: Dictionary) -> str | None:
     return None
 
 
+def unknown_sequence(stored: StoredText, dictionary: Dictionary) -> str | None:
+    """The missing sequence that a default names. With a cast to text, PostgreSQL too looks it up only at each use."""
+    names = Names(dictionary, STORED_PATH)
+    for one in references_in(stored.text) if stored.place == "default" else ():
+        is_sequence = one.kind == "string" and stored.text.endswith("val(", 0, one.start)
+        is_early = is_sequence and stored.text.startswith((")", ",", "::regclass"), one.end)
+        if is_early and not names.is_relation(name := names.referenced(one)):
+            return bare_name(name)
+    return None
+
+
 def has_refused_expressions(dictionary: Dictionary) -> bool:
     """Whether a definition has one of the above or a `lost_collation`, or computes in UTC what depends on the zone."""
     parts = ("tables", "views", "indexes", "types", "routines", "policies", "triggers")
     texts = (text for part in parts for one in getattr(dictionary, part).values() for text in texts_of(part, one))
-    if any(find(text, dictionary) for text in texts for find in (relative_word, contested_name, lost_collation)):
+    searches = (relative_word, contested_name, unknown_sequence, lost_collation)
+    if any(find(text, dictionary) for text in texts for find in searches):
         return True
     return any(has_zone_readers(dictionary, table) for table in dictionary.tables.values())

@@ -19,6 +19,7 @@ from exdbsql.engine.query.ir.statements import BoundStatement
 from exdbsql.engine.query.ir.volatility import called_routines, evaluated_parts, is_volatile
 from exdbsql.engine.query.runtime.routines import Callee, RoutineAggregate
 from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.model.names.search_path import note_names
 from exdbsql.schema.model.objects.routines import Routine
 from exdbsql.schema.model.partitioning.partition_tree import with_partitions
 from exdbsql.schema.types.sql_types import BOOLEAN, UUID
@@ -61,9 +62,19 @@ def call_code(compiler: ExpressionCompiler, call: Call) -> str:
 
 
 def _names_volatile(module: Module, routine: Routine) -> bool:
-    """Whether a STABLE routine seems to call a volatile built-in function. PostgreSQL runs it for each row."""
-    names = set(_CALLED_NAME.findall(routine.body.lower())) if routine.volatility == "stable" else ()
-    installed = {bare_name(one.name) for one in module.database.dictionary.extensions.values()}
+    """Whether a STABLE routine seems to reach a volatile function at any depth. PostgreSQL runs it for each row."""
+    if routine.volatility != "stable":
+        return False
+    dictionary, names, reached = module.database.dictionary, set[str](), [routine]
+    for caller in reached:
+        if caller.volatility == "volatile":
+            return True
+        new = set(_CALLED_NAME.findall(caller.body.lower())) - names
+        names |= new
+        for stored in (one for one in (dictionary.routines if new else ()) if bare_name(one).lower() in new):
+            note_names(stored)
+            reached += dictionary.routines[stored]
+    installed = {bare_name(one.name) for one in dictionary.extensions.values()}
     return any(one.volatility == "volatile" for name in names for one in REGISTRY.all_functions(name, installed))
 
 

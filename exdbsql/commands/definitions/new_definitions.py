@@ -9,7 +9,12 @@ from typing import Final
 from exdbsql.commands.context import CommandSession
 from exdbsql.engine.ddl.definition_changes import only_renames
 from exdbsql.engine.query.binder.queries.view_rules import view_row_type
-from exdbsql.engine.query.bound.refused_expressions import CHECKS_EXPRESSIONS, contested_name, relative_word
+from exdbsql.engine.query.bound.refused_expressions import (
+    CHECKS_EXPRESSIONS,
+    contested_name,
+    relative_word,
+    unknown_sequence,
+)
 from exdbsql.engine.query.bound.retyping import require_old_literals
 from exdbsql.engine.query.definitions.lost_collations import lost_collation
 from exdbsql.engine.query.definitions.time_zones import refuse_zone_callers, refuse_zone_readers
@@ -33,7 +38,7 @@ _CALLING_PARTS: Final = ("tables", "indexes", "types")
 
 
 def check_new_definition(session: CommandSession, before: Dictionary, statement: ddl.DdlStatement) -> None:
-    """Raise 42P16, 42P17, 42804, 42883 or 0A000. The execution reports all other errors of the statement."""
+    """Raise 42P01, 42P16, 42P17, 42804, 42883 or 0A000. The execution reports all other errors of the statement."""
     if not has_current_rules():
         return
     checks_expressions = session.settings.get(CHECKS_EXPRESSIONS) == "on"
@@ -57,6 +62,15 @@ def check_new_definition(session: CommandSession, before: Dictionary, statement:
     _refuse_disabled_keys(before, statement, owner)
     if checks_expressions:
         refuse_zone_readers(before, made, owner)
+        _require_sequences(before, made, owner)
+
+
+def _require_sequences(before: Dictionary, made: Dictionary, owner: str) -> None:
+    old, new = (texts_of("tables", one.tables[owner]) if owner in one.tables else [] for one in (before, made))
+    for one in new:
+        if (name := unknown_sequence(one, made)) and all(one.text != other.text for other in old):
+            message = f'relation "{name}" does not exist'
+            raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_TABLE, hint="Create the sequence first.")
 
 
 def _check_callers(before: Dictionary, statement: ddl.DdlStatement) -> None:

@@ -48,7 +48,7 @@ def create_table_sql(
     """``CREATE TABLE ...;`` and a ``CREATE INDEX ...;`` for each of `indexes`, each with its semicolon on its own lines.
 
     `sequences`: those of identity columns, whose options are printed where they are not the usual ones.
-    `explicit`: the kind and the parameters that are printed even with their usual values.
+    `explicit`: the kind, the parameters and the names of constraints that are printed even with their usual values.
     """
     kind = "" if table.kind is TableKind.REPLICATED and "kind" not in explicit else f"{table.kind.value} "
     ending = ""
@@ -56,8 +56,9 @@ def create_table_sql(
         kind = "TEMPORARY "
         ending = "" if table.on_commit is OnCommit.PRESERVE_ROWS else f" ON COMMIT {table.on_commit.value}"
     own = {s.owned_by[1]: s for s in sequences if s.owned_by is not None and s.owned_by[0] == table.name}
-    table, added = _split_constraints(table)
-    lines = [column_sql(column, table, own.get(column.name)) for column in table.columns] + _constraint_lines(table)
+    table, added = _split_constraints(table, explicit)
+    lines = [column_sql(column, table, own.get(column.name)) for column in table.columns]
+    lines += _constraint_lines(table, explicit)
     indexes = list(indexes)
     lines += [_named_exclusion(index) for index in indexes if index.exclusion]
     body = ",\n    ".join(lines)
@@ -103,7 +104,7 @@ def storage_clause(
     return f" WITH ({', '.join(parameters)})" if parameters else ""
 
 
-def _split_constraints(table: Table) -> tuple[Table, list[str]]:
+def _split_constraints(table: Table, explicit: Container[str]) -> tuple[Table, list[str]]:
     """The table that CREATE TABLE can declare, and the ALTER TABLE statements that add its other constraints."""
     checks = [check for check in table.checks if not check.is_valid]
     keys = [
@@ -112,8 +113,8 @@ def _split_constraints(table: Table) -> tuple[Table, list[str]]:
         if not key.is_valid
         or (key.parent == table.name and key.parent_columns and not has_unique_key(table, key.parent_columns))
     ]
-    added = [f"ALTER TABLE {quote_name(table.name)} ADD {_named_check(table, check)};" for check in checks]
-    added += [f"{add_foreign_key_sql(table, key)};" for key in keys]
+    added = [f"ALTER TABLE {quote_name(table.name)} ADD {_named_check(table, check, explicit)};" for check in checks]
+    added += [f"{add_foreign_key_sql(table, key, explicit)};" for key in keys]
     declared = replace(
         table,
         checks=tuple(check for check in table.checks if check not in checks),
@@ -127,8 +128,8 @@ def check_sql(check: Check) -> str:
     return f"CHECK ({check.expression}){'' if check.is_valid else ' NOT VALID'}"
 
 
-def _named_check(table: Table, check: Check) -> str:
-    return _named(check.name, default_check_name(table.name, check.expression), check_sql(check))
+def _named_check(table: Table, check: Check, explicit: Container[str]) -> str:
+    return _named(check.name, default_check_name(table.name, check.expression), check_sql(check), explicit)
 
 
 def create_type_sql(enum: SqlType) -> str:
@@ -241,13 +242,13 @@ def foreign_key_sql(key: ForeignKey) -> str:
     return " ".join(parts)
 
 
-def add_foreign_key_sql(table: Table, key: ForeignKey) -> str:
+def add_foreign_key_sql(table: Table, key: ForeignKey, explicit: Container[str]) -> str:
     """``ALTER TABLE ... ADD`` for a foreign key, without a semicolon."""
-    return f"ALTER TABLE {quote_name(table.name)} ADD {_named_foreign_key(table, key)}"
+    return f"ALTER TABLE {quote_name(table.name)} ADD {_named_foreign_key(table, key, explicit)}"
 
 
-def _named_foreign_key(table: Table, key: ForeignKey) -> str:
-    return _named(key.name, combined_name(table.name, key.columns, "fkey"), foreign_key_sql(key))
+def _named_foreign_key(table: Table, key: ForeignKey, explicit: Container[str]) -> str:
+    return _named(key.name, combined_name(table.name, key.columns, "fkey"), foreign_key_sql(key), explicit)
 
 
 def _options(sequence: Sequence, *, with_type: bool, name: str = "") -> str:
@@ -304,15 +305,15 @@ def column_sql(column: Column, table: Table, sequence: Sequence | None) -> str:
     return " ".join(parts)
 
 
-def _constraint_lines(table: Table) -> list[str]:
+def _constraint_lines(table: Table, explicit: Container[str]) -> list[str]:
     lines = []
     primary = table.declared_primary_key
     for key in table.unique_keys:
         parts = () if key == primary else name_parts(key.columns, key.include)
         chosen = combined_name(table.name, parts, "pkey" if key == primary else "key")
         lines.append(_named(key.name, chosen, unique_key_sql(key, primary=key == primary)))
-    lines += [_named_check(table, check) for check in table.checks]
-    return lines + [_named_foreign_key(table, key) for key in table.foreign_keys]
+    lines += [_named_check(table, check, explicit) for check in table.checks]
+    return lines + [_named_foreign_key(table, key, explicit) for key in table.foreign_keys]
 
 
 def unique_key_sql(key: UniqueKey, *, primary: bool) -> str:
@@ -327,8 +328,9 @@ def timing_sql(key: UniqueKey | ForeignKey) -> str:
     return f"{' DEFERRABLE' if key.deferrable else ''}{' INITIALLY DEFERRED' if key.initially_deferred else ''}"
 
 
-def _named(name: str, chosen: str, constraint: str) -> str:
-    return constraint if name in ("", chosen) else f"CONSTRAINT {quote_name(name)} {constraint}"
+def _named(name: str, chosen: str, constraint: str, explicit: Container[str] = ()) -> str:
+    is_implied = name in ("", chosen) and name not in explicit
+    return constraint if is_implied else f"CONSTRAINT {quote_name(name)} {constraint}"
 
 
 def row_security_sql(table: str, security: RowSecurity) -> Iterator[str]:

@@ -317,8 +317,12 @@ class _JoinBinder:
         own, target = chosen.expr().type, common_type([a.expr().type, b.expr().type])
         if own is not None and own.is_text and target is not None and target.is_text:
             return self._merged_strings(node, a, b, chosen)
-        if own is None or target is None or own.name == target.name or own.is_text or target.is_integer:
+        if own is None or target is None or own.name == target.name or own.is_text:
             return chosen
+        if target.is_integer and (self._context.names.path.is_stored or self._context.variables is not None):
+            return chosen  # Stored views and routines rely on this type.
+        if target.is_integer and node.kind == "inner":
+            return b
         return Visible(a.name, None, 0, convert(replace(chosen.expr(), nullable=True), target))
 
     def _merged_strings(self, node: syntax.Join, a: Visible, b: Visible, chosen: Visible) -> Visible:
