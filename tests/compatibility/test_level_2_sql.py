@@ -35,7 +35,7 @@ with exdbsql.connect(sys.argv[1]) as con:
 
 def test_statements():
     with exdbsql.connect() as con:
-        for text in SETUP:
+        for text in ("SET search_path = public, pg_catalog", *SETUP):
             con.execute(text)
         assert {text: con.execute(text).fetchall() for text in QUERIES} == QUERIES
 

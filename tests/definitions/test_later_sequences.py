@@ -23,6 +23,7 @@ DEFINITIONS = {
 def connection():
     with closing(exdbsql.connect()) as made:
         made.autocommit = True
+        made.execute("SET exdbsql.check_new_expressions = off")  # A default needs this.
         made.execute("CREATE SCHEMA s")
         made.execute("CREATE TABLE s.t (c bigint)")
         yield made
