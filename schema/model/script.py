@@ -292,5 +292,5 @@ def publications_sql(dictionary: Dictionary, spelled: Callable[[str], str] = str
 
 def shared_constraint_names(dictionary: Dictionary) -> set[str]:
     """The names that constraints of several tables have. A script spells them, or the later one would get a number."""
-    names = (one.name for table in dictionary.tables.values() for one in (*table.checks, *table.foreign_keys))
+    names = (name for table in dictionary.tables.values() for name in table.constraint_names if name)
     return {name for name in names if has_current_rules() and len(dictionary.tables_with_constraint(name)) > 1}

@@ -176,8 +176,8 @@ def _part_name(column: IndexColumn) -> str:
     is_stored = (
         SEPARATOR in column.expression or is_member_call(column.expression) or OVERLOAD_ID.match(column.expression)
     )
-    is_stored = is_stored or (column.expression.startswith("pg_catalog.") and has_current_rules())
-    root = next(trees(column.expression))[1] if is_stored else None
+    is_qualified = column.expression.startswith("pg_catalog.") and has_current_rules()
+    root = next(trees(column.expression))[1] if is_stored or is_qualified else None
     return bare_name(root.name) if isinstance(root, nodes.Call) else called_function(column.expression) or "expr"
 
 
