@@ -95,13 +95,14 @@ def test_an_error_names_the_function_and_its_statement(con):
 
 
 def test_a_stable_sql_test_runs_once_for_each_key_and_setting(con):
-    con.execute("CREATE SEQUENCE calls")
-    body = "SELECT draw('calls') > 0 AND $1 = current_setting('my.key')::integer"
+    note = "BEGIN RAISE NOTICE 'called'; RETURN true; END"
+    con.execute(f"CREATE FUNCTION noted() RETURNS boolean LANGUAGE plpgsql STABLE AS $${note}$$")
+    body = "SELECT noted() AND $1 = current_setting('my.key')::integer"
     con.execute(f"CREATE FUNCTION mine(integer) RETURNS boolean LANGUAGE sql STABLE SECURITY DEFINER AS $${body}$$")
     con.execute("CREATE TABLE keyed AS SELECT n, nullif(n % 3, 0) AS k FROM generate_series(1, 9) n")
     for key in 1, 2:
         con.execute(f"SET my.key = {key}")
         assert con.execute("SELECT n FROM keyed WHERE mine(k)").fetchall() == [(key,), (key + 3,), (key + 6,)]
-    assert con.execute("SELECT currval('calls')").fetchall() == [(6,)]
+    assert len(con.take_notices()) == 6
     changing = "SELECT set_config('my.key', n::text, true), mine(k) FROM keyed WHERE k = 1"
     assert con.execute(changing).fetchall() == [("1", True), ("4", False), ("7", False)]
