@@ -9,6 +9,8 @@
 4. Saved state includes the cluster id, so a node that loses only its membership file can continue.
 5. The first vote is saved before the marker says that the node has voted. In the other order, a crash between the two
    would look like a lost disk, and the bootstrap could wait forever.
+6. A leaving node applies no command, so it saves no later commit index. A restart must reproduce the state on which the
+   node has worked while it was detached.
 """
 
 from __future__ import annotations
@@ -43,6 +45,8 @@ class Persistence:
         self._outcomes: OutcomeMark | None = None
         self.marker = core.config.marker
         """The marker that the host was last told to write."""
+        self.left_at: int | None = None
+        """While the node is leaving, the last index that it had applied before (rule 6)."""
 
     def load(self) -> bool:
         """Load the saved state, and return whether the node can continue from it."""
@@ -133,7 +137,8 @@ class Persistence:
         c = self.core
         assert first > c.log.base_index, f"entry {first} was never saved, and is compacted away"
         hard = c.term, c.voted_for, c.voted_incarnation
-        return Save(*hard, first, c.log.entries_from(first), c.unsaved_snapshot, c.commit, c.cluster, outcomes)
+        committed = c.commit if self.left_at is None else self.left_at
+        return Save(*hard, first, c.log.entries_from(first), c.unsaved_snapshot, committed, c.cluster, outcomes)
 
     def saved(self, save: Save) -> None:
         """Record a synced save, ignoring entries that were replaced in the meantime."""
@@ -149,6 +154,6 @@ class Persistence:
     def repeat(self) -> None:
         """Save again after the replica resumes, because the last save may not have reached the disk."""
         c = self.core
-        c.hard_changed = True
+        c.hard_changed, self.left_at = True, None
         if c.stable < c.log.last_index:
             c.unsaved_from = c.stable + 1

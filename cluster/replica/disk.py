@@ -102,6 +102,7 @@ class DiskWriter:
     def __init__(self, disk: LogDisk, replica: Replica) -> None:
         self._disk = disk
         self._replica = replica
+        self._has_unapplied_snapshot = False
         self.persist: Callable[[Callable[[], object]], object] = lambda write: write()
 
     def erase(self) -> None:
@@ -121,6 +122,7 @@ class DiskWriter:
     def _with_own_state(self, save: Save) -> Save:
         """Replace a received snapshot by a checkpoint, which need not repeat the rows that are on disk already."""
         own = self._replica.applied_state()
+        self._has_unapplied_snapshot = own is None
         if own is None:
             return save
         state = SnapshotData(own.log_index, own.term, own.configuration, own.pieces)
@@ -137,7 +139,14 @@ class DiskWriter:
         self._begin_checkpoint()
 
     def end(self) -> None:
-        """Save the commit index at a clean shutdown."""
+        """Save the commit index at a clean shutdown or a detachment.
+
+        A snapshot that a leaving node has saved without applying it does not fit the rows that the node will change
+        next. The node therefore gives up its log, and returns through diskless recovery (R6).
+        """
+        if self._has_unapplied_snapshot:
+            self._disk.erase()
+            return
         save = self._replica.last_save()
         if save is not None:
             self._disk.save(save)

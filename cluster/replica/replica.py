@@ -380,6 +380,8 @@ class Replica:
         """Take this node off the list (detach). The state machine gets no further call; the host keeps the replica
         running until the event Left, or as long as it likes."""
         self.has_ready = True
+        if not self.applier.detached:
+            self.core.persistence.left_at = self.core.applied
         self.applier.detached = True
         self.core.lease.drop()
         self.core.following.incoming = None  # its spool is the state machine's

@@ -288,12 +288,12 @@ class NodeRecovery:
         return any(one in tables and tables[one].kind is TableKind.REPLICATED for one in changed)
 
     def _play_own_rows(self, record: Sequence[Any]) -> None:
-        """Of a member that was cut off and told to leave: what it changed of replicated tables meanwhile is not the log's."""
+        """Replay a member's node-local rows. Set aside what it has changed in replicated tables while it was detached."""
         changes = [(record[2], (record[3],), (record[4],))] if record[0] == "row" else record[2]
         own = []
         for table_id, keys, rows in changes:
             if (store := self._engine.tables_by_id[table_id]).kind is TableKind.REPLICATED:
-                self.detached_at = self._engine.head[1], self._engine.dictionary
+                self.detached_at = record[1], self._engine.dictionary
                 for key, row in rows.writes(None).items() if isinstance(rows, Parts) else zip(keys, rows, strict=True):
                     self._former_changes[table_id, key] = LocalChange(store, key, store.newest(key), row)
             else:

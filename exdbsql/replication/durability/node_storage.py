@@ -298,8 +298,8 @@ class NodeStorage:
     def take_former_changes(self) -> list[LocalChange]:
         """After `start`, return the changes that a member made while it was detached. The replay has not applied them.
 
-        A node that is leaving saves entries without applying them. If the replay has applied such entries, the changes
-        may not fit the tables any more. They then go into a script, and the log takes precedence.
+        Releases up to 0.5.0 marked entries as committed that a leaving node had not applied. If the replay has applied
+        such entries, the changes may not fit the tables any more. They then go into a script, and the node rejoins.
         """
         has_records = self._recovery.has_former_changes
         changes, (position, dictionary) = self._recovery.take_former_changes(), self._recovery.detached_at
@@ -487,7 +487,7 @@ class NodeStorage:
             self._checkpoints.advance(is_brief=True)
 
     def erase(self) -> None:
-        """Switch to detached storage after the node is removed from the member list."""
+        """Switch to detached storage, which has all rows and no replicated log."""
         if self.engine.health.unreadable is not None:
             raise self.engine.health.unreadable.again()
         if not self.is_alone:

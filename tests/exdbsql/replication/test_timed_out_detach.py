@@ -4,6 +4,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from exdbsql.cluster.core.persistence import Persistence
 from waiting import eventually
 
 from ..real_nodes import nodes
@@ -12,8 +13,13 @@ SCHEMA = "CREATE TABLE p (id int PRIMARY KEY, a text, u int UNIQUE)"
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("ddl", ["ALTER TABLE p ADD b int", "ALTER TABLE p DROP a", "COMMENT ON TABLE p IS 'x'"])
-def test_a_restart_saves_the_changes_instead_of_applying_them_to_later_rows(tmp_path, monkeypatch, ddl):
+@pytest.mark.parametrize(
+    ("ddl", "as_released"),
+    [("ALTER TABLE p ADD b int", False), ("ALTER TABLE p ADD b int", True), ("ALTER TABLE p DROP a", True)],
+)
+def test_a_restart_applies_the_changes_to_no_later_rows(tmp_path, monkeypatch, ddl, as_released):
+    if as_released:  # 0.5.0 saves the commit index while it leaves.
+        monkeypatch.setattr(Persistence, "left_at", property(lambda _: None, lambda *_: None), raising=False)
     with nodes(tmp_path, (1, 1, 1), SCHEMA, is_disk=True) as made, ThreadPoolExecutor() as pool:
         node = 1 if made.node(0).status().leader == 2 else 2
         member, leaver, asked = made.connect(0), made.connect(node), []
@@ -26,6 +32,11 @@ def test_a_restart_saves_the_changes_instead_of_applying_them_to_later_rows(tmp_
         leaver.execute("INSERT INTO p VALUES (2, 'detached', 7)")
         made.crash(node)
         made.start(node)
-        assert made.connect(node).execute("SELECT id, u FROM p").fetchall() == [(1, 7)]
+        con = made.connect(node)
+        if not as_released:
+            assert con.execute("TABLE p").fetchall() == [(2, "detached", 7)]
+            assert not [*tmp_path.glob("*/discarded-*.sql")]
+            con.attach(on_local_changes="discard")
+        assert con.execute("SELECT id, u FROM p").fetchall() == [(1, 7)]
         (script,) = tmp_path.glob("*/discarded-local-changes-*.sql")
         assert "'detached'" in script.read_text()

@@ -59,6 +59,11 @@ class SimulatedNode:
     def wait_ready(self, timeout: float | None = None, wait: object = None) -> None:
         raise NoQuorumError("the node is not ready")
 
+    def detach(self, *_: object, **__: object) -> None:
+        """The world stops and starts the replica."""
+
+    attach = refuse_when_over = detach
+
     def transaction_status(self, name: str) -> str:
         return self.replica.transaction_status(read_transaction_id(name))
 
