@@ -7,7 +7,7 @@ from functools import partial
 from typing import Any
 
 from exdbsql.cluster.core.entries import COMMAND, Proposal
-from exdbsql.cluster.features import LEVEL_5_FORMS, LOCK_EPOCHS
+from exdbsql.cluster.features import LEVEL_5_FORMS, LEVEL_6_FORMS, LOCK_EPOCHS, MemberLevels
 from exdbsql.cluster.host.advisory_watch import AdvisoryWatch
 from exdbsql.cluster.host.ready_loop import ReadyLoop
 from exdbsql.cluster.locks.channel import Message
@@ -27,8 +27,10 @@ class NodeLockHost:
 
     now: Callable[[], float] = staticmethod(time.monotonic)
 
-    def __init__(self, ready_loop: ReadyLoop, weak: WeakLocks, sequences: SequenceState | None = None) -> None:
-        self._sequences = sequences
+    def __init__(
+        self, ready_loop: ReadyLoop, weak: WeakLocks, levels: MemberLevels, sequences: SequenceState | None = None
+    ) -> None:
+        self._levels, self._sequences = levels, sequences
         self._ready_loop = ready_loop
         self._replica, self._core = ready_loop.replica, ready_loop.replica.core
         self.status_of, self.first_epoch = self._replica.transaction_status, self._replica.first_epoch
@@ -103,6 +105,10 @@ class NodeLockHost:
     def has_epochs(self) -> bool:
         """Whether the log records the ends of lock epochs."""
         return self._replica.feature_level >= LOCK_EPOCHS
+
+    def knows_all_busy(self, node_id: int) -> bool:
+        """Whether a node's release has the outcome ALL_BUSY. Any thread may call it."""
+        return not self._levels.below(LEVEL_6_FORMS, [node_id])
 
     def far_nodes(self) -> Collection[int]:
         """The healthy and distant followers that are no sites. Older nodes know no loans, or commit without locks."""

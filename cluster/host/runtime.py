@@ -217,7 +217,7 @@ class Runtime:
         self._id_requests = IdRequests(self.replica, self.ask)
         self._wait_log = WaitLog(f"node {self.node_id}") if params.founds_with_all else None
         self.departure = Departure(self)
-        self.locks = NodeLockHost(self.ready_loop, weak_locks, machine.sequences)
+        self.locks = NodeLockHost(self.ready_loop, weak_locks, self.levels, machine.sequences)
         self.ready_loop.flush_locks = self.locks.service.flush
         self.proposal_timeout = ProposalTimeout(self.ready_loop)
         self.contention_transfer = ContentionTransfer(self)

@@ -21,7 +21,7 @@ from exdbsql.cluster.locks import messages
 from exdbsql.cluster.locks.channel import Message
 from exdbsql.cluster.locks.loans import Lender
 from exdbsql.cluster.locks.sequences import UNORDERED, Answer, Drawn, SequenceServer
-from exdbsql.cluster.locks.table import BUSY, GRANTED, WAITING, LockRequest, LockTable, Owner, Space
+from exdbsql.cluster.locks.table import ALL_BUSY, BUSY, DEADLOCK, GRANTED, WAITING, LockRequest, LockTable, Owner, Space
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.schema.isolation.lock_modes import ADVISORY, CONFLICTS, RELATIONS
 
@@ -55,6 +55,9 @@ class LeaderLog(Protocol):
 
     def has_epochs(self) -> bool:
         """Whether the log records the ends of lock epochs."""
+
+    def knows_all_busy(self, node_id: int) -> bool:
+        """Whether a node's release has the outcome ALL_BUSY."""
 
     def far_nodes(self) -> Collection[int]:
         """The nodes that may borrow row locks."""
@@ -319,6 +322,9 @@ class LockServer:
 
     def _answer(self, request: LockRequest, number: int, outcome: object) -> None:
         node_id, session = request.owner
+        if outcome == ALL_BUSY and not self._log.knows_all_busy(node_id):
+            # BUSY would make SKIP LOCKED skip free rows, and DEADLOCK fails it. Other requests may go on to wait.
+            outcome = DEADLOCK if request.most else BUSY
         keys = request.keys if request.most and outcome == GRANTED else ()
         position = self._log.position_for(node_id, self._released_at) if outcome == GRANTED else 0
         self._send(node_id, (messages.OUTCOME, session, number, outcome, position, *keys))

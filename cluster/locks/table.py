@@ -61,7 +61,7 @@ GRANTED: Final = 1
 BUSY: Final = 2
 DEADLOCK: Final = 3
 ALL_BUSY: Final = 4
-"""Like BUSY, but a requested key may be free apart from a lock on `ALL`."""
+"""Like BUSY, but a requested key may be free apart from a lock on `ALL`. Only nodes of level 6 send or get it."""
 
 IMPLICIT_WAIT_S: Final = 1.0
 """How long an optimistic transaction waits for an explicit lock."""

@@ -3,10 +3,11 @@
 import pytest
 
 from exdbsim.checks import Violation
-from exdbsim.skip_world import SkipWorld
+from exdbsim.skip_world import EscalatingSkipWorld, SkipWorld
+from exdbsql.cluster.host.lock_host import NodeLockHost
 from exdbsql.cluster.locks.client import LockClient
 from exdbsql.cluster.locks.server import ReleasedKeys
-from exdbsql.cluster.locks.table import LockTable
+from exdbsql.cluster.locks.table import ALL_BUSY, BUSY, DEADLOCK, LockTable
 
 
 @pytest.mark.parametrize("seed", [*range(4), *(pytest.param(seed, marks=pytest.mark.soak) for seed in range(4, 100))])
@@ -52,3 +53,28 @@ def test_a_broken_rule_is_detected(monkeypatch, target, method, broken, symptom)
     monkeypatch.setattr(target, method, broken)
     with pytest.raises(Violation, match=symptom):
         [SkipWorld(seed).run() for seed in range(50)]
+
+
+@pytest.mark.parametrize("seeds", [range(4), pytest.param(range(4, 100), marks=pytest.mark.soak)], ids=["few", "many"])
+@pytest.mark.timeout(900)
+def test_seeds_with_locks_on_all_keys(seeds):
+    failures = set()
+    for world in map(EscalatingSkipWorld, seeds):
+        world.run()
+        failures |= world.failures
+    assert failures == {ALL_BUSY, DEADLOCK}
+
+
+@pytest.mark.parametrize(
+    ("target", "method", "result", "symptom"),
+    [
+        (LockTable, "_refusal", BUSY, "skipped the free key"),
+        (LockTable, "_refusal", ALL_BUSY, "without a lock on all keys"),
+        (NodeLockHost, "knows_all_busy", True, "not for its release"),
+        (NodeLockHost, "knows_all_busy", False, "not for its release"),
+    ],
+)
+def test_a_wrong_refusal_is_detected(monkeypatch, target, method, result, symptom):
+    monkeypatch.setattr(target, method, lambda *_: result)
+    with pytest.raises(Violation, match=symptom):
+        test_seeds_with_locks_on_all_keys(range(4))

@@ -278,7 +278,7 @@ class StatementLocks(LockOwner):
         self._has_met_all = False
         if not self.lock([(space, keys, mode)], waits=False, escalates=escalates, is_claim=True):
             self.unlock_from(position)
-            self._check_refusal(store)
+            self._check_refusal(store, mode)
             return False
         if not self.waits and self._changed(transaction, store, keys, mode):  # The last holder has just committed.
             self.unlock_from(position)
@@ -319,7 +319,7 @@ class StatementLocks(LockOwner):
         request.most, request.after, self._has_met_all = most, after, False
         granted = request.keys if self._acquire(cluster or self._local, [request]) else set()
         if not granted:
-            self._check_refusal(store)
+            self._check_refusal(store, request.mode)
         if len(granted) == most:
             keys = keys[: max(at for at, key in enumerate(keys) if key in granted) + 1]
         if not self.waits and (changed := self._changed(transaction, store, list(granted), request.mode)):
@@ -327,8 +327,13 @@ class StatementLocks(LockOwner):
             granted = granted - changed
         return {key: key in granted for key in keys}
 
-    def _check_refusal(self, store: StoredTable) -> None:
+    def _check_refusal(self, store: StoredTable, mode: int) -> None:
         """Raise 55P03 if the last refused request has met a lock on all rows. SKIP LOCKED would skip free ones."""
+        cluster, position = self.manager.cluster, self.position
+        if cluster is not None and store.kind is REPLICATED and cluster.has_old_leader:
+            # Only a lock on all rows conflicts with a key that no row and no other session can have.
+            self._has_met_all = not self.acquire(rows_of(store), [(None, *self.owner)], mode, waits=False)
+            self.unlock_from(position)
         if self._has_met_all:
             raise OperationalError(
                 f'could not obtain lock on row in relation "{store.name}"',

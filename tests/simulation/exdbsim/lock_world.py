@@ -15,6 +15,7 @@ from exdbsim.checks import Violation
 from exdbsim.machine import command
 from exdbsim.world import World
 from exdbsql.cluster.core.phases import ENDED, IN_CLUSTER
+from exdbsql.cluster.features import MemberLevels
 from exdbsql.cluster.host.lock_host import NodeLockHost
 from exdbsql.cluster.locks import messages
 from exdbsql.cluster.locks.client import CommitLocks
@@ -42,7 +43,8 @@ class SimulatedHost(NodeLockHost):
         loop = SimpleNamespace(
             replica=node.replica, transport=transport, ended=False, proposals=SimpleNamespace(), schedule_run=list
         )
-        super().__init__(loop, self.weak)
+        self.levels = MemberLevels(node.id, None)
+        super().__init__(loop, self.weak, self.levels)
 
 
 class Session:

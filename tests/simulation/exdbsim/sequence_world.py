@@ -19,6 +19,7 @@ from exdbsim.checks import Violation
 from exdbsim.engine_machine import SCHEMA, EngineMachine
 from exdbsim.lock_world import LockWorld
 from exdbsim.reads import Leases, may_read
+from exdbsql.cluster.features import MemberLevels
 from exdbsql.cluster.host.lock_host import NodeLockHost
 from exdbsql.cluster.host.proposals import Proposals
 from exdbsql.cluster.locks.client import SequenceCall
@@ -216,7 +217,9 @@ class SequenceWorld(Leases):
             schedule_run=lambda: self.at(0, partial(self.turn, node)),
             run=partial(self.turn, node),
         )
-        self.hosts[node.id] = NodeLockHost(loop, WeakLocks(), ReplicatedSequences(node.machine.values))
+        self.hosts[node.id] = NodeLockHost(
+            loop, WeakLocks(), MemberLevels(node.id, None), ReplicatedSequences(node.machine.values)
+        )
         self.hosts[node.id].now = lambda: self.clock(node) / 1000
         self._confirming[node.id] = {}
         for number in range(1, SESSIONS + 1):

@@ -1,15 +1,16 @@
 """Sessions that lock the first free keys of a list, beside those of the lock world. One node is far from the others.
 
 Without faults, a session gets no more keys than it wants, and each key that it skips has been held by another session
-since its statement began.
+since its statement began. A lock on all keys gives ALL_BUSY instead, or DEADLOCK on a node of 0.5.0.
 """
 
 from functools import partial
 from unittest.mock import patch
 
 from exdbsim.checks import Violation
-from exdbsim.lock_world import KEYS, LockWorld, Session, SimulatedHost
-from exdbsql.cluster.locks.table import GRANTED, LockRequest, LockTable
+from exdbsim.lock_world import KEYS, EscalatingSession, LockWorld, Session, SimulatedHost
+from exdbsql.cluster.locks.overlap import ALL
+from exdbsql.cluster.locks.table import ALL_BUSY, BUSY, DEADLOCK, GRANTED, LockRequest, LockTable
 from exdbsql.schema.isolation.lock_modes import EXCLUSIVE
 
 FAR_NODE = 2
@@ -43,7 +44,9 @@ class SkippingSession(Session):
     def claimed(self, request, outcome):
         self.pending = None
         granted = [key for key in request.order if key in request.keys] if outcome == GRANTED else []
-        if self.world.is_strict:
+        if outcome not in (GRANTED, BUSY):
+            self.check_failure(outcome)
+        elif self.world.is_strict:
             self.check(request, granted)
         for key in granted:
             self.hold(key, EXCLUSIVE)
@@ -67,19 +70,35 @@ class SkippingSession(Session):
         examined = request.order[: request.order.index(granted[-1])] if len(granted) == request.most else request.order
         self.world.note_holders()
         for key in set(examined) - set(granted):
-            times = [time for (owner, held), time in self.world.held_at.items() if held == key and owner != self.owner]
-            if max(times, default=-1) < self.began:
+            if not self.was_held(key):
                 raise Violation(f"session {self.owner} skipped the free key {key}")
+
+    def check_failure(self, outcome):
+        world = self.world
+        world.failures.add(outcome)
+        if outcome != (DEADLOCK if self.node.id == world.old_node else ALL_BUSY):
+            raise Violation(f"session {self.owner} got the outcome {outcome}, which is not for its release")
+        world.note_holders()
+        if world.is_strict and not self.was_held(ALL):
+            raise Violation(f"session {self.owner} failed without a lock on all keys")
+
+    def was_held(self, key):
+        times = [time for (owner, held), time in self.world.held_at.items() if held == key and owner != self.owner]
+        return max(times, default=-1) >= self.began
 
 
 class SkipWorld(LockWorld):
+    other_session = Session
+    old_node = None
+
     def __init__(self, seed, trace=False):
         super().__init__(seed, trace)
-        self.held_at, self.holders = {}, []
+        self.held_at, self.holders, self.failures = {}, [], set()
 
     def equip(self, node):
-        self.hosts[node.id] = SimulatedHost(self, node)
-        self.sessions += [Session(self, node, 0), SkippingSession(self, node, 1), SkippingSession(self, node, 2)]
+        host = self.hosts[node.id] = SimulatedHost(self, node)
+        host.levels.known = {self.old_node: 5}
+        self.sessions += [self.other_session(self, node, 0), *(SkippingSession(self, node, at) for at in (1, 2))]
 
     def note_holders(self):
         """A lock that a server had at the previous call may have lasted until now."""
@@ -111,3 +130,13 @@ class SkipWorld(LockWorld):
 
     def deliver_lock_frame(self, sender, target, ends, frame):
         self.travel((sender.id, target.id), partial(super().deliver_lock_frame, sender, target, ends, frame))
+
+
+class EscalatingSkipWorld(SkipWorld):
+    """The other sessions may lock all keys. The lock servers take one node for one of 0.5.0."""
+
+    other_session = EscalatingSession
+
+    def __init__(self, seed, trace=False):
+        super().__init__(seed, trace)
+        self.old_node = seed % 3
