@@ -44,6 +44,8 @@ A mode can follow the seeds. Without one, soak runs every mode for each hundredt
   aborts: A confined site aborts a voter's operation, and floods the log with verdicts before the commit arrives.
   policies: Conflict policies with skewed clocks and overlapping exchanges
   ranges: Keys stay unique while nodes go offline, lose their disks or return to older copies.
+  detachments: Durable nodes detach, change replicated rows and crash, also after a removal that has timed out.
+  readings: Nodes with different start-up schemas, and the checks of the handshake
   engine-disks: The real engine on durable nodes
   reads, regrets: Read marks; changes of ranks that are taken back
   cramped, paced: Long snapshots

@@ -10,7 +10,12 @@ import pytest
 
 sys.path.insert(0, str(Path(__file__).parent))
 
-ON_REAL_NODES = ("test_partition_lock_seeds.py", "test_reference_lock_seeds.py", "test_split_lock_seeds.py")
+ON_REAL_NODES = (
+    "test_advisory_snapshot_seeds.py",
+    "test_partition_lock_seeds.py",
+    "test_reference_lock_seeds.py",
+    "test_split_lock_seeds.py",
+)
 LOW_PRIORITY_SLOWDOWN = 20
 
 

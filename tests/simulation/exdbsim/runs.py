@@ -22,6 +22,7 @@ from exdbsim.column_world import ColumnWorld
 from exdbsim.confined_star import ConfinedStar
 from exdbsim.counting import Counting
 from exdbsim.definition_machine import DefinitionMachine, RoleMachine
+from exdbsim.detachments import Detachments
 from exdbsim.distances import FarLeases
 from exdbsim.durable_exchanges import DurableExchanges
 from exdbsim.engine_machine import EngineMachine
@@ -42,6 +43,7 @@ from exdbsim.placed_exchanges import PlacedDurableExchanges, PlacedExchanges
 from exdbsim.policy_world import PolicyWorld
 from exdbsim.quarantining import Quarantining
 from exdbsim.range_world import RangeWorld
+from exdbsim.readings import Readings
 from exdbsim.reads import Leases, Reads, WildClocks
 from exdbsim.regrets import Regrets
 from exdbsim.repairs import Repairs
@@ -117,6 +119,8 @@ KINDS: dict[str, Callable[[int, bool], Life]] = {
     "sequences": SequenceWorld,
     "serial-keys": SerialKeyWorld,
     "advisory": AdvisoryWatchWorld,
+    "detachments": Detachments,
+    "readings": Readings,
     "sick": SickWorld,
     "health": with_health,
     "batches": with_batches,

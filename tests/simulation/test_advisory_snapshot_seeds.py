@@ -1,0 +1,104 @@
+"""An optimistic transaction that gets an advisory lock sees the commits of its former holder, or fails with 40001.
+
+It may fail only if it has used a table before the lock that the holder has changed, or has exported its snapshot. Under
+READ COMMITTED, it must also have run DDL. The simulator has no SQL sessions, so a seed orders the statements of two
+sessions on real nodes.
+"""
+
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from random import Random
+
+import pytest
+
+import exdbsql
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
+from exdbsql.session.transactions.consistency import Consistency
+from waiting import DEADLINE_S, eventually
+
+from ..exdbsql.real_nodes import nodes
+
+SCHEMA = "CREATE TABLE invoice (no int); CREATE TABLE log (no int); CREATE LOCAL TABLE note (no int)"
+NUMBER = """CREATE FUNCTION number() RETURNS bigint LANGUAGE plpgsql AS $$ BEGIN
+    PERFORM pg_advisory_xact_lock(1);
+    RETURN count(*) FROM invoice;
+END $$"""
+READS = {"SELECT 1": None, "TABLE note": None, "TABLE log": "log", "SELECT count(*) FROM invoice": "invoice"}
+DDL = {"TRUNCATE log": "log", "CREATE INDEX ON log (no)": "log", "ALTER TABLE log ADD more int": "log"}
+EXPORT = {"SELECT pg_export_snapshot()": "invoice"}
+LOCKS = ("number()", *(f"pg_advisory_{kind}(1)" for kind in ("lock", "xact_lock", "xact_lock_shared")))
+FEW = range(60)
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory):
+    with nodes(tmp_path_factory.mktemp("nodes"), (1, 1), SCHEMA) as made:
+        made.connect(0).execute(NUMBER)
+        yield made
+
+
+def run_seed(seed, holder, con, other_thread):
+    """Return whether the transaction has got the lock."""
+    rng = Random(seed)
+    isolation = rng.choice(("READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"))
+    tables = READS | DDL | ({} if isolation == "READ COMMITTED" else EXPORT)
+    earlier, changed = rng.sample([*tables], rng.randrange(3)), ["invoice", "log"][: rng.randint(1, 2)]
+    holder.execute("BEGIN ISOLATION LEVEL READ COMMITTED")
+    for sql in ("SELECT pg_advisory_xact_lock(1)", *(f"INSERT INTO {name} VALUES (1)" for name in changed)):
+        holder.execute(sql)
+    (count,) = holder.execute("SELECT count(*) FROM invoice").fetchone()
+    con.execute(f"SET read_consistency = {rng.choice(('local', 'current'))}")
+    for sql in (f"BEGIN ISOLATION LEVEL {isolation}", *earlier):
+        con.execute(sql)
+    waits, lock = not earlier or rng.random() < 0.5, rng.choice(LOCKS)
+    if not waits:
+        holder.commit()
+    locking = other_thread.submit(lambda: con.execute(f"SELECT {lock}").fetchone())
+    if waits:
+        eventually(lambda: con.session.coordination.awaited or locking.done())
+        holder.commit()
+    try:
+        (seen,) = locking.result(DEADLINE_S)
+    except exdbsql.ConflictError:
+        keeps_snapshot = isolation != "READ COMMITTED" or DDL.keys() & earlier
+        assert keeps_snapshot and any(tables[sql] in changed for sql in earlier), "it has failed without need"
+        return False
+    assert lock != "number()" or seen == count, "a commit is missing"
+    assert con.execute("SELECT count(*) FROM invoice").fetchone() == (count,), "a commit is missing"
+    is_outdated = isolation != "READ COMMITTED" and any(READS.get(sql) in changed for sql in earlier)
+    assert not is_outdated, "an earlier read is not repeatable"
+    return True
+
+
+@pytest.mark.parametrize("seeds", [FEW, pytest.param(range(60, 1000), marks=pytest.mark.soak)], ids=["few", "many"])
+def test_seeds(seeds, cluster):
+    outcomes = set()
+    with ThreadPoolExecutor(1) as other_thread:
+        for seed in seeds:
+            with closing(cluster.connect(seed % 2)) as con, closing(cluster.connect(seed // 2 % 2)) as holder:
+                for setting in ("synchronous_commit = all", "row_locks = wait"):
+                    holder.execute(f"SET {setting}")
+                outcomes.add(run_seed(seed, holder, con, other_thread))
+    assert outcomes == {False, True}
+
+
+def ignores_ddl(self, transaction, follow=Consistency._after_advisory_lock):
+    if transaction.isolation != READ_COMMITTED:
+        follow(self, transaction)
+
+
+@pytest.mark.parametrize(
+    ("owner", "name", "broken", "symptom"),
+    [
+        (Consistency, "_after_advisory_lock", lambda *_: None, "is missing"),
+        (Consistency, "_after_advisory_lock", ignores_ddl, "is missing"),
+        (Transaction, "renew_snapshot", lambda _: False, "without need"),
+        (Transaction, "_observed_stores", lambda _: [], "not repeatable"),
+    ],
+    ids=["old snapshot", "DDL", "no renewal", "blind renewal"],
+)
+def test_a_broken_rule_is_found(cluster, monkeypatch, owner, name, broken, symptom):
+    monkeypatch.setattr(owner, name, broken)
+    with pytest.raises(AssertionError, match=symptom):
+        test_seeds(FEW, cluster)
