@@ -353,7 +353,8 @@ def _on_demand(first: Variant, variants: Variants | None, database: Catalog) -> 
 
 
 def _reads_status(bound: BoundStatement) -> bool:
-    return any(type(part) is Call and part.name == "exdb_status" for part in walk(evaluated_parts(bound)))
+    names = ("exdb_status", "exdb_ddl_progress")
+    return any(type(part) is Call and part.name in names for part in walk(evaluated_parts(bound)))
 
 
 def _has_effects(bound: BoundStatement, database: Catalog) -> bool:

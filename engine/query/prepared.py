@@ -108,7 +108,7 @@ class PreparedStatement:
         volatile_functions: the names of the functions that may act, or read the clock or a sequence.
         footprint: finds the tables that can affect it (:mod:`.footprint`), for a dictionary under which it is valid.
         reads_definitions: finds whether it scans a system catalog.
-        reads_status: whether it calls ``exdb_status()``.
+        reads_status: whether it calls ``exdb_status()`` or ``exdb_ddl_progress()``, which describe only this node.
         calls_routines: whether it calls a routine of the dictionary.
         calls_volatile: whether one of these is volatile. It then `writes`, although `written_table` may be None.
         procedure: for CALL, the procedure. The statement returns one row with the values of its inputs.

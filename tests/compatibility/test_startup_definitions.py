@@ -140,6 +140,7 @@ FILES = [
     f"{TABLE} CREATE TABLE u (a int, b int, UNIQUE (a) INCLUDE (b)); CREATE TABLE u_a_b_key (n int)",
     f"""DROP SCHEMA public; CREATE SCHEMA public; CREATE ROLE r; {TABLE}
         GRANT ALL ON notes TO r; SET ROLE r; DELETE FROM notes""",
+    f"{TABLE} CREATE TABLE u (doc jsonb); CREATE INDEX ON u USING gin (doc jsonb_path_ops) WITH (fastupdate = off)",
     f"CREATE DATABASE shop LOCALE 'de_DE.UTF-8'; {TABLE}",
 ]
 

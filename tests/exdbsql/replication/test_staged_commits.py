@@ -427,12 +427,10 @@ def test_a_node_without_the_plan_takes_local_commits_while_it_prepares_an_entry(
         assert count(made) == ROWS
 
         has_stages, pids, query = [], set(), "SELECT pid FROM exdb_ddl_progress()"
-        watcher = made.connect(1)
-        watcher.execute("SET read_consistency = local")  # A current query would wait for the entry.
 
         def commit_locally(job, *cost):
             if job.scheduler is site.engine.jobs:
-                pids.update(threads.submit(lambda: watcher.execute(query).fetchall()).result(DEADLINE_S))
+                pids.update(threads.submit(lambda: local.execute(query).fetchall()).result(DEADLINE_S))
                 has_stages.append(site.replication.log.has_stages())
                 threads.submit(local.execute, f"INSERT INTO l VALUES ({next(numbers)})").result(DEADLINE_S)
             pause(job, *cost)
