@@ -40,3 +40,30 @@ def test_a_restart_applies_the_changes_to_no_later_rows(tmp_path, monkeypatch, d
         assert con.execute("SELECT id, u FROM p").fetchall() == [(1, 7)]
         (script,) = tmp_path.glob("*/discarded-local-changes-*.sql")
         assert "'detached'" in script.read_text()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_node_that_has_given_up_its_log_attaches_again(tmp_path, monkeypatch, restarts):
+    with nodes(tmp_path, (1, 1, 1), SCHEMA, is_disk=True) as made, ThreadPoolExecutor() as pool:
+        node = 1 if made.node(0).status().leader == 2 else 2
+        runtime, con, asked = made.node(node)._runtime, made.connect(node), []
+        monkeypatch.setattr(runtime.replica.core.membership, "leave", lambda: asked.append(1))
+        runtime._disk_writer._has_unapplied_snapshot = True
+        detaching = pool.submit(con.detach)
+        eventually(lambda: asked)
+        made.connect(0).execute("INSERT INTO p VALUES (1, 'cluster', 7)")
+        detaching.result()
+        con.execute("INSERT INTO p VALUES (2, 'detached', 7)")
+        if restarts:
+            made.crash(node)
+            made.start(node)
+            con = made.connect(node)
+        assert made.databases[node].replication.storage.is_alone
+        assert con.execute("SELECT id FROM p").fetchall() == [(2,)]
+        con.attach(on_local_changes="discard")
+        con.execute("INSERT INTO p VALUES (3, 'member', 8)")
+        made.crash(node)
+        made.start(node)
+        assert made.connect(node).execute("SELECT id FROM p ORDER BY id").fetchall() == [(1,), (3,)]
+        assert any("'detached'" in script.read_text() for script in tmp_path.glob("*/discarded-*.sql"))
