@@ -18,7 +18,7 @@ from typing import Any, Final
 from weakref import WeakKeyDictionary
 
 from exdbsql.engine.mvcc.tables.catalog import Catalog, Definitions, definitions_in_force
-from exdbsql.engine.mvcc.tables.definition_compiler import register_compiler
+from exdbsql.engine.query import storage_compiler  # noqa: F401
 from exdbsql.engine.query.compilation import Given, Source, compile_source
 from exdbsql.engine.query.explain.statement import explaining
 from exdbsql.engine.query.functions.user_functions import UserFunctions
@@ -34,7 +34,6 @@ from exdbsql.engine.query.semantics.plan_dependencies import PlanDependencies, n
 from exdbsql.engine.query.semantics.plan_shapes import CACHED_SHAPES, LastingShapes, Shape, ShapeKey, make_room
 from exdbsql.engine.query.semantics.single_flight import single_flight
 from exdbsql.engine.query.semantics.variables import VariableUses
-from exdbsql.engine.query.storage_compiler import COMPILER
 from exdbsql.engine.query.templates import Template
 from exdbsql.engine.txn.routine_host import Variable, Variables
 from exdbsql.schema.errors import DataError, Error, NotSupportedError, ProgrammingError
@@ -44,8 +43,6 @@ from exdbsql.schema.syntax.parse import Placeholders, parse_statement
 from exdbsql.schema.types.sql_types import SqlType
 
 __all__ = ["Bound", "Planner", "PreparedStatement", "ResultColumn"]
-
-register_compiler(COMPILER)
 
 _CACHED_LONG_SHAPES: Final = 16
 _LONG_TEXT: Final = 20_000

@@ -3,7 +3,7 @@
 from functools import partial
 from typing import Final
 
-from exdbsql.engine.mvcc.tables.definition_compiler import DefinitionCompiler
+from exdbsql.engine.mvcc.tables.definition_compiler import DefinitionCompiler, register_compiler
 from exdbsql.engine.query.definitions.expression_checks import (
     change_is_volatile,
     check_definitions,
@@ -45,3 +45,4 @@ COMPILER: Final = DefinitionCompiler(
     check_views=check_views,
     check_view=check_view,
 )
+register_compiler(COMPILER)

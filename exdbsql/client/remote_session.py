@@ -189,6 +189,7 @@ class RemoteSession:
 
     def dictionary(self) -> "Dictionary":
         """The database's dictionary as it is now."""
+        from exdbsql.engine.query import storage_compiler  # noqa: F401
         from exdbsql.engine.query.dictionary import new_dictionary  # loads the binder
         from exdbsql.schema.dictionary_wire import dictionary_from_wire
 

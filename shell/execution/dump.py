@@ -16,6 +16,7 @@ from exdbsql.cluster.replica.file_spool import FileSpool
 from exdbsql.commands.copy.writing import RowWriter
 from exdbsql.commands.syntax.copy_options import CopyOptions
 from exdbsql.dbapi.connection import Connection
+from exdbsql.engine.query import storage_compiler  # noqa: F401
 from exdbsql.engine.query.binder.catalog_source import BoundSource
 from exdbsql.engine.query.bound.ignored_collations import without_ignored_collations
 from exdbsql.engine.query.bound.refused_expressions import CHECKS_EXPRESSIONS, has_refused_expressions

@@ -200,3 +200,18 @@ def test_every_command_takes_a_port_and_the_password_file(tmp_path, monkeypatch)
                 result = CliRunner().invoke(main, command)
                 assert result.exit_code == 0, result.output
                 assert CliRunner().invoke(main, [command[0], "-h"]).output.startswith("Usage:")
+
+
+def test_a_client_without_an_engine_binds_the_domains_of_fields(tmp_path):
+    with server(tmp_path / "shop") as (_, url):
+        with psycopg.connect(url, autocommit=True) as con:
+            con.execute("""
+                CREATE DOMAIN positive AS integer CHECK (VALUE > 0);
+                CREATE TYPE pair AS (a positive, b text);
+                CREATE DISTRIBUTED TABLE t (id integer PRIMARY KEY, p pair, at timestamptz);
+                CREATE VIEW v AS SELECT ROW(1, 'x')::pair AS p""")
+        for command in (["dump", url], ["shell", url, "-c", "\\d+ v"]):
+            done = subprocess.run(
+                [sys.executable, "-m", "exdbsql", *command], check=False, capture_output=True, text=True
+            )
+            assert done.returncode == 0 and "::pair" in done.stdout.replace("public.", ""), done.stderr

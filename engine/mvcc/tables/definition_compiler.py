@@ -1,6 +1,7 @@
 """The interface through which storage compiles the SQL expressions in table, index and view definitions.
 
-Storage does not import the SQL compiler. Importing `exdbsql.engine.query.prepare` registers an implementation.
+Storage does not import the SQL compiler. Importing `exdbsql.engine.query.storage_compiler` registers an implementation.
+The binder needs it too, for the checks of domains.
 """
 
 from __future__ import annotations
