@@ -10,11 +10,10 @@ from exdbsql.engine.query.binder.functions import (
     aggregates,
     datetimes,
     json_records,
-    named_arguments,
     special_functions,
     variadic,
 )
-from exdbsql.engine.query.binder.routines import built_in_calls, routine_calls, routine_lookup
+from exdbsql.engine.query.binder.routines import built_in_calls, named_arguments, routine_calls, routine_lookup
 from exdbsql.engine.query.binder.scalars import casts, conditional, field_domains, records, texts, whole_rows
 from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES, WINDOW_FUNCTIONS, is_aggregate_name
 from exdbsql.engine.query.functions.registry import REGISTRY

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 from functools import cache
 
 from exdbsql.engine.query.binder.clause import ExpressionBinder
-from exdbsql.engine.query.binder.functions.named_arguments import by_name, positions_of
+from exdbsql.engine.query.binder.routines.named_arguments import by_name, positions_of
 from exdbsql.engine.query.binder.row_types import routine_type
 from exdbsql.engine.query.functions.established_names import competes_in_new_text, established_names
 from exdbsql.engine.query.functions.registry import REGISTRY
