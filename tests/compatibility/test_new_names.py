@@ -90,7 +90,7 @@ def test_a_stored_table_keeps_the_name_box(tmp_path):
     released.run(STORE, tmp_path, schema, commit=released.LEVEL_3_COMMIT)
     for source in ("log", "checkpoint"):
         with exdbsql.connect(tmp_path / source) as connection:
-            connection.execute("CREATE OR REPLACE FUNCTION area(b public.box) RETURNS int RETURN -b.w")
+            connection.execute("CREATE OR REPLACE FUNCTION area(b box) RETURNS int RETURN -b.w")
             assert connection.execute("SELECT total, area('2,2,0,0'::pg_catalog.box) FROM v").fetchall() == [(-3, 4)]
 
 

@@ -20,12 +20,7 @@ CREATE FUNCTION utc_day(timestamptz) RETURNS date LANGUAGE sql IMMUTABLE RETURN 
 CREATE FUNCTION any_day(timestamptz) RETURNS date LANGUAGE plpgsql IMMUTABLE AS 'BEGIN RETURN $1::date; END';
 CREATE FUNCTION lt(a text, b text) RETURNS bool LANGUAGE sql IMMUTABLE RETURN a < b;
 CREATE FUNCTION early(a text) RETURNS bool LANGUAGE plpgsql IMMUTABLE AS $$ BEGIN RETURN a < 'B'; END $$;
-CREATE FUNCTION filled(a text) RETURNS bool LANGUAGE sql IMMUTABLE RETURN length(a) > 0;
-CREATE FUNCTION width(box) RETURNS float8 LANGUAGE sql IMMUTABLE RETURN -1;
-CREATE FUNCTION wide(box) RETURNS float8 LANGUAGE plpgsql IMMUTABLE AS 'BEGIN RETURN width($1); END';
-CREATE FUNCTION own(box) RETURNS float8 LANGUAGE plpgsql IMMUTABLE AS 'BEGIN RETURN public.width($1); END';
-CREATE TYPE money AS ENUM ('cash');
-CREATE FUNCTION cash(box) RETURNS text LANGUAGE plpgsql IMMUTABLE AS $$ BEGIN RETURN 'cash'::money; END $$
+CREATE FUNCTION filled(a text) RETURNS bool LANGUAGE sql IMMUTABLE RETURN length(a) > 0
 """
 MOVING = """
 CREATE TABLE tree (k int) PARTITION BY LIST (k); CREATE TABLE one PARTITION OF tree FOR VALUES IN (1, 2);
@@ -43,8 +38,6 @@ DEFINITIONS = {
     """CREATE DOMAIN soon AS text CHECK (early(VALUE COLLATE "und-x-icu"))""": "0A000",
     """CREATE DOMAIN soon_word AS word CHECK (early(VALUE))""": "0A000",
     """ALTER TABLE t ADD h bool DEFAULT early('a' COLLATE "und-x-icu")""": "0A000",
-    "CREATE INDEX ON t (wide(b))": "0A000",
-    "CREATE INDEX ON t (cash(b))": "0A000",
     "CREATE TABLE numbered (n int DEFAULT nextval('missing'))": "42P01",
     "CREATE VIEW v AS SELECT 'now'::timestamptz AS at": "42P17",
     "CREATE MATERIALIZED VIEW mv AS SELECT 'today'::date AS d WHERE false": "42P17",
@@ -81,7 +74,6 @@ ACCEPTED = {
     "CREATE INDEX ON t (day(at)); SET TimeZone = 'Asia/Tokyo'; SELECT count(*) FROM t WHERE day(at) = '2020-01-02'": 1,
     "ALTER TABLE t ADD g bool GENERATED ALWAYS AS (filled(s)) STORED; SELECT g FROM t": True,
     """ALTER TABLE t ADD g bool GENERATED ALWAYS AS (early(s COLLATE "default")) STORED; SELECT g FROM t""": False,
-    "CREATE INDEX ON t (own(b)); SELECT count(*) FROM t WHERE own(b) = -1": 1,
     "CREATE VIEW v AS SELECT 'now' AS word; TABLE v": "now",
     "SELECT ARRAY[x::int[], x::int[]]::text FROM t": "{{1,2},{1,2}}",
     "UPDATE t SET b[0] = point(3, 1) RETURNING b::text": "(3,1),(1,1)",
@@ -95,7 +87,6 @@ STORED = [
     "CREATE TABLE pairs (a smallint, b bigint)",
     """CREATE FUNCTION narrow() RETURNS TABLE (n smallint) LANGUAGE plpgsql
        AS 'BEGIN RETURN QUERY SELECT k FROM pairs p (k) JOIN pairs q (x, k) USING (k); END'""",
-    "CREATE VIEW hiding AS SELECT width(b), 'cash'::money::text FROM t",
 ]
 STORE = """
 import json
@@ -158,6 +149,19 @@ def test_a_dump_keeps_the_names_that_tables_share(con):
         assert restored.execute(names).fetchall() == con.execute(names).fetchall()
 
 
+def test_a_dump_creates_the_standard_bodies_of_an_index_before_it(con):
+    run_script(
+        con,
+        """DELETE FROM t; CREATE FUNCTION blank(a text) RETURNS bool IMMUTABLE RETURN NOT filled(a);
+           CREATE INDEX ON t (blank(s))""",
+    )
+    write_dump(con, (script := io.BytesIO()).write, lambda *_: None)
+    with exdbsql.connect() as restored:
+        restored.autocommit = True
+        run_script(restored, script.getvalue().decode())
+        assert restored.execute("SELECT blank('')").fetchall() == [(True,)]
+
+
 @pytest.mark.slow
 def test_stored_definitions_keep_working(tmp_path):
     statements = [*SCHEMA.split(";\n"), *DEFINITIONS, *STORED]
@@ -168,6 +172,5 @@ def test_stored_definitions_keep_working(tmp_path):
         assert con.execute("INSERT INTO greek VALUES ('ά') RETURNING u").fetchall() == [("Ά",)]
         assert con.execute("SELECT a, at = now() FROM nested, v").fetchall() == [("{{1,2},{1,2}}", True)]
         assert con.execute("UPDATE t SET n = 1 RETURNING d::text, g").fetchall() == [("2020-01-01", False)]
-        assert con.execute("SELECT hiding.*, width(b) FROM hiding, t").fetchall() == [(-1, "cash", 1)]
         assert con.execute("SELECT * FROM narrow()").fetchall() == []
         con.execute("ALTER TABLE greek DROP CONSTRAINT greek_s_key")

@@ -9,12 +9,9 @@
 from collections.abc import Container, Iterator
 from typing import Final
 
-from exdbsql.engine.query.binder.functions.calls import is_built_in_function
-from exdbsql.engine.query.binder.routines.routine_lookup import values_of
 from exdbsql.engine.query.bound.definition import BoundDefinition
 from exdbsql.engine.query.bound.literals import date_edits, may_depend_on_session, name_edits
 from exdbsql.engine.query.bound.printer import dotted
-from exdbsql.engine.query.functions.established_names import established_names
 from exdbsql.engine.query.parser.nesting import deeply
 from exdbsql.engine.query.semantics.name_log import Author
 from exdbsql.schema import sqlstate
@@ -39,7 +36,6 @@ from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.operators import OTHER
 from exdbsql.schema.syntax.spans import Span, operand_start, operator_site
-from exdbsql.schema.types.type_names import LATEST_TYPE_NAMES
 
 _ATOMS: Final = (
     syntax.ColumnRef,
@@ -99,7 +95,7 @@ def _printed(bound: BoundDefinition, author: Names) -> str:
         error.position = error.statement = None
         if error.sqlstate in _CALL_ERRORS and author.dictionary.routines:
             raise error
-    edits = _functions(bound, author) | dict(_built_in_calls(bound, author))
+    edits = _functions(bound, author)
     edits |= date_edits(bound) | name_edits(bound, author)
     for node in bound.nodes:  # An outer node comes first, and so does its opening parenthesis.
         for span, text in (
@@ -122,18 +118,6 @@ def _functions(bound: BoundDefinition, author: Names) -> Edits:
         else:
             reader.resolve_call(call, at)
     return reader.replacements
-
-
-def _built_in_calls(bound: BoundDefinition, author: Names) -> Iterator[tuple[Span, str]]:
-    """The qualifiers of the built-in functions that a routine would hide in stored text."""
-    for call in () if bound.error else bound.all(syntax.Call):
-        name = bare_name(call.name)
-        if call.schema or call.is_sql_form or call.start in bound.log.calls or call in bound.columns:
-            continue
-        is_established = name in established_names() and values_of(call) == call.args
-        is_built_in = is_built_in_function(name) or name in LATEST_TYPE_NAMES
-        if is_built_in and not is_established and author.routines((call.name,)):
-            yield (call.start, bound.token(call.start).end), dotted("pg_catalog", name)
 
 
 def field_call_edits(bound: BoundDefinition, node: syntax.Node) -> Iterator[tuple[Span, str]]:

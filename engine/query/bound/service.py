@@ -19,7 +19,7 @@ from exdbsql.engine.query.catalog.object_names import ObjectNames
 from exdbsql.engine.query.definitions.expression_checks import check_row_filter
 from exdbsql.engine.query.definitions.partition_keys import check_partition_key, partition_key_types
 from exdbsql.engine.query.definitions.time_zones import reads_zone
-from exdbsql.engine.query.functions.established_names import competes_in_new_text, established_names
+from exdbsql.engine.query.functions.established_names import competes_in_postgresql, established_names
 from exdbsql.engine.query.functions.operator_functions import OPERATOR_FUNCTIONS
 from exdbsql.engine.query.functions.registry import REGISTRY, RoutineKind
 from exdbsql.engine.query.semantics.context import StatementContext
@@ -60,7 +60,7 @@ def built_ins(name: str | None) -> list[BuiltIn]:
 
 def built_in_inputs(name: str) -> list[tuple[str, ...]]:
     """The argument types of the built-in functions that compete with routines of a name."""
-    found = REGISTRY.named(name) if competes_in_new_text(name) or name in OPERATOR_FUNCTIONS else ()
+    found = REGISTRY.named(name) if competes_in_postgresql(name) or name in OPERATOR_FUNCTIONS else ()
     inputs = [one.args for folder, _, one in found if not (folder and folder.version)]
     return inputs + [tuple(_COMPATIBLE.get(kind, kind) for kind in one) for one in inputs if name in _TAKE_COMPATIBLE]
 

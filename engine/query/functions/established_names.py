@@ -1,7 +1,6 @@
-"""The names of the built-in functions that compete with a user's routine, as in PostgreSQL.
+"""The built-in functions that compete with a user's routine of their name, as in PostgreSQL.
 
-In stored text, only the established names do so. Their list is frozen, because programs had defined the later functions
-themselves. In new text, all names that PostgreSQL 15 has do so too.
+The list is frozen. Programs have defined the later functions themselves, so a routine that fits a call hides those.
 """
 
 from pkgutil import get_data
@@ -19,6 +18,6 @@ def established_names() -> frozenset[str]:
     return frozenset((get_data(__package__, "established_names.txt") or b"").decode().split())
 
 
-def competes_in_new_text(name: str) -> bool:
-    """Whether the built-in functions of a name compete with routines. If not, a routine that fits hides them."""
+def competes_in_postgresql(name: str) -> bool:
+    """Whether the built-in functions of a name compete with routines in PostgreSQL 15."""
     return name in established_names() or not name.startswith(_BEYOND_POSTGRESQL)

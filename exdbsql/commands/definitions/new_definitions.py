@@ -9,12 +9,7 @@ from typing import Final
 from exdbsql.commands.context import CommandSession
 from exdbsql.engine.ddl.definition_changes import only_renames
 from exdbsql.engine.query.binder.queries.view_rules import view_row_type
-from exdbsql.engine.query.bound.refused_expressions import (
-    CHECKS_EXPRESSIONS,
-    contested_name,
-    relative_word,
-    unknown_sequence,
-)
+from exdbsql.engine.query.bound.refused_expressions import CHECKS_EXPRESSIONS, relative_word, unknown_sequence
 from exdbsql.engine.query.bound.retyping import require_old_literals
 from exdbsql.engine.query.definitions.lost_collations import lost_collation
 from exdbsql.engine.query.definitions.time_zones import refuse_zone_callers, refuse_zone_readers
@@ -166,13 +161,8 @@ def _refuse_lost_collation(text: StoredText, known: Dictionary) -> None:
 
 
 def _checked_text(new: StoredText, known: Dictionary) -> str:
-    """The unchanged text. Raises if it has a `lost_collation`, a `contested_name` or a `relative_word`."""
+    """The unchanged text. Raises if it has a `lost_collation` or a `relative_word`."""
     _refuse_lost_collation(new, known)
-    if name := contested_name(new, known):
-        raise NotSupportedError(
-            f'a function in an index cannot use "{name}" without a schema, because a built-in object has that name too',
-            hint="Qualify the name in the function's body.",
-        )
     if word := relative_word(new, known):
         raise ProgrammingError(
             f"cannot use '{word}' in the expression of a definition",

@@ -50,8 +50,6 @@ from exdbsql.schema.versioning.overrides import has_current_rules
 _QUOTED_STORED: Final = re.compile("""'"(\x01(?:[^"]|"")*)"'|(?:public\\.)?"(\x01(?:[^"]|"")*)\"""")
 """A stored name inside a string, as nextval takes it, or as an identifier."""
 _STORED_OPERATOR: Final = re.compile(r'\b(OPERATOR |operator\()(?:public\.)?"((?:[^"]|"")*[-+*/<>=~!@#%^&|`?])"')
-_OWN_RELATIONS: Final = ("exdb_", "pg_stat_statements")
-"""The prefixes of the relations that PostgreSQL lacks in pg_catalog."""
 
 
 class SearchPath(NamedTuple):
@@ -157,18 +155,12 @@ class Names:
             return True
         return own in self.searched if schema is None else schema == own and self.is_usable(own)
 
-    @property
-    def prefers_routines(self) -> bool:
-        """Whether a routine that fits a call hides a built-in function that is not established, as in stored text."""
-        return self.path.is_stored or not has_current_rules()
-
     def qualifier(self, folder: Manifest, name: str) -> str:
         """The schema and the dot that a member of a folder needs under this path, if any."""
         known, schema = self.dictionary, self.extensions.get(folder.name, "pg_catalog")
         holders: list[Container[str]] = [known.types, known.routines, known.tables] if folder.version else [known.types]
         holders += (known.tables, known.views) if name in SHARED_TYPE_NAMES else ()
-        rivals = (one for one in self.candidates((name,)) if any(one in holder for holder in holders))
-        is_hidden = any(folder.version or not self.yields(one, schema) for one in rivals)
+        is_hidden = any(one in holder for one in self.candidates((name,)) for holder in holders)
         return "" if self.reaches(folder, None) and not is_hidden else f"{quote_name(schema)}."
 
     def in_database(self, stored: str) -> bool:
@@ -201,16 +193,14 @@ class Names:
     def yields(self, stored: str, schema: str) -> bool:
         """Whether a built-in object or an extension's member in `schema` hides the user's object of its name.
 
-        pg_catalog comes first unless the path lists it. Programs may use the names that PostgreSQL lacks there, so
-        these do not hide a permanent object of the current role or of a superuser.
+        Programs have objects whose names later releases added to pg_catalog. Unless the path lists that schema, a
+        permanent object of the current role or of a superuser therefore stays visible.
         """
         own, listed, known = split_name(stored)[1], self._listed, self.dictionary
         if self.path.is_stored or own not in listed:
             return False
         if schema in listed:
             return listed.index(schema) < listed.index(own)
-        if has_current_rules() and not bare_name(stored).startswith(_OWN_RELATIONS):
-            return True
         note_names(ALL_NAMES)
         kind = "type" if stored in known.types else known.kind_of_relation(stored).lower()
         owner = known.access.acl(ObjectKey(kind, stored)).owner if kind not in ("index", "constraint") else ""

@@ -107,5 +107,5 @@ def test_arrow_tells_a_box_from_a_type_of_that_name(con, kind, text):
 
 def test_an_array_of_either_box_is_an_array(con):
     con.execute("CREATE TYPE box AS ENUM ('small')")
-    row = con.execute("SELECT '{small}'::public.box[], '{}'::public.box[], '{{0,0,1,1}}'::box[]").fetchone()
+    row = con.execute("SELECT '{small}'::box[], '{}'::box[], '{{0,0,1,1}}'::pg_catalog.box[]").fetchone()
     assert [list(map(str, array.flat())) for array in row] == [["small"], [], ["(1,1),(0,0)"]]

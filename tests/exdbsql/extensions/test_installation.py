@@ -138,12 +138,10 @@ def test_a_drop_conflicts_with_a_use_on_another_node(nodes):
 
 
 def test_a_user_s_type_hides_a_built_in_one(tmp_path):
-    own_first = "SET search_path = public, pg_catalog"
-    query = f"{own_first}; SELECT own::text, upper(r)::text, pg_typeof(r)::text, 'a'::daterange = own FROM t"
+    query = "SELECT own::text, upper(r)::text, pg_typeof(r)::text, 'a'::daterange = own FROM t"
     with closing(exdbsql.connect(tmp_path)) as con:
         con.autocommit = True
         run(con, "CREATE TABLE t (r daterange DEFAULT '[2000-01-01,2000-01-03)'::daterange)")
-        run(con, own_first)
         run(con, "CREATE TYPE daterange AS ENUM ('a'); ALTER TABLE t ADD own daterange DEFAULT 'a'::daterange")
         for expression in ("lower(own)", "isempty(own)", "own && own", "own = r", "own::pg_catalog.daterange"):
             assert failure(con, f"SELECT {expression} FROM t").sqlstate.startswith("42")

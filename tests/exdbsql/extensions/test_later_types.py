@@ -66,17 +66,14 @@ def test_the_objects_of_a_user_keep_their_names(kind, by_release, tmp_path):
         released.run(STORE, tmp_path / "db", script, commit=released.LEVEL_4_COMMIT)
     else:
         with exdbsql.connect(tmp_path / "db") as con:
-            con.execute("SET search_path = public, pg_catalog")
             for statement in re.sub(r"\(('[ac]')\)", r"(\1::text)", script).split(";")[:-1]:
                 con.execute(statement)
     with exdbsql.connect(tmp_path / "db") as con:
-        con.execute("SET search_path = public, pg_catalog")
         assert [con.execute(named(query, name)).fetchone() for name in names] == [expected] * len(names)
 
 
 @pytest.mark.parametrize("name", ["path", "line", "macaddr8", "cube", "cid"])
-def test_a_table_hides_a_type_that_comes_later_in_the_path(con, name):
-    con.execute("SET search_path = public, pg_catalog")
+def test_a_table_hides_a_type_that_was_missing(con, name):
     con.execute(f"CREATE TABLE {name} (w int)")
     con.execute(f"CREATE FUNCTION f(b {name}) RETURNS int RETURN b.w")
     assert con.execute(f"SELECT f('(2)'::{name})").fetchall() == [(2,)]

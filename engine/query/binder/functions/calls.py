@@ -140,9 +140,8 @@ def _is_typed_literal(context: StatementContext, node: syntax.Call) -> bool:
     """Whether a call is a cast even if a routine fits. Stored calls of a routine may be older than the type."""
     if len(node.args) != 1 or not isinstance(node.args[0], syntax.String):
         return False
-    names = context.call_names
-    is_newer = node.name in LATEST_TYPE_NAMES and names_folder_type([node.name], names.types)
-    return not (is_newer and names.prefers_routines) and _is_cast(context, node)
+    is_newer = node.name in LATEST_TYPE_NAMES and names_folder_type([node.name], context.names.types)
+    return not is_newer and _is_cast(context, node)
 
 
 def is_built_in_function(name: str) -> bool:

@@ -10,7 +10,7 @@ from exdbsql.engine.query.binder.printing import implicit_casts
 from exdbsql.engine.query.binder.routines.routine_lookup import best_routines, values_of, visible_routines
 from exdbsql.engine.query.binder.routines.user_operators import best_operators
 from exdbsql.engine.query.catalog.member_names import function_schema, operator_sql
-from exdbsql.engine.query.functions.established_names import competes_in_new_text
+from exdbsql.engine.query.functions.established_names import established_names
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema.extensions.manifests import listing
 from exdbsql.schema.lexer.identifiers import quote_name
@@ -76,8 +76,8 @@ class CallNames:
         rivals = [one for _, one in visible if one != routine]
         if not (rivals or (routine and is_built_in)):
             return routine is None or bool(visible)
-        # A built-in function that yields to a routine here may not do so in the reader's version of PostgreSQL.
-        yields = routine and is_built_in and (not competes_in_new_text(name) or values_of(node) != node.args)
+        # With a newer name or named arguments, a built-in function yields to a routine here, but not in PostgreSQL.
+        yields = routine and is_built_in and (name not in established_names() or values_of(node) != node.args)
         if types is None or yields or self._takes_domain(rivals):
             return False
         found = best_routines(self.context, names, replace(node, schema=None), visible, types, is_built_in=is_built_in)

@@ -6,7 +6,7 @@ from functools import cache
 from exdbsql.engine.query.binder.clause import ExpressionBinder
 from exdbsql.engine.query.binder.routines.named_arguments import by_name, positions_of
 from exdbsql.engine.query.binder.row_types import routine_type
-from exdbsql.engine.query.functions.established_names import competes_in_new_text, established_names
+from exdbsql.engine.query.functions.established_names import competes_in_postgresql, established_names
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.ir.expressions import Call, Column, Const, Expr, Fold
 from exdbsql.engine.query.semantics import overloads
@@ -16,10 +16,13 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DatabaseError
 from exdbsql.schema.extensions.manifests import Manifest
 from exdbsql.schema.lexer.stored_names import bare_name, overload_id
-from exdbsql.schema.model.names.search_path import Names
+from exdbsql.schema.model.names.search_path import ALL_NAMES, Names, note_names
+from exdbsql.schema.model.objects.access import schema_key
 from exdbsql.schema.model.objects.routines import Argument, Routine
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import SqlType, array_of
+from exdbsql.schema.types.type_names import LATEST_TYPE_NAMES, names_folder_type
+from exdbsql.schema.versioning.overrides import has_current_rules
 
 
 def visible_routines(names: Names, schema: str | None, name: str) -> list[tuple[int, Routine]]:
@@ -62,10 +65,44 @@ def find(binder: ExpressionBinder, node: syntax.Call, *, is_built_in: bool, is_c
         given = [binder.common_domain([one]) or kind for one, kind in zip(values_of(node), given, strict=True)]
     found = best_routines(context, context.call_names, node, routines, given, is_built_in=is_built_in, is_call=is_call)
     if len(found) == 1 and found[0].routine is not None:
+        if is_built_in and _is_contested(context, node, routines, given) and not _may_hide(context, found[0].routine):
+            message = f"function {signature(node, args)} is not unique"
+            hint = "A built-in function fits too. Qualify the name with its schema, or with pg_catalog."
+            raise context.error(node, message, sqlstate.AMBIGUOUS_FUNCTION, hint)
         return Match(found[0].routine, found[0], args)
     if is_built_in and (not found or any(one.routine is None for one in found)):
         return None
     raise _no_match(context, node, args, "procedure" if is_call else "function", is_ambiguous=bool(found))
+
+
+def _may_hide(context: StatementContext, routine: Routine) -> bool:
+    """Whether a contested call means the routine, as in earlier releases.
+
+    It does in stored text. In a string body, the routine must also belong to the caller or to its schema's owner.
+    """
+    names = context.call_names
+    if names is not context.names:  # A new definition, which `bind_stored` also tries under former rules.
+        return names.path.is_stored
+    if names.path.is_stored or not has_current_rules():
+        return True
+    if context.variables is None:
+        return False
+    note_names(ALL_NAMES)
+    access = names.dictionary.access
+    owner = access.acl(routine.key).owner
+    return owner == names.path.user or access.owns(owner, schema_key(routine.name))
+
+
+def _is_contested(
+    context: StatementContext, node: syntax.Call, routines: Sequence[tuple[int, Routine]], types: overloads.Types
+) -> bool:
+    """Whether PostgreSQL would choose a built-in function or a cast, although a routine hides it here."""
+    names, name = context.call_names, bare_name(node.name)
+    has_literal = len(node.args) == 1 and isinstance(node.args[0], syntax.String)
+    if has_literal and not node.schema and name in LATEST_TYPE_NAMES and names_folder_type([name], names.types):
+        return True
+    found = best_routines(context, names, node, routines, types, is_built_in=True, as_postgresql=True)
+    return any(one.routine is None for one in found)
 
 
 def best_routines(
@@ -77,10 +114,14 @@ def best_routines(
     *,
     is_built_in: bool,
     is_call: bool = False,
+    as_postgresql: bool = False,
 ) -> list[Candidate]:
-    """The best candidates for the types of a call's arguments, among `routines` and the built-in functions."""
+    """The best candidates for the types of a call's arguments, among `routines` and the built-in functions.
+
+    Without `as_postgresql`, a built-in function competes only if its name is established and no argument is named.
+    """
     labels = [arg.name if isinstance(arg, syntax.NamedArgument) else None for arg in node.args]
-    candidates = list(_built_in_candidates(context, names, node, labels)) if is_built_in else []
+    candidates = list(_built_in_candidates(context, names, node, labels, as_postgresql)) if is_built_in else []
     for rank, routine in routines:
         parameters = parameters_of(routine, with_outputs=is_call)
         if (arranged := overloads.arrangement(parameters, labels, expands=not node.is_variadic)) is not None:
@@ -103,13 +144,13 @@ def domain_of(binder: ExpressionBinder, arg: Expr) -> SqlType | None:
 
 
 def _built_in_candidates(
-    context: StatementContext, names: Names, node: syntax.Call, labels: Sequence[str | None]
+    context: StatementContext, names: Names, node: syntax.Call, labels: Sequence[str | None], as_postgresql: bool
 ) -> Iterator[Candidate]:
-    if any(labels) and names.prefers_routines:
+    if any(labels) and not as_postgresql:
         return
     searched, count, name = names.searched, len(node.args), bare_name(node.name)
     rank = searched.index("pg_catalog") if "pg_catalog" in searched else -1
-    competes = name in established_names() if names.prefers_routines else competes_in_new_text(name)
+    competes = competes_in_postgresql(name) if as_postgresql else name in established_names()
     for folder, types, is_variadic in _built_in_signatures(name):
         if not competes and (folder is None or folder.version is None):
             continue
