@@ -19,6 +19,7 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entries.dependencies import routine_constant_term, structural_terms, textual_terms
 from exdbsql.schema.model.entries.lookups import Term
 from exdbsql.schema.model.entries.oids import RESERVED_DATABASES
+from exdbsql.schema.model.names.named_routines import named_objects
 from exdbsql.schema.model.objects.event_triggers import event_trigger_sql
 from exdbsql.schema.model.objects.extensions import create_extension_sql
 from exdbsql.schema.model.objects.publications import IDENTITY_KINDS
@@ -76,7 +77,8 @@ def _with_routines_sql(dictionary: Dictionary, items: list[Item]) -> list[Item]:
         (one for group in dictionary.routines.values() for one in group if not one.is_constructor),
         key=lambda one: one.key.name,
     )
-    early = [_without_cycle(dictionary, one) for one in routines]
+    indexed = _indexed_routines(dictionary) if has_current_rules() else ()
+    early = [one if one.name in indexed else _without_cycle(dictionary, one) for one in routines]
     everything = [Item(f"{create_routine_sql(one)};", "routines", one.name, (one,)) for one in early] + items
     places: dict[tuple[bool, str], list[int]] = {}
     for at, item in enumerate(everything):
@@ -106,6 +108,12 @@ def _with_routines_sql(dictionary: Dictionary, items: list[Item]) -> list[Item]:
 def _terms(routine: Routine) -> list[Term]:
     found = (term for of in (structural_terms, textual_terms) for term in of("routines", routine.name, (routine,)))
     return [term for term in found if term[0] != "schema"]
+
+
+def _indexed_routines(dictionary: Dictionary) -> set[str]:
+    """The routines that indexes may call. They read no tables, and their bodies cannot be replaced later."""
+    called = [name for name in dictionary.routines if any(dictionary.references.keys(("routine", name), "indexes"))]
+    return {*called, *named_objects(dictionary, (one for name in called for one in dictionary.routines[name]))[0]}
 
 
 def _without_cycle(dictionary: Dictionary, routine: Routine) -> Routine:
