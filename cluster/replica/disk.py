@@ -122,7 +122,7 @@ class DiskWriter:
     def _with_own_state(self, save: Save) -> Save:
         """Replace a received snapshot by a checkpoint, which need not repeat the rows that are on disk already."""
         own = self._replica.applied_state()
-        self._has_unapplied_snapshot = own is None
+        self._has_unapplied_snapshot = own is None and self._replica.applier.detached
         if own is None:
             return save
         state = SnapshotData(own.log_index, own.term, own.configuration, own.pieces)
