@@ -139,7 +139,7 @@ class CommandCoordination(Protocol):
     def lock_deferred(self, transaction: Transaction) -> None:
         """Take the row locks of the deferred checks."""
 
-    def lock_table(self, store: StoredTable, mode: int, waits: bool) -> bool:
+    def lock_table(self, transaction: Transaction | None, store: StoredTable, mode: int, waits: bool) -> bool:
         """Lock a table, or return False."""
 
     def await_table(self, table_id: int, mode: int, waits: bool) -> bool:

@@ -26,7 +26,7 @@ def lock_tables(session: CommandSession, statement: LockTables) -> None:
     for (name, text), only in zip(statement.tables, statement.only, strict=True):
         for store in _tables_of(session, name, text, privileges, only=only):
             is_shared = not store.definition.is_temporary if transaction is None else transaction.is_shared(store)
-            if is_shared and not session.coordination.lock_table(store, mode, statement.waits):
+            if is_shared and not session.coordination.lock_table(transaction, store, mode, statement.waits):
                 raise OperationalError(
                     f'could not obtain lock on relation "{store.name}"', sqlstate=sqlstate.LOCK_NOT_AVAILABLE
                 )

@@ -1,4 +1,4 @@
-"""An optimistic transaction that gets an advisory lock sees the commits of its former holder, or fails with 40001.
+"""An optimistic transaction that gets an advisory or table lock sees its former holder's commits, or fails with 40001.
 
 It may fail only if it has used a table before the lock that the holder has changed, or has exported its snapshot. Under
 READ COMMITTED, it must also have run DDL. The simulator has no SQL sessions, so a seed orders the statements of two
@@ -27,7 +27,11 @@ END $$"""
 READS = {"SELECT 1": None, "TABLE note": None, "TABLE log": "log", "SELECT count(*) FROM invoice": "invoice"}
 DDL = {"TRUNCATE log": "log", "CREATE INDEX ON log (no)": "log", "ALTER TABLE log ADD more int": "log"}
 EXPORT = {"SELECT pg_export_snapshot()": "invoice"}
-LOCKS = ("number()", *(f"pg_advisory_{kind}(1)" for kind in ("lock", "xact_lock", "xact_lock_shared")))
+LOCKS = (
+    "SELECT number()",
+    *(f"SELECT pg_advisory_{kind}(1)" for kind in ("lock", "xact_lock", "xact_lock_shared")),
+    *(f"LOCK TABLE invoice IN {mode} MODE" for mode in ("SHARE", "EXCLUSIVE")),
+)
 FEW = range(60)
 
 
@@ -54,17 +58,17 @@ def run_seed(seed, holder, con, other_thread):
     waits, lock = not earlier or rng.random() < 0.5, rng.choice(LOCKS)
     if not waits:
         holder.commit()
-    locking = other_thread.submit(lambda: con.execute(f"SELECT {lock}").fetchone())
+    locking = other_thread.submit(con.execute, lock)
     if waits:
         eventually(lambda: con.session.coordination.awaited or locking.done())
         holder.commit()
     try:
-        (seen,) = locking.result(DEADLINE_S)
+        cursor = locking.result(DEADLINE_S)
     except exdbsql.ConflictError:
         keeps_snapshot = isolation != "READ COMMITTED" or DDL.keys() & earlier
         assert keeps_snapshot and any(tables[sql] in changed for sql in earlier), "it has failed without need"
         return False
-    assert lock != "number()" or seen == count, "a commit is missing"
+    assert lock != "SELECT number()" or cursor.fetchone() == (count,), "a commit is missing"
     assert con.execute("SELECT count(*) FROM invoice").fetchone() == (count,), "a commit is missing"
     is_outdated = isolation != "READ COMMITTED" and any(READS.get(sql) in changed for sql in earlier)
     assert not is_outdated, "an earlier read is not repeatable"
@@ -83,16 +87,16 @@ def test_seeds(seeds, cluster):
     assert outcomes == {False, True}
 
 
-def ignores_ddl(self, transaction, follow=Consistency._after_advisory_lock):
+def ignores_ddl(self, transaction, cluster_wide, follow=Consistency._after_explicit_lock):
     if transaction.isolation != READ_COMMITTED:
-        follow(self, transaction)
+        follow(self, transaction, cluster_wide)
 
 
 @pytest.mark.parametrize(
     ("owner", "name", "broken", "symptom"),
     [
-        (Consistency, "_after_advisory_lock", lambda *_: None, "is missing"),
-        (Consistency, "_after_advisory_lock", ignores_ddl, "is missing"),
+        (Consistency, "_after_explicit_lock", lambda *_: None, "is missing"),
+        (Consistency, "_after_explicit_lock", ignores_ddl, "is missing"),
         (Transaction, "renew_snapshot", lambda _: False, "without need"),
         (Transaction, "_observed_stores", lambda _: [], "not repeatable"),
     ],

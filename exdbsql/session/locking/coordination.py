@@ -62,7 +62,8 @@ class SessionCoordination(SessionLocks):
         defining: the transaction whose DDL is running, for progress reports.
         database_name: the scope of advisory keys and channels. It is empty for the default database.
         end_session: ends the session with an error, from any thread.
-        after_advisory_lock: lets an optimistic transaction see the commits of the lock's former holder, or raises.
+        after_explicit_lock: lets an optimistic transaction see the commits of a lock's former holder, or raises. Its
+            second argument tells whether that holder may be on another node.
     """
 
     def __init__(
@@ -77,7 +78,7 @@ class SessionCoordination(SessionLocks):
         self._undone: list[tuple[object, Any]] = []
         self.defining: Transaction | None = None
         self.end_session: Callable[[Error], None] = lambda error: None
-        self.after_advisory_lock: Callable[[Transaction], None] = lambda transaction: None
+        self.after_explicit_lock: Callable[[Transaction, bool], None] = lambda transaction, cluster_wide: None
         self._watch: AdvisoryWatch | None = None
         self._settings = settings
         self._notice = notice
@@ -172,15 +173,24 @@ class SessionCoordination(SessionLocks):
 
     # Locks
 
-    def lock_table(self, store: StoredTable, mode: int, waits: bool) -> bool:
-        """Lock a table until the transaction ends, or return False."""
+    def lock_table(self, transaction: Transaction | None, store: StoredTable, mode: int, waits: bool) -> bool:
+        """Lock a table until the transaction ends, or return False. `transaction` is None before the first snapshot."""
         if mode == modes.ACCESS_SHARE_LOCK:  # a dump must work without a quorum
             with suppress(ClusterError):
                 return self._lock_tables([store], mode, waits)
             return True
         if store.kind is REPLICATED:
             self._need_leader()
-        return self._lock_tables([store], mode, waits)
+        position, had_lock = self.position, store.definition.id in self._held_keys(modes.RELATIONS, mode)
+        if not self._lock_tables([store], mode, waits):
+            return False
+        if transaction is not None and mode > modes.ROW_EXCLUSIVE_LOCK and not (had_lock or self.waits):
+            try:
+                self.after_explicit_lock(transaction, store.kind is REPLICATED)
+            except BaseException:
+                self.unlock_from(position)
+                raise
+        return True
 
     def lock_tables(self, wanted: Mapping[int, int], names: Mapping[str, int]) -> None:
         """Wait for the locks of a statement on tables, then on sequences, both by id, and then on names."""
@@ -306,7 +316,7 @@ class SessionCoordination(SessionLocks):
             is_granted = self.acquire(space, [key], mode, waits=waits)
         if is_granted and not (had_lock or self.waits):
             try:
-                self.after_advisory_lock(transaction)
+                self.after_explicit_lock(transaction, True)
             except BaseException:  # The caller will not unlock what it has failed to get.
                 if for_session:
                     self.release_for_session(space, key, mode)

@@ -24,8 +24,9 @@ The wait until the node is current is a *barrier*. Three rules save most barrier
    the node's status. If planning fails, the session passes a barrier and plans again.
 
 A snapshot *lags* if it was taken without a barrier, by rule 3 or on a node that is cut off. An optimistic transaction's
-snapshot may also precede the commits of an advisory lock's former holder. In both cases, the session passes a barrier
-and renews the snapshot. That is invisible if no table has changed that the transaction has read. Otherwise it fails.
+snapshot may also precede the commits of an advisory or table lock's former holder. In both cases, the session passes a
+barrier and renews the snapshot. That is invisible if no table has changed that the transaction has read. Otherwise it
+fails.
 
 Standalone databases and detached nodes meet both guarantees without communication.
 """
@@ -97,7 +98,7 @@ class Consistency:
         self._has_lagged = False
         """Whether a transaction has failed because its snapshot lagged. The next one then begins with a barrier."""
         self._snapshot_lags, self.sync = False, True
-        block.locks.after_advisory_lock = self._after_advisory_lock
+        block.locks.after_explicit_lock = self._after_explicit_lock
 
     def refresh(self, settings: Settings) -> None:
         """Apply changed settings."""
@@ -280,19 +281,20 @@ class Consistency:
                 hint="Run the transaction again, or use a replicated table in its first statement.",
             )
 
-    def _after_advisory_lock(self, transaction: Transaction) -> None:
+    def _after_explicit_lock(self, transaction: Transaction, cluster_wide: bool) -> None:
         """Let an optimistic transaction see the commits of a lock's former holder, or raise ConflictError."""
-        if (error := self._wait()) is not None:
+        if cluster_wide and (error := self._wait()) is not None:
             raise error
         if transaction.isolation == READ_COMMITTED and transaction.catalog is None and not transaction.emptied:
             return  # Its next statement takes a new snapshot. After DDL or TRUNCATE, it may keep the present one.
         if not transaction.renew_snapshot():
             raise ConflictError(
-                "could not serialize access because the snapshot may lack the commits of an advisory lock's last holder",
+                "could not serialize access because the snapshot may lack the commits of the lock's last holder",
                 detail="The transaction has exported its snapshot, or tables that it used before the lock have changed.",
                 hint="Run the transaction again, or take the lock in its first statement.",
             )
-        self._snapshot_lags = False
+        if cluster_wide:
+            self._snapshot_lags = False
 
     def _footprint(self, planned: PlannedStatement) -> frozenset[int] | None:
         """The tables of a statement, and those of the checks that the commit may make after it."""

@@ -1,4 +1,4 @@
-"""An optimistic transaction that gets an advisory lock sees the commits of its former holder, or fails."""
+"""An optimistic transaction that gets an advisory or table lock sees the commits of its former holder, or fails."""
 
 import random
 from concurrent.futures import ThreadPoolExecutor
@@ -54,10 +54,30 @@ def test_the_lock_renews_a_snapshot_whose_reads_are_unchanged(con, other, functi
 def test_the_lock_fails_and_is_not_held_if_a_read_is_outdated(con, other, function, read):
     con.execute(read)
     other.execute("INSERT INTO t VALUES (1)")
-    with pytest.raises(exdbsql.ConflictError, match="advisory lock"):
+    with pytest.raises(exdbsql.ConflictError, match="last holder"):
         con.execute(f"SELECT {function}(1)")
     con.rollback()
     assert other.execute(LOCKS).fetchall() == [(0,)]
+
+
+@pytest.mark.parametrize("table", ["t", "d"])
+@pytest.mark.parametrize(("mode", "count"), [("ROW EXCLUSIVE", 0), ("SHARE", 1), ("ACCESS EXCLUSIVE", 1)])
+def test_a_table_lock_that_excludes_writers_renews_the_snapshot(con, other, table, mode, count):
+    con.execute("TABLE scratch")
+    other.execute(f"INSERT INTO {table} VALUES (1)")
+    con.execute(f"LOCK TABLE {table} IN {mode} MODE")
+    other.execute("INSERT INTO scratch VALUES (1)")
+    con.execute(f"LOCK TABLE {table} IN {mode} MODE")
+    assert con.execute(f"SELECT count(*) FROM {table}").fetchone() == (count,)
+
+
+def test_a_table_lock_fails_and_is_not_held_if_a_read_is_outdated(con, other):
+    con.execute("TABLE t")
+    other.execute("INSERT INTO t VALUES (1)")
+    with pytest.raises(exdbsql.ConflictError, match="last holder"):
+        con.execute("LOCK TABLE t")
+    other.execute("BEGIN")
+    other.execute("LOCK TABLE t NOWAIT")
 
 
 @pytest.mark.parametrize("first", ["SELECT pg_advisory_xact_lock(1)", "SELECT pg_advisory_lock(1)", "SELECT number()"])
@@ -84,7 +104,7 @@ def test_a_lock_that_is_held_or_refused_leaves_the_snapshot(con, other):
 def test_an_exported_snapshot_stays(con, other):
     con.execute("SELECT pg_export_snapshot()")
     other.execute("INSERT INTO t VALUES (1)")
-    with pytest.raises(exdbsql.ConflictError, match="advisory lock"):
+    with pytest.raises(exdbsql.ConflictError, match="last holder"):
         con.execute("SELECT pg_advisory_xact_lock(1)")
 
 
@@ -124,18 +144,18 @@ def test_the_lock_catches_up_even_for_local_reads(made, monkeypatch, isolation):
         for sql in "DELETE FROM t", "SET read_consistency = local", f"BEGIN ISOLATION LEVEL {isolation}":
             con.execute(sql)
         locks = con.session.coordination
-        follow, queue = locks.after_advisory_lock, made.node(1)._listener._request_queue
+        follow, queue = locks.after_explicit_lock, made.node(1)._listener._request_queue
 
-        def lagging(transaction):
+        def lagging(*arguments):
             """The grant has overtaken the holder's commit."""
             with held_up(made, 1) as let_go, ThreadPoolExecutor(1) as pool:
                 writer.execute("INSERT INTO t VALUES (1)")
                 earlier = len(queue.requests)
                 pool.submit(lambda: (eventually(lambda: len(queue.requests) > earlier), let_go()))
-                follow(transaction)
+                follow(*arguments)
                 assert con.session.engine.tables["t"].count() == 1
 
-        monkeypatch.setattr(locks, "after_advisory_lock", lagging)
+        monkeypatch.setattr(locks, "after_explicit_lock", lagging)
         con.execute("SELECT pg_advisory_xact_lock(1)")
         assert con.execute("SELECT id FROM t").fetchall() == [(1,)]
 
@@ -170,5 +190,5 @@ def test_read_committed_after_ddl_fails_if_it_must_keep_its_snapshot(con, other,
     con.execute("SET TRANSACTION ISOLATION LEVEL READ COMMITTED")
     con.execute(ddl)
     other.execute("INSERT INTO log VALUES (1)")
-    with pytest.raises(exdbsql.ConflictError, match="advisory lock"):
+    with pytest.raises(exdbsql.ConflictError, match="last holder"):
         con.execute("SELECT pg_advisory_xact_lock(1)")
