@@ -108,7 +108,7 @@ def test_a_dump_with_statistics_restores_in_both_directions(program, ours, their
 
 def test_a_dump_is_a_start_up_schema_and_a_script_for_the_shell(program, run, theirs, tmp_path):
     program("psql", theirs, stdin=f"{NOT_NULL} ANALYZE;")
-    program("pg_dump", "--no-data", "--statistics", f"--file={tmp_path / 'schema.sql'}", theirs)
+    program("pg_dump", "--no-data", "--statistics", "--no-owner", f"--file={tmp_path / 'schema.sql'}", theirs)
     table = exdbsql.load_dictionary((tmp_path / "schema.sql").read_text(encoding="utf-8")).table("n")
     assert [column.name for column in table.columns if column.not_null] == ["a", "renamed", "d", "e"]
     run(sys.executable, "-m", "exdbsql", "shell", tmp_path / "data", "-f", tmp_path / "schema.sql")
