@@ -243,6 +243,7 @@ IN_LOCALE = """CREATE DOMAIN word AS text CHECK (VALUE ~ '^\\w+$');
 CREATE FUNCTION low(x text) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT lower(x) FROM (SELECT) s';
 CREATE TABLE w (a text, d text DEFAULT lower('ÉA'), g text GENERATED ALWAYS AS (low(a)) STORED, o word,
   u text GENERATED ALWAYS AS (upper(a COLLATE "und-x-icu")) STORED);
+CREATE TABLE k (a text); CREATE UNIQUE INDEX ON k (low(a)); INSERT INTO k VALUES ('é'), ('É');
 CREATE UNIQUE INDEX ON w (lower(a)); CREATE VIEW v AS SELECT upper(a) FROM w;
 CREATE MATERIALIZED VIEW m AS SELECT initcap('éa'); INSERT INTO w (a, o) VALUES ('Éé', 'a');
 ALTER TABLE w ADD b text DEFAULT upper('éa'); REFRESH MATERIALIZED VIEW m"""
@@ -251,6 +252,7 @@ LOCALE_RESULTS = {
     "SELECT 'É' ILIKE 'é', 'é' ~ '\\w', lower('É' COLLATE \"default\"), 'a'::word": [(False, False, "É", "a")],
     "SELECT count(*) FROM w WHERE lower(a) = 'Éé'": [(1,)],
     "BEGIN; INSERT INTO w (a) VALUES ('éé') ON CONFLICT (lower(a)) DO NOTHING; SELECT count(*) FROM w": [(2,)],
+    "SELECT a FROM k WHERE low(a) = 'É'": [("É",)],
     "SELECT 'é'::word": "23514",
     "INSERT INTO w (o) VALUES ('é')": "23514",
     "CREATE TEMP TABLE x (g text GENERATED ALWAYS AS (lower('É')) STORED); INSERT INTO x DEFAULT VALUES; TABLE x": [

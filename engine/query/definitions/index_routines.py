@@ -69,6 +69,7 @@ def reachable(dictionary: Dictionary, roots: Iterable[Routine]) -> Dictionary:
         schemas=schemas,
         extensions=dictionary.extensions,
         collations=dictionary.collations,
+        database_ctypes=dictionary.database_ctypes,
         search_configurations=persistent(configurations),
         search_dictionaries=persistent(dictionaries),
     )
