@@ -10,6 +10,7 @@ from dataclasses import replace
 from typing import Final, NamedTuple
 
 from exdbsql.engine.query.catalog.readers import CatalogReader
+from exdbsql.engine.query.functions.c_locale import with_pattern_in
 from exdbsql.engine.query.ir.expressions import (
     Call,
     Column,
@@ -41,7 +42,8 @@ from exdbsql.engine.query.rules.common import Statistics, map_plans
 from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.sql_types import array_of
 
-_PATTERNS: Final = {"regexp_like({0}, {1})": "matching", "like({0}, {1})": "like"}
+_REGEXP: Final = "regexp_like({0}, {1})"
+_PATTERNS: Final = {_REGEXP: "matching", with_pattern_in("c", _REGEXP): "matching", "like({0}, {1})": "like"}
 _EXACT: Final = ("among", "in_array")
 """These methods of the reader replace their condition."""
 

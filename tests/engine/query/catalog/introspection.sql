@@ -52,6 +52,7 @@ SELECT opcname FROM pg_opclass WHERE NOT opcdefault;
 -- psql
 SELECT c.oid, n.nspname, reltuples, relpages FROM pg_class c LEFT JOIN pg_namespace n ON n.oid = c.relnamespace
 WHERE c.relname OPERATOR(pg_catalog.~) '^(item)$' COLLATE pg_catalog.default AND pg_table_is_visible(c.oid);
+SELECT oid FROM pg_class WHERE relname ~ '^item$';
 SELECT c2.relname, pg_get_constraintdef(con.oid, true) FROM pg_class c, pg_class c2, pg_index i
   LEFT JOIN pg_constraint con ON conrelid = i.indrelid AND conindid = i.indexrelid AND contype IN ('p', 'u', 'x')
 WHERE c.oid = '{item}' AND c.oid = i.indrelid AND i.indexrelid = c2.oid;
