@@ -118,8 +118,8 @@ class Settings:
             raise ProgrammingError(
                 f'this node lacks the time zone "{self.missing_zone}", which the role or the database has set',
                 sqlstate=states.INVALID_PARAMETER_VALUE,
-                hint="Install the time zone on this node. Or connect to a server with options=-ctimezone=UTC, "
-                "and change the setting with ALTER ROLE or ALTER DATABASE.",
+                hint="Install the time zone on this node. Or add ?options=-ctimezone%3DUTC to the server's URL, "
+                "and change the setting with ALTER ROLE or ALTER DATABASE. For a directory, first run exdbsql serve.",
             )
 
     def report(self, **values: str) -> None:

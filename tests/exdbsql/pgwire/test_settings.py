@@ -4,6 +4,7 @@ import os
 
 import psycopg
 import pytest
+from psycopg.conninfo import conninfo_to_dict
 
 import exdbsql
 from exdbsql.commands.configuration import setting_definitions
@@ -121,10 +122,11 @@ def test_a_login_needs_its_stored_time_zone(database, service, conninfo, monkeyp
     monkeypatch.setattr(setting_definitions, "parse_zone", lambda name: parse_zone(name.replace("Asia", "Absent")))
     url = f"exdb://{service.address}/"
     for connect in database.connect, lambda: exdbsql.connect(url), lambda: psycopg.connect(conninfo):
-        with pytest.raises((exdbsql.Error, psycopg.Error), match=r"(?s)Asia/Tokyo.*ALTER ROLE"):
+        with pytest.raises((exdbsql.Error, psycopg.Error), match=r"(?s)Asia/Tokyo.*ALTER ROLE") as refusal:
             connect()
-    psycopg.connect(conninfo, options="-ctimezone=UTC").close()
-    with exdbsql.connect(f"{url}?options=-ctimezone=UTC") as con:
+    (remedy,) = (word for word in str(refusal.value).split() if word.startswith("?"))
+    psycopg.connect(f"postgresql://{remedy}", **conninfo_to_dict(conninfo)).close()
+    with exdbsql.connect(url + remedy) as con:
         con.execute("ALTER ROLE ALL RESET timezone")
         con.commit()
     database.connect().close()
