@@ -141,7 +141,7 @@ class Transaction(Reads):
         first_snapshot: its first snapshot, once `refresh` has moved it.
         began_during_ddl: whether its snapshot may include DDL that its plans do not know.
         shares_snapshot: whether it has exported or imported a snapshot.
-        streamed_kinds: if its snapshot is the start of a cluster's or a node's slot, the table kinds that the slot follows.
+        streamed_kinds: in a cluster, the table kinds of the replication slot whose snapshot it has, or else empty.
         has_one_snapshot: whether `refresh` has never moved the snapshot.
         defers_key_change: whether a row that still references a removed value may be due to an UPDATE under a deferred
             NO ACTION. Running the transaction again would not remove that row.

@@ -38,7 +38,8 @@ class BackupInfo:
         is_current: false if the node had no quorum or was detached, and so may have lacked recent commits.
         missing_nodes: the members whose LOCAL and DISTRIBUTED rows it lacks, other than confined sites.
         database_id: the ID of a standalone database, or else 0.
-        has_node_local_tables: whether the database has a LOCAL or DISTRIBUTED table.
+        has_node_local_tables: whether the database has a LOCAL or DISTRIBUTED table. It is false in a file
+            of a format before 5, and from a server of release 0.5.0 or older.
     """
 
     database: str

@@ -1,4 +1,4 @@
-"""Finds the expressions of tables, indexes and domains in which a routine would ignore the ICU collation of its arguments."""
+"""Finds the stored expressions in which a routine would ignore the ICU collation of its arguments."""
 
 from collections.abc import Iterator
 from contextlib import suppress

@@ -1,6 +1,6 @@
-"""The forms that text functions have under the collations C and POSIX, where only ASCII has letters and classes.
+"""The forms that the functions of case and patterns have in the locale C and under an ICU collation.
 
-`under_icu` has the forms for the words and classes of ICU.
+In the locale C, only ASCII has letters and classes. ICU has its own words and classes.
 """
 
 import re

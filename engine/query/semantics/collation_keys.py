@@ -1,8 +1,8 @@
 """Applies collations to a bound statement, before it is optimized.
 
 Operations that depend on order get sort keys as their operands. The optimizer and the indexes therefore know only code
-point order. :mod:`.nondeterministic` does the same for equality. Under the collations of C and ICU, the functions of case and
-patterns get other forms.
+point order. :mod:`.nondeterministic` does the same for equality. Under the collations of C and ICU, the functions of
+case and patterns get other forms.
 """
 
 from collections.abc import Iterable, Mapping
