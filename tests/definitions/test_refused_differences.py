@@ -174,3 +174,10 @@ def test_stored_definitions_keep_working(tmp_path):
         assert con.execute("UPDATE t SET n = 1 RETURNING d::text, g").fetchall() == [("2020-01-01", False)]
         assert con.execute("SELECT * FROM narrow()").fetchall() == []
         con.execute("ALTER TABLE greek DROP CONSTRAINT greek_s_key")
+
+
+def test_a_hyphen_after_a_range_is_not_refused():
+    """Release 0.5.0 accepts it, and a table with such a definition must keep accepting rows."""
+    with exdbsql.connect() as con:
+        con.execute("CREATE TABLE t (a text, g text GENERATED ALWAYS AS (regexp_replace(a, '[^a-z-_]', '')) STORED)")
+        assert con.execute("INSERT INTO t VALUES ('a-_!') RETURNING g").fetchall() == [("a-_",)]

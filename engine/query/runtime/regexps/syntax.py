@@ -245,16 +245,17 @@ class _Parser:
         return members.node(is_negated=True)
 
     def _element(self, members: CharacterSet) -> None:
-        if not self._class(members):
-            low = self._member()
-            if not self._take(_RANGE):
-                members.add_character(low)
-            elif self._take(_CLASS):
+        if self._class(members):
+            if self._text[self._at - 2] == "\\" and self._take(_RANGE):
                 raise invalid_pattern("invalid character range")
-            else:
-                members.add_range(low, self._member())
-        if self._take(_RANGE):
-            raise invalid_pattern("invalid character range", "put a literal hyphen last in the brackets")
+            return
+        low = self._member()
+        if not self._take(_RANGE):
+            members.add_character(low)
+        elif self._take(_CLASS):
+            raise invalid_pattern("invalid character range")
+        else:
+            members.add_range(low, self._member())
 
     def _member(self) -> int:
         if (found := self._take(_COLLATING)) is None:
