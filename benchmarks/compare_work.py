@@ -34,6 +34,7 @@ TRANSACTIONS = {"Select-only": 600, "TPC-B": 60}
 EMBEDDED = ("BEGIN, two updates by key, COMMIT", "TPC-C-style mix of five transactions")
 TABLES = 600
 BATCHES = 20
+NATIVE_STATEMENTS = 20
 DISK_ROWS = 50_000
 BULK_ROWS = 300_000
 ROUND_TRIP_S = 0.02
@@ -89,6 +90,29 @@ def busy_follower(stack: ExitStack, source: Path) -> dict[str, Rounds]:
         f"A busy follower at {1000 * ROUND_TRIP_S:g} ms: {name}": map(run, repeat(distant_work.WORK[name]))
         for name in (distant_work.READS, distant_work.TPC_B, distant_work.ORDER)
     }
+
+
+def native_driver(round_trip_s: float, stack: ExitStack, source: Path) -> dict[str, Rounds]:
+    """The native driver runs single statements on a follower, with the defaults of the server."""
+
+    def rounds(sql: str) -> Rounds:
+        while True:
+            start = time.perf_counter()
+            for _ in range(NATIVE_STATEMENTS):
+                connection.execute(sql).fetchall()
+            yield (time.perf_counter() - start) / NATIVE_STATEMENTS
+
+    network = stack.enter_context(DelayedNetwork(round_trip_s)) if round_trip_s else None
+    follower, _, leader = stack.enter_context(exdbsql_nodes(3, True, network=network, program=program(source)))
+    distant_work.keep_leader(leader)
+    connection = stack.enter_context(exdbsql.connect(follower))
+    connection.autocommit = True
+    connection.execute("CREATE TABLE t (id serial PRIMARY KEY, n integer)")
+    work = {
+        "INSERT with a serial key": "INSERT INTO t (n) VALUES (0) RETURNING id",
+        "a read by key": "SELECT n FROM t WHERE id = 1",
+    }
+    return {f"Native driver, follower at {1000 * round_trip_s:g} ms: {name}": rounds(sql) for name, sql in work.items()}
 
 
 def run_embedded() -> None:
@@ -190,6 +214,8 @@ SECTIONS: dict[str, Section] = {
     "one-node": partial(pgbench_scripts, 1),
     "three-nodes": partial(pgbench_scripts, 3),
     "busy-follower": busy_follower,
+    "native": partial(native_driver, 0),
+    "distant-native": partial(native_driver, ROUND_TRIP_S),
     "embedded": embedded,
     "migration": migration,
     "first-runs": first_runs,
