@@ -17,7 +17,7 @@ _MAX_STEPS: Final = 2**22
 _SPACED_LETTER: Final = r"[^\W\d_\u0e00-\u0eff\u3040-\u9fff]"
 """A letter, except in the scripts that write no spaces between words."""
 _ICU_WORD: Final = (
-    rf"(?:{_SPACED_LETTER}|\d)(?:{_SPACED_LETTER}|[\d_\xad\u0300-\u036f]|(?<=[^\W\d_])['\u2019.\xb7](?={_SPACED_LETTER})"
+    rf"(?:{_SPACED_LETTER}|\d)(?>{_SPACED_LETTER}|[\d_\xad\u0300-\u036f]|(?<=[^\W\d_])['\u2019.\xb7](?={_SPACED_LETTER})"
     r"|(?<=\d)['\u2019.,;](?=\d))*+"
 )
 
