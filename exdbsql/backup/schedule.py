@@ -5,19 +5,25 @@ generation are deleted, so those of a database that has started empty cannot dis
 
 If the cluster cannot give a complete backup, the node stores what it has. Such a *partial* backup has another suffix,
 and does not count when complete ones are deleted.
+
+The member list does not tell a detached node from one that is gone. The last backup with the node-local rows of a former
+member may be their only copy, so it is never deleted.
 """
 
 import logging
 import re
 import time
+from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from functools import partial
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from exdbsql.backup.files import UNFINISHED, file_errors
-from exdbsql.backup.information import ScheduleStatus, canceled
+from exdbsql.backup.file_format import info_in
+from exdbsql.backup.files import UNFINISHED, blocks, file_errors
+from exdbsql.backup.information import BackupInfo, ScheduleStatus, canceled
+from exdbsql.backup.left_out_rows import rows_of
 from exdbsql.backup.source import BackupSource
 from exdbsql.backup.writer import write_backup
 from exdbsql.common.schedule import Schedule
@@ -41,6 +47,13 @@ class _Stored(NamedTuple):
     @property
     def is_partial(self) -> bool:
         return self.path.suffix == _PARTIAL
+
+    def read_nodes(self) -> set[int]:
+        """The nodes whose node-local rows the file has. A damaged or deleted file has none."""
+        with suppress(FileNotFoundError), self.path.open("rb") as file:
+            if (info := info_in(next(blocks(file), b""))) is not None:
+                return set(info.nodes)
+        return set()
 
 
 class BackupSchedule(Schedule):
@@ -109,14 +122,14 @@ class BackupSchedule(Schedule):
 
     def _store(self, *, is_partial: bool) -> Path:
         with file_errors(self._folder):
-            path = self._write(is_partial=is_partial)
-            self._delete_old(path)
+            path, info = self._write(is_partial=is_partial)
+            self._delete_old(path, info)
         return path
 
     def _set(self, status: ScheduleStatus) -> None:
         self._status = self._source.schedule = status
 
-    def _write(self, *, is_partial: bool) -> Path:
+    def _write(self, *, is_partial: bool) -> tuple[Path, BackupInfo]:
         make_folder(self._folder)
         for leftover in self._folder.glob(f"{self._name}{UNFINISHED}*"):
             leftover.unlink()
@@ -129,7 +142,7 @@ class BackupSchedule(Schedule):
             made += timedelta(microseconds=1)  # A clock can repeat a time.
         unnamed.replace(path)
         sync_folder(self._folder)
-        return path
+        return path, info
 
     def _check_stop(self, done: int, total: int) -> None:
         if self.stopped.is_set():
@@ -145,12 +158,19 @@ class BackupSchedule(Schedule):
                 stored.append(_Stored(made.timestamp(), found[2], path))
         return sorted(stored, key=lambda one: (one.time <= now, one))
 
-    def _delete_old(self, newest: Path) -> None:
+    def _delete_old(self, newest: Path, info: BackupInfo) -> None:
         stored = sorted(self._stored(), key=lambda one: one.path == newest)  # the clock may have been set back
         own = [one for one in stored if one.generation == stored[-1].generation]
         complete = [one for one in own if not one.is_partial]
-        for one in (*complete[: -self._keep], *(one for one in own[: -self._keep] if one.is_partial)):
-            one.path.unlink(missing_ok=True)
+        expired = {*complete[: -self._keep], *(one for one in own[: -self._keep] if one.is_partial)}
+        saved: set[int] = set()
+        for one in reversed(own):
+            last_of = one.read_nodes() - saved if info.has_node_local_tables else set()
+            saved |= last_of
+            if one in expired and last_of:
+                log.warning("keeping %s until you delete it: later backups lack the %s", one.path, rows_of(last_of))
+            elif one in expired:
+                one.path.unlink(missing_ok=True)
 
 
 def _reason(error: Exception) -> str:

@@ -86,6 +86,25 @@ def test_the_schedule_of_a_detached_node_reports_failures(tmp_path):
         assert (stored.suffix, exdbsql.verify(stored).backup.missing_nodes) == (".partial-backup", (0,))
 
 
+def test_the_last_backup_with_the_rows_of_a_former_member_is_kept(tmp_path, caplog):
+    folder = tmp_path / "saved"
+    with nodes(tmp_path, (1, 1, 1)) as cluster:
+        database, con = cluster.databases[0], cluster.connect(0)
+        cluster.connect(2).execute("INSERT INTO l VALUES (1)")
+        con.backup(tmp_path / "manual")
+        last = run(database, schedule(database, folder), 2)[-1]
+        cluster.connect(2).detach()
+        eventually(lambda: len(cluster.node(0).quorum_report().members) == 2)
+        with pytest.raises(exdbsql.OperationalError, match=r"(?s)rows of node 2, which the new.*--replace"):
+            con.backup(tmp_path / "manual")
+        later = run(database, schedule(database, folder), 3)
+        assert set(os.listdir(folder)) == {last, *later[1:]}
+        assert f"{last} until you delete it: later backups lack the LOCAL and DISTRIBUTED rows of node 2" in caplog.text
+        cluster.connect(2).attach()
+        cluster.ready()
+        assert run(database, schedule(database, folder), 2) == sorted(os.listdir(folder))
+
+
 def test_a_repeated_time_replaces_no_backup(database, tmp_path, monkeypatch):
     monkeypatch.setattr(database.engine, "clock_us", lambda: 10**15)
     run(database, schedule(database, tmp_path), 2)
