@@ -77,7 +77,11 @@ def parse_address(text: str, *, default_port: int | None = None, lowest_port: in
     """
     if "@" in text:
         raise _bad(f"...@{text.rpartition('@')[2]}", f"a user name needs a URL, such as {SCHEME}://user@host/")
-    refuse_connection_string(text)
+    if re.match(r"[^/\\]*=", text):  # The message omits the text, which may have a password.
+        raise InterfaceError(
+            "the target looks like a connection string, but is not a URL",
+            hint="Write a URL, such as postgresql://user:password@host:port/database. Write a folder as ./name.",
+        )
     host, port_text = _split(text)
     if not host or any(c.isspace() or c in "/,?#" for c in host):
         raise _bad(text, "the host is missing" if not host else f"{host!r} is not a valid host name")
@@ -156,15 +160,6 @@ class Target:
 def is_remote_target(text: str) -> bool:
     """Whether `text` names a server rather than a folder: it has a scheme."""
     return "://" in text
-
-
-def refuse_connection_string(text: str) -> None:
-    """Raise InterfaceError for ``host=db1`` or ``ann:secret@db1``. The message omits the text, which may have a password."""
-    if re.match(r"[^/\\]*(=|:[^/\\]*@)", text):
-        raise InterfaceError(
-            "the target looks like a connection string, but is not a URL",
-            hint="Write a URL, such as postgresql://user:password@host:port/database. Write a folder as ./name.",
-        )
 
 
 def split_url(text: str) -> SplitResult:

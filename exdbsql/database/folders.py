@@ -8,14 +8,13 @@ from pathlib import Path
 from typing import Any, Final
 
 from exdbsql.backup.information import ArchiveParams, WithoutArchive
-from exdbsql.common.address import parse_address, refuse_connection_string
 from exdbsql.database.database import Database
 from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.durability.storage import Storage
 from exdbsql.engine.log.wal import is_free
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import InterfaceError, OperationalError
-from exdbsql.schema.files.local_paths import local_path
+from exdbsql.schema.files.local_paths import database_folder
 from exdbsql.schema.threads.locks import new_reentrant_lock
 
 TARGETS: Final = "connect() opens a database in memory, connect('path/to/folder') a durable one, connect('exdb://host:port/') a node over the network"
@@ -75,15 +74,12 @@ def checked_folder(target: str | Path) -> Path:
         raise InterfaceError(f"{text!r} is not a directory", hint="connect() opens a database in memory")
     if not text.strip():
         raise InterfaceError("the target is empty", hint=TARGETS)
-    if isinstance(target, str):
-        refuse_connection_string(target)
     try:
-        path = local_path("target", target).expanduser().resolve()
+        path = database_folder("target", target).expanduser().resolve()
         if not path.exists():
             if target == "memory":  # the shell's word for a database without storage
                 hint = "connect() opens a database in memory. Write a folder as ./memory."
                 raise InterfaceError("directory 'memory' does not exist", hint=hint)
-            _refuse_address(text)
             return path
         if not path.is_dir():
             raise InterfaceError(f"{text!r} is a file, not a database directory", hint=TARGETS)
@@ -96,14 +92,3 @@ def checked_folder(target: str | Path) -> Path:
         return path
     except (OSError, RuntimeError) as problem:  # RuntimeError: "~somebody" without a home
         raise OperationalError(f"cannot open {text!r}: {problem}", sqlstate=states.IO_ERROR) from problem
-
-
-def _refuse_address(text: str) -> None:
-    """Whoever writes ``host:port`` wants a node, and no new folder of that name."""
-    try:
-        address = parse_address(text)
-    except InterfaceError:
-        return
-    raise InterfaceError(
-        f"directory {text!r} does not exist", hint=f"connect('exdb://{address}/') opens a node over the network"
-    )

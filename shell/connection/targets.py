@@ -31,7 +31,7 @@ from exdbsql.common.address import (
     split_url,
 )
 from exdbsql.schema.errors import InterfaceError
-from exdbsql.schema.files.local_paths import refuse_url
+from exdbsql.schema.files.local_paths import database_folder
 from exdbsql.schema.model.objects.access import SUPERUSER
 from exdbsql.shell.connection.database import Connection
 from exdbsql.shell.connection.link import Link
@@ -55,7 +55,7 @@ def link_to(
     if target is None or target == MEMORY:
         return Link(MEMORY, lambda: _connect(None, read_only), embedded=True)
     if is_path(target):
-        refuse_url("TARGET", target)
+        database_folder("TARGET", target)
         return Link(target, lambda: _prepared(connect_to(target, database, without_archive), read_only), embedded=True)
     if is_remote_target(target):
         parsed = parse_target(target)
@@ -71,6 +71,8 @@ def server_url(target: str | None, host: str | None, port: str | None, user: str
     elif host and target and not is_remote_target(target):
         target, database = None, database or target
     if target is not None and (target == MEMORY or is_path(target) or target.startswith("exdb:///")):
+        if is_path(target):
+            database_folder("TARGET", target)  # The message below must not show a password.
         raise InterfaceError(f"--host, --port, --username and --dbname apply only to a server, not to {target}")
     if target is None:
         query = {"host": host, "port": port or os.environ.get("PGPORT") or DEFAULT_SQL_PORT}

@@ -180,12 +180,11 @@ def import_(
 def _place(target: str) -> str:
     """Returns the argument for `connect`. Unlike in the shell, a bare word is a folder."""
     from exdbsql.common.address import is_remote_target
-    from exdbsql.schema.files.local_paths import refuse_url
+    from exdbsql.schema.files.local_paths import database_folder
 
     if is_remote_target(target) or re.fullmatch(r"[^/]+:\d+", target):
         return locate(target)
-    refuse_url("TARGET", target)
-    return os.path.abspath(os.path.expanduser(target))
+    return os.path.abspath(os.path.expanduser(database_folder("TARGET", target)))
 
 
 def _import(source: str, options: "Options", place: str, if_exists: "IfExists", tolerance: "Tolerance") -> None:

@@ -11,17 +11,18 @@ from exdbsql.shell.subcommands.exits import or_exit
 
 
 class LocalPath(click.Path):
-    """Gives a `Path`, and refuses a URL."""
+    """Gives a `Path`, and refuses a URL. For a DIR, it also refuses the address of a server."""
 
     def __init__(self, **checks: Any) -> None:
         super().__init__(path_type=Path, **checks)
 
     def convert(self, value: str | os.PathLike[str], param: click.Parameter | None, ctx: click.Context | None) -> Any:
-        from exdbsql.schema.files.local_paths import local_path
+        from exdbsql.schema.files.local_paths import database_folder, local_path
 
         assert param is not None
         name = param.opts[-1] if isinstance(param, click.Option) else param.human_readable_name.strip("[]")
-        return super().convert(or_exit(lambda: local_path(name, value)), param, ctx)
+        check = database_folder if name == "DIR" else local_path
+        return super().convert(or_exit(lambda: check(name, value)), param, ctx)
 
 
 class BackupPlace(LocalPath):

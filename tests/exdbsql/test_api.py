@@ -192,14 +192,14 @@ def test_connect_without_a_target_is_a_database_of_its_own() -> None:
 @pytest.mark.parametrize(
     ("target", "hint"),
     [
-        ("127.0.0.1:5500", "connect('exdb://127.0.0.1:5500/') opens a node over the network"),
-        ("node.example:5500", "connect('exdb://node.example:5500/') opens a node over the network"),
+        ("127.0.0.1:5500", "URL looks like postgresql://"),
+        ("node.example:5500", "URL looks like postgresql://"),
         (":memory:", "connect() opens a database in memory"),
     ],
 )
 def test_what_is_no_folder_for_whoever_wrote_it(target: str, hint: str) -> None:
     with pytest.raises(
-        exdb.InterfaceError, match="is not a directory" if target == ":memory:" else "does not exist"
+        exdb.InterfaceError, match="is not a directory" if target == ":memory:" else "looks like an address"
     ) as caught:
         exdb.connect(target)
     assert hint in str(caught.value.hint)

@@ -27,7 +27,7 @@ from exdbsql.common.startup_options import parse_options
 from exdbsql.integrations.sqlalchemy.async_adapter import AsyncAdapter
 from exdbsql.integrations.sqlalchemy.column_types import COLUMN_TYPES, load_value
 from exdbsql.integrations.sqlalchemy.table_kinds import DdlCompiler, reflect_kinds
-from exdbsql.schema.files.local_paths import local_path
+from exdbsql.schema.files.local_paths import database_folder
 from exdbsql.schema.lexer.statements import first_word
 from exdbsql.schema.lexer.tokens import TokenKind, scan
 from exdbsql.schema.sqlstate import FEATURE_NOT_SUPPORTED, INVALID_PARAMETER_VALUE, UNDEFINED_COLUMN, UNDEFINED_OBJECT
@@ -313,7 +313,7 @@ def target_of(host: str | Sequence[str] = (), database: str | Path | None = None
     if not host:
         if options:
             raise exc.ArgumentError(f"an exdbsql URL without a host does not accept {', '.join(options)}")
-        return local_path("database", database) if database and database != ":memory:" else None
+        return database_folder("database", database) if database and database != ":memory:" else None
     port = options.pop("port", None)
     hosts = (host if isinstance(host, str) else ",".join(host)).split(",")
     user, password = (quote(options.pop(name, None) or "", safe="") for name in ("user", "password"))
