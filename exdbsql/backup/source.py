@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import secrets
+import tempfile
 import time
-from collections.abc import Callable, Generator, Iterable, Iterator
+from collections.abc import Callable, Collection, Generator, Iterable, Iterator
 from contextlib import ExitStack, closing, suppress
 from dataclasses import replace
 from datetime import UTC, datetime
@@ -24,7 +25,9 @@ from exdbsql.backup.file_format import (
     info_to_bytes,
 )
 from exdbsql.backup.information import ArchiveStatus, BackupInfo, ScheduleStatus, canceled, stale_error
+from exdbsql.backup.left_out_rows import nodes_with_other_chunks
 from exdbsql.cluster.features import SUPPORTED_LEVEL
+from exdbsql.cluster.replica.file_spool import FileSpool
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.image import OWN, image
 from exdbsql.engine.history.segments import Segment
@@ -34,7 +37,7 @@ from exdbsql.schema.changes.sealing import for_backup
 from exdbsql.schema.errors import BusyError, ClusterError, Error, InternalError, ProtocolError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.objects.system_tables import SLOTS
-from exdbsql.schema.model.objects.table import TableKind
+from exdbsql.schema.model.objects.table import Table, TableKind
 from exdbsql.schema.types.codec import pack
 
 if TYPE_CHECKING:
@@ -116,6 +119,16 @@ class BackupSource:
         manifest = replace(self._capture(snapshot, all_nodes=False, allow_stale=True), dictionary=snapshot.dictionary)
         version = max(self._version(), EARLIER_VERSIONS[4])  # A detached node can archive below that level.
         return snapshot.mark, manifest.info.created_at, encode(snapshot.records(manifest, version), version)
+
+    def members_with_other_rows(self, tables: Collection[Table]) -> list[int]:
+        """The members with rows in these node-local tables that this node lacks. Raises ClusterError like a backup."""
+        with ExitStack() as stack:
+            snapshot = _Snapshot(self._engine, stack)
+            info = self._capture(snapshot, all_nodes=True, allow_stale=False).info
+            if len(info.nodes) == 1:
+                return []
+            spools = {node: snapshot.spool(node) for node in info.nodes}
+        return nodes_with_other_chunks(spools.__getitem__, info, [info.node_id], tables)
 
     def _version(self) -> int:
         """The format that all releases of the cluster's feature level can read."""
@@ -250,6 +263,15 @@ class _Snapshot:
             engine.name, self._time, self._rows, *place, nodes, self._is_current, missing, self.database_id, has_own
         )
         return Manifest(info, schema, for_backup(self.dictionary, engine.keyring), self._sequences)
+
+    def spool(self, node: int) -> FileSpool:
+        """Read a node's chunks of rows into a temporary file."""
+        spool = FileSpool(Path(tempfile.gettempdir()))
+        for chunk in self._sections[node]:
+            self._job.check()
+            if chunk_summary(chunk)[1]:
+                spool.append(chunk)
+        return spool
 
     def records(self, manifest: Manifest, version: int) -> Iterator[tuple[int, bytes]]:
         yield MANIFEST, manifest.to_bytes(version)

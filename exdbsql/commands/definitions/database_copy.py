@@ -7,6 +7,8 @@ from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from typing import Any
 
+from exdbsql.backup.left_out_rows import rows_of
+from exdbsql.commands.context import CommandSession
 from exdbsql.engine.mvcc.base.row_sizes import rows_size_function
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.tables.definition_compiler import compiler
@@ -19,7 +21,7 @@ from exdbsql.engine.txn.system.large_objects import LargeObjects
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.writes.references import waive_orphans
 from exdbsql.engine.txn.writes.rows import check_keys, insert_rows
-from exdbsql.schema.errors import NotSupportedError
+from exdbsql.schema.errors import ClusterError, NotSupportedError, OperationalError
 from exdbsql.schema.lexer.stored_names import bare_name, split_name, stored_name
 from exdbsql.schema.model.changed_objects import changed_sequences, changed_tables
 from exdbsql.schema.model.dictionary import Dictionary
@@ -27,10 +29,36 @@ from exdbsql.schema.model.entries.oids import relations_of
 from exdbsql.schema.model.entries.parts import changed_entries, parts_of, value_of
 from exdbsql.schema.model.objects.domains import expanded
 from exdbsql.schema.model.objects.schema_objects import PARTS
-from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.objects.table import Table, TableKind
 from exdbsql.schema.model.objects.text_search import SEARCH_TYPES
 from exdbsql.schema.model.text.expressions import referenced_columns
+from exdbsql.schema.sqlstate import OBJECT_NOT_IN_PREREQUISITE_STATE
 from exdbsql.schema.types.sql_types import SqlType
+
+
+def refuse_incomplete_copy(session: CommandSession, template: str, name: str) -> None:
+    """Raise 55000 if another member may have node-local rows of the template that this node lacks."""
+    tables = [
+        one
+        for one in session.permanent_dictionary.tables.values()
+        if one.kind is not TableKind.REPLICATED and split_name(one.name)[0] == template
+    ]
+    if not tables or session.dictionary.has_database(name):  # A script may expect 42P04 for the second case.
+        return
+    try:
+        if not (nodes := session.database.backups.members_with_other_rows(tables)):
+            return
+        problem, detail = f"would lack {rows_of(nodes)}", None
+        remedy = "GATHER the DISTRIBUTED rows in the template, and delete its LOCAL rows on the other nodes."
+    except ClusterError as error:
+        problem, detail = "may lack LOCAL and DISTRIBUTED rows of other nodes", error.message
+        remedy = "Run the statement on a voter while all members are connected."
+    raise OperationalError(
+        f"the copy of the template {problem}",
+        sqlstate=OBJECT_NOT_IN_PREREQUISITE_STATE,
+        detail=detail,
+        hint=f"{remedy} To copy only this node's rows, load the script of exdbsql dump --one-node into a new database.",
+    )
 
 
 def copy_contents(txn: Transaction, before: Dictionary, template: str, name: str) -> None:

@@ -9,7 +9,7 @@ from exdbsql.cluster.features import LEVEL_6_FORMS
 from exdbsql.commands.configuration.table_defaults import with_table_defaults
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.definitions.create_table_like import create_table_like
-from exdbsql.commands.definitions.database_copy import copy_contents
+from exdbsql.commands.definitions.database_copy import copy_contents, refuse_incomplete_copy
 from exdbsql.commands.definitions.domain_validation import validate_materialized_views
 from exdbsql.commands.definitions.large_objects import follow_ddl
 from exdbsql.commands.definitions.new_definitions import check_new_definition
@@ -134,6 +134,8 @@ def _execute(session: CommandSession, ddl: DdlText, trimming: list[AlterTable]) 
             _await_writers(session, statement)
     check_code(session, statement, text)
     check_new_definition(session, session.dictionary, statement)
+    if isinstance(statement, CreateDatabase) and statement.template is not None and session.engine.in_cluster:
+        refuse_incomplete_copy(session, statement.template, statement.name)
     work = partial(_execute_alone, session, statement) if is_alone else partial(_execute_in_block, statement)
     session.perform(partial(_cancellably, session, work))
     if isinstance(statement, AlterPublication) and session.engine.in_cluster:

@@ -71,3 +71,42 @@ def test_a_restore_is_refused_only_if_it_would_lack_rows(tmp_path):
             assert refused.exit_code == 1 and problem in refused.stderr and "--allow-partial" in refused.stderr
             assert not (tmp_path / "new" / name).exists()
         assert restore(name, *options).exit_code == 0
+
+
+def test_a_copy_by_template_is_refused_only_if_it_would_lack_rows(tmp_path):
+    def opened(node, name):
+        cluster.databases[node].catch_up()
+        con = exdbsql.Connection(cluster.connect(node).session.open_sibling(name))
+        con.autocommit = True
+        return con
+
+    with nodes(tmp_path, (1, 1, 1)) as cluster:
+        con = cluster.connect(0)
+        con.execute("CREATE DATABASE d")
+        con.execute("CREATE DATABASE plain")
+        cluster.connect(2).execute("INSERT INTO l VALUES (1)")  # in another database
+        with opened(0, "d") as own, opened(2, "d") as other:
+            own.execute("CREATE LOCAL TABLE l (k int)")
+            own.execute("CREATE DISTRIBUTED TABLE x (k int PRIMARY KEY)")
+            own.execute("INSERT INTO l VALUES (0)")
+            con.execute("CREATE DATABASE first TEMPLATE d")
+            for change, cure in (
+                ("INSERT INTO l VALUES (2)", "DELETE FROM l"),
+                ("INSERT INTO x VALUES (2)", "SCATTER x TO 0"),
+            ):
+                other.execute(change)
+                with pytest.raises(exdbsql.OperationalError, match=r"(?s)would lack .* of node 2.*GATHER"):
+                    con.execute("CREATE DATABASE copy TEMPLATE d")
+                other.execute(cure)
+        con.execute("CREATE DATABASE copy TEMPLATE d")
+        with opened(0, "copy") as copy:
+            assert copy.execute("SELECT * FROM l, x").fetchall() == [(0, 2)]
+        with pytest.raises(exdbsql.OperationalError, match="would lack"):
+            con.execute("CREATE DATABASE second TEMPLATE node0")
+        cluster.crash(2)
+        eventually(lambda: len(con.active_nodes()) == 2)
+        with pytest.raises(exdbsql.OperationalError, match=r"(?s)may lack.*node 2.*--one-node"):
+            con.execute("CREATE DATABASE second TEMPLATE d")
+        with pytest.raises(exdbsql.Error, match="already exists"):
+            con.execute("CREATE DATABASE copy TEMPLATE d")
+        con.execute("CREATE DATABASE second TEMPLATE plain")
