@@ -69,6 +69,8 @@ SWEEP_EVERY = 100
 SWEPT_NODES = 25
 """The interval grows with each so many connected nodes, because a sweep compares the vectors of all pairs."""
 
+_SKIP_OFFLINE = 'Wait until all members are connected. To skip the others, write CONNECTED, or nodes="connected".'
+
 
 class ExchangeCoordinator:
     """Runs one node's side of all exchanges, as origin and as participant."""
@@ -179,6 +181,8 @@ class ExchangeCoordinator:
             name, self.node_id, others, vectors, self._store, self._host, self.tasks, done, self._ended, keep, filters
         )
         self._own[name] = operation
+        if nodes is None:
+            operation.absence_hint = _SKIP_OFFLINE
         if kind in (Scatter, Gather) and len(others) == 1:
             operation.run = self._idle_runs.begin(name, others[0], _request(kind, names, keep, filters), vectors)
         self._guarded(operation, operation.start)
@@ -248,14 +252,11 @@ class ExchangeCoordinator:
             if unknown:
                 hint = f"The members are {_listed(sorted(members))}."
             elif nodes is None:
-                hint = (
-                    'Wait until all members are connected. To skip the others, write CONNECTED, or nodes="connected".'
-                )
+                hint = _SKIP_OFFLINE
             else:
                 hint = "Name only connected nodes, or wait until all nodes are connected."
-            raise ClusterError(
-                f"node {_listed(missing)} cannot be reached, so {outcome}", hint=hint, retryable=not unknown
-            )
+            subject = f"node{'s' * (len(missing) > 1)} {_listed(missing)}"
+            raise ClusterError(f"{subject} cannot be reached, so {outcome}", hint=hint, retryable=not unknown)
         return others
 
     # ---- what happens ----

@@ -49,6 +49,7 @@ class Operation(ABC):
         nodes: the other nodes that take part.
         asker: who waits for it.
         ended: the result was told.
+        absence_hint: the hint of an error about a node that is lost or silent.
         run: how a scatter or gather began, if it has one peer and may become idle.
         silent_for: how many looks ago something was heard of it.
     """
@@ -73,6 +74,7 @@ class Operation(ABC):
         self.nodes = list(nodes)
         self.asker = asker
         self.ended = False
+        self.absence_hint: str | None = None
         self.run: Run | None = None
         self.silent_for = 0
         self._vectors = vectors
@@ -129,6 +131,7 @@ class Operation(ABC):
         self.fail(
             ClusterError(
                 f"the connection to node {node_id} was lost while rows were shipped, so no node applied them",
+                hint=self.absence_hint,
                 retryable=True,
             )
         )
@@ -140,7 +143,8 @@ class Operation(ABC):
     def give_up(self) -> None:
         """Time out the operation, although no connection is known to be lost."""
         nodes = ", ".join(map(str, self.nodes))
-        self.fail(ClusterError(f"not all nodes answered ({nodes}), so no rows were applied", retryable=True))
+        message = f"not all nodes answered ({nodes}), so no rows were applied"
+        self.fail(ClusterError(message, hint=self.absence_hint, retryable=True))
 
     def stop(self) -> None:
         """End the operation because the node is stopping."""
@@ -173,7 +177,8 @@ class Operation(ABC):
 
     def _send(self, node_id: int, step: int, *rest: object) -> None:
         if not self._host.send_bulk(node_id, frames.frame(step, self.name, *rest)):
-            raise ClusterError(f"node {node_id} cannot be reached, so nothing was shipped to or from any node")
+            message = f"node {node_id} cannot be reached, so nothing was shipped to or from any node"
+            raise ClusterError(message, hint=self.absence_hint)
 
 
 def count_unknown(

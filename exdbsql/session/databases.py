@@ -51,10 +51,13 @@ def check_database_statement(session: CommandSession, statement: CreateDatabase 
             hint="Use a connection in autocommit mode.",
         )
     if isinstance(statement, CreateDatabase) and statement.ignored:
+        hint = 'Omit the option. Give a column or a query another order with a clause such as COLLATE "en-x-icu".'
+        if any(one.startswith("ENCODING") for one in statement.ignored):
+            hint = "Write ENCODING 'UTF8', and omit any locale. Store bytes that are not text in bytea columns."
         raise NotSupportedError(
             f"a database with {', '.join(statement.ignored)} is not supported",
             detail="Every database uses UTF8 and sorts text by code point.",
-            hint='Omit the option. Give a column or a query another order with a clause such as COLLATE "en-x-icu".',
+            hint=hint,
         )
     if isinstance(statement, CreateDatabase) or not session.dictionary.has_database(statement.name):
         return False

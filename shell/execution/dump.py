@@ -23,7 +23,7 @@ from exdbsql.engine.query.bound.refused_expressions import CHECKS_EXPRESSIONS, h
 from exdbsql.engine.query.catalog.object_names import ObjectNames
 from exdbsql.schema.bound.dump_script import DumpScript, large_object_script
 from exdbsql.schema.bound.dump_settings import DUMP_HEADER
-from exdbsql.schema.errors import ClusterError, OperationalError
+from exdbsql.schema.errors import ClusterError, NoQuorumError, OperationalError
 from exdbsql.schema.lexer.identifiers import quote_names
 from exdbsql.schema.model.objects.system_tables import LARGE_OBJECT_PAGES, LARGE_OBJECTS
 from exdbsql.schema.model.objects.table import Table, TableKind
@@ -60,7 +60,7 @@ def write_dump(
         try:
             info, unreachable = back_up(all_nodes=not one_node), None
         except ClusterError as error:  # The node-local tables may all belong to other databases.
-            if one_node:
+            if one_node or (isinstance(error, NoQuorumError) and not allow_stale):  # Its hint names both options.
                 raise
             info, unreachable = back_up(all_nodes=False), error
         with open_backup(path, lambda done, total: progress(info.rows + done, 2 * info.rows)) as backup:

@@ -239,6 +239,14 @@ def test_a_locale_is_honoured_or_refused(db, options, is_honoured):
     assert db.dictionary.has_database("d") == is_honoured
 
 
+@pytest.mark.parametrize(("option", "hint"), [("ENCODING 'SQL_ASCII'", "'UTF8'"), ("LOCALE 'de_DE'", "COLLATE")])
+def test_the_hint_fits_the_refused_option(db, option, hint):
+    con = db.connect()
+    con.autocommit = True
+    with pytest.raises(exdbsql.NotSupportedError, match=hint):
+        con.execute(f"CREATE DATABASE d {option}")
+
+
 IN_LOCALE = """CREATE DOMAIN word AS text CHECK (VALUE ~ '^\\w+$');
 CREATE FUNCTION low(x text) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT lower(x) FROM (SELECT) s';
 CREATE TABLE w (a text, d text DEFAULT lower('ÉA'), g text GENERATED ALWAYS AS (low(a)) STORED, o word,

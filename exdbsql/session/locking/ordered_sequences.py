@@ -182,7 +182,7 @@ class OrderedSequences:
             answer = self._call(SequenceCall(self._locks.owner, sequence.id, 0))
         except ClusterError as error:
             if isinstance(error, NoQuorumError) and not self._locks.reads_locally:
-                raise
+                raise read_refusal(error) from None
             return None
         return answer if isinstance(answer, tuple) else None
 
@@ -192,6 +192,14 @@ class OrderedSequences:
             return UNORDERED
         self._database.require_quorum()
         return locks.call_sequence_server(cluster, wanted)
+
+
+def read_refusal(error: Error) -> Error:
+    """The error for a read of replicated tables or sequences. The node's own one may be shared by several sessions."""
+    if not isinstance(error, NoQuorumError):
+        return error
+    hint = "Connect to another node, or use SET read_consistency = local to read rows that may be outdated."
+    return NoQuorumError(error.message, detail=error.detail, hint=hint)
 
 
 def _is_node_local(planned: PlannedStatement) -> bool:

@@ -45,6 +45,7 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.errors import ConflictError, Error, NoQuorumError
 from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
 from exdbsql.schema.model.objects.table import TableKind
+from exdbsql.session.locking.ordered_sequences import read_refusal
 from exdbsql.session.transactions.concurrency_guard import ConcurrencyGuard
 from exdbsql.session.transactions.transaction_block import TransactionBlock
 
@@ -222,7 +223,7 @@ class Consistency:
         if takes_snapshot:
             self._snapshot_lags, self._has_lagged = error is not None, False
         if error is not None and needs_rows:
-            raise _refusal(error)
+            raise read_refusal(error)
 
     def _stays_on_node(self, uses_replicated: bool, planned: PlannedStatement | None) -> bool:
         """Whether rule 3 saves the barrier. A statement without tables follows the others of its transaction."""
@@ -241,7 +242,12 @@ class Consistency:
         assert replication is not None
         if replication.holds_up_writes:
             if awaits_start:
-                replication.wait_member()
+                try:
+                    replication.wait_member()
+                except NoQuorumError as error:
+                    if not replication.is_ready:  # The node has no rows that a local read could return.
+                        raise
+                    return error
             elif self._database.is_joining:
                 return NoQuorumError("this node has not joined its cluster")
         if not self.linearizable:
@@ -256,7 +262,7 @@ class Consistency:
         """Catch up for a read of replicated rows, unless the session reads locally. Raises NoQuorumError."""
         is_due = self.catches_up and not (self._is_current or self.is_ahead)
         if is_due and (error := self._barrier(None, awaits_start=True)):
-            raise _refusal(error)
+            raise read_refusal(error)
 
     def _confirm_snapshot(self, transaction: Transaction, planned: PlannedStatement | None) -> None:
         """Make a snapshot that lags fit for a statement on replicated tables.
@@ -369,11 +375,3 @@ class Consistency:
         """Wait for all active nodes if the session asks for that."""
         if self.everywhere and self._database.replication is not None:
             self._database.replication.wait_applied_everywhere()
-
-
-def _refusal(error: Error) -> Error:
-    """The error for a read of replicated tables. The node's own one may be shared by several sessions."""
-    if not isinstance(error, NoQuorumError):
-        return error
-    hint = "Connect to another node, or use SET read_consistency = local to read rows that may be outdated."
-    return NoQuorumError(error.message, hint=hint)

@@ -344,6 +344,17 @@ def test_an_operation_of_which_nothing_is_heard_any_more_ends(kind: str, heard: 
     assert not net.stores[A].prepared and not net.stores[B].prepared
 
 
+@pytest.mark.parametrize("command", ["scatter", "gather"])
+@pytest.mark.parametrize("nodes", [None, [B]])
+def test_the_loss_of_a_member_suggests_connected_only_for_all(command: str, nodes: list[int] | None) -> None:
+    net = Net()
+    net.stores[A].put("x", "a", 1)
+    results = net.begin(command, A, ["x"], nodes)
+    net.coordinators[A].peer_lost(B)
+    net.run()
+    assert "was lost" in str(results[0]) and ("CONNECTED" in str(results[0])) == (nodes is None)
+
+
 def test_a_target_that_lost_sight_of_the_origin_for_a_moment_says_so() -> None:
     net = Net()
     net.stores[A].put("x", "a", 1)

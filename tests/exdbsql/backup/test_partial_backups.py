@@ -24,7 +24,11 @@ def test_a_detached_node_needs_both_options(tmp_path):
         info = con.backup(path, all_nodes=False, allow_stale=True)
         assert (info.nodes, info.missing_nodes, info.is_current) == ((1,), (0,), False)
         script = []
-        for options, advice in ({"one_node": True}, "--allow-stale"), ({"allow_stale": True}, "--one-node"):
+        for options, advice in (
+            ({}, "--allow-stale --one-node"),
+            ({"one_node": True}, "--allow-stale"),
+            ({"allow_stale": True}, "--one-node"),
+        ):
             with pytest.raises(exdbsql.Error, match=advice):
                 write_dump(con, script.append, lambda *_: None, **options)
         assert script == []

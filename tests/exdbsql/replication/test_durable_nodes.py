@@ -80,8 +80,12 @@ def test_a_node_shows_its_rows_while_it_is_alone(tmp_path: Path) -> None:
         fill(made)
         made.crash(1)
         made.crash(0)
-        made.start(0)
+        replication = made.start(0).replication
         with made.connect(0) as con:
+            with pytest.MonkeyPatch.context() as patch:
+                patch.setattr(replication, "_start_timeout_s", 0)
+                with pytest.raises(exdb.NoQuorumError, match=r"(?s)is not ready.*read_consistency = local"):
+                    con.execute("SELECT count(*) FROM t")
             con.execute("SET read_consistency = local")
             assert con.execute("SELECT count(*) FROM t").fetchone() == (2,)
             con.execute("INSERT INTO l VALUES (101)")

@@ -429,7 +429,7 @@ def test_a_leader_that_stops_skips_nothing_and_a_lone_node_refuses(tmp_path):
         made.crash(other)
         with pytest.raises(exdbsql.NoQuorumError):
             eventually(lambda: not run(con, "SELECT nextval('s')"), "the node has no quorum")
-        with pytest.raises(exdbsql.NoQuorumError):
+        with pytest.raises(exdbsql.NoQuorumError, match="read_consistency = local"):
             run(con, "SELECT last_value FROM s")
         run(con, "SET read_consistency = local")
         assert run(con, "SELECT last_value FROM s")[0] >= 5
