@@ -15,7 +15,13 @@ from exdbsql.shell.execution.dump import write_dump
 from tests.exdbsql.real_nodes import nodes
 
 TRANSCRIPTS = sorted((Path(__file__).parent.parent / "differential" / "transcripts").glob("*.jsonl"))
-RESPELLED = {"case_under_the_c_collation", "collations_in_routines", "dependencies", "long_names"}
+RESPELLED = {
+    "case_under_the_c_collation",
+    "collations_in_routines",
+    "dependencies",
+    "long_names",
+    "types_of_other_roles",
+}
 """Their dumps spell some expressions differently in the default database."""
 
 

@@ -17,8 +17,8 @@ def test_a_released_leader_commits_the_seed_rows_of_a_follower(tmp_path):
     config.write_text(config.read_text().replace("schema.sql", "seeded.sql"))
     cluster.upgraded = {1}
     try:
-        cluster.start(0)
-        cluster.start(1)
+        for node in range(3):
+            cluster.start(node)
         cluster.wait_ready(1)
         with cluster.connect(0) as old, cluster.connect(1) as new:
             (seeded,) = new.cursor().execute("SELECT * FROM t").fetchall()
