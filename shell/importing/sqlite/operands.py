@@ -11,7 +11,7 @@ from exdbsql.shell.importing.translation.templates import build
 # A "decimal" is an integer in some rows of SQLite, and a floating-point number in others.
 NUMBERS: Final = ("integer", "decimal", "real")
 _STANDARD_TEXT: Final = {
-    "date": "to_char(a, 'YYYY-MM-DD')",
+    "date": "to_char(CAST(a AS timestamp), 'YYYY-MM-DD')",
     "timestamp": "replace(to_char(a, 'YYYY-MM-DD HH24:MI:SS.US'), '.000000', '')",
     "timestamptz": "replace(to_char(a AT TIME ZONE 'UTC', 'YYYY-MM-DD HH24:MI:SS.US'), '.000000', '')",
 }
