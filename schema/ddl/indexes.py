@@ -83,7 +83,7 @@ def _read_create(reader: UtilityReader, *, unique: bool) -> ddl.CreateIndex:
     index = IndexDef(name, table, columns, unique, condition, include, nulls_equal, method, tuple(options.items()))
     if method == "btree":
         index = replace(index.as_btree(), options=index.options)
-    return ddl.CreateIndex(index, if_not_exists, concurrently, only=only)
+    return ddl.CreateIndex(index, if_not_exists, concurrently, tuple(one.operator_class for one in columns), only=only)
 
 
 def read_index_column(reader: UtilityReader, table: str, before: tuple[IndexColumn, ...] = ()) -> IndexColumn:

@@ -60,6 +60,7 @@ def test_all_nodes_get_the_values_of_a_definition(nodes):
 
 @pytest.mark.parametrize("member", ["CHECK (w::date > 'epoch')", "d date GENERATED ALWAYS AS (w::date) STORED"])
 def test_what_other_nodes_evaluate_again_has_no_clock(con, member):
+    con.execute("SET exdbsql.check_new_expressions = off")  # The column depends on DateStyle.
     con.execute(f"CREATE TABLE event (w text, {member})")
     con.execute("INSERT INTO event VALUES ('2020-01-01')")
     with pytest.raises(exdbsql.DataError, match="today"):

@@ -44,7 +44,7 @@ from exdbsql.engine.query.ir.expressions import (
 )
 from exdbsql.engine.query.ir.plan import CHILD_FIELDS, rewrite, walk
 from exdbsql.engine.query.ir.strictness import rejects_nulls
-from exdbsql.engine.query.ir.zone_dependence import evaluated_in_utc
+from exdbsql.engine.query.ir.zone_dependence import evaluated_in_utc, reads_date_style
 from exdbsql.engine.query.parser.lexical import find_literals
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.collation_keys import collate_definition, column_key
@@ -53,6 +53,7 @@ from exdbsql.engine.query.semantics.padding_keys import padded_definition, unpad
 from exdbsql.engine.query.semantics.scope import table_source
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.names.named_routines import may_use_dates
 from exdbsql.schema.model.objects.table import IndexColumn, IndexDef, Table
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax.parse import parse_statement
@@ -123,8 +124,14 @@ def _bound_part(table: Table, part: IndexColumn, dictionary: Dictionary) -> tupl
 def _bound(table: Table, text: str, dictionary: Dictionary) -> tuple[StatementContext, Expr]:
     if date_style.current.get() != date_style.DEFAULT:  # The keys are computed in UTC, unlike the same text in a query.
         context, expr = in_utc(_bind_text, table, text, dictionary)
-        return context, evaluated_in_utc(in_utc(rewrite, expr, partial(_constant, context, REL)))
+        expr = in_utc(rewrite, expr, partial(_constant, context, REL))
+        return context, evaluated_in_utc(expr, partial(_may_follow_session, dictionary))
     return _bind_text(table, text, dictionary)
+
+
+def _may_follow_session(dictionary: Dictionary, call: Call) -> bool:
+    """Whether a call may read the zone or DateStyle, although it has no timestamptz."""
+    return reads_date_style(call) if call.routine is None else may_use_dates(dictionary, [call.routine.routine])
 
 
 def _bind_text(table: Table, text: str, dictionary: Dictionary) -> tuple[StatementContext, Expr]:

@@ -4,6 +4,7 @@ from typing import Final
 
 from exdbsql.engine.query.bound.definition import BoundDefinition
 from exdbsql.engine.query.definitions.lost_collations import lost_collation
+from exdbsql.engine.query.definitions.ordered_classes import class_error
 from exdbsql.engine.query.definitions.time_zones import has_zone_readers
 from exdbsql.engine.query.functions.relative_dates import has_dates, stays_relative
 from exdbsql.engine.query.semantics.name_log import Author
@@ -39,10 +40,14 @@ def unknown_sequence(stored: StoredText, dictionary: Dictionary) -> str | None:
 
 
 def has_refused_expressions(dictionary: Dictionary) -> bool:
-    """Whether a definition has one of the above or a `lost_collation`, or computes in UTC what depends on the zone."""
+    """Whether a definition has one of the above, a `lost_collation` or a `class_error`, or depends on the session."""
     parts = ("tables", "views", "indexes", "types", "routines", "policies", "triggers")
     texts = (text for part in parts for one in getattr(dictionary, part).values() for text in texts_of(part, one))
     searches = (relative_word, unknown_sequence, lost_collation)
     if any(find(text, dictionary) for text in texts for find in searches):
+        return True
+    if any(
+        class_error(dictionary, one, [c.operator_class for c in one.columns]) for one in dictionary.indexes.values()
+    ):
         return True
     return any(has_zone_readers(dictionary, table) for table in dictionary.tables.values())

@@ -15,6 +15,7 @@ from exdbsql.engine.query.binder.definitions import ROW_REL, stored_expression
 from exdbsql.engine.query.codegen.expressions import ExpressionCompiler
 from exdbsql.engine.query.codegen.function import compile_function, expression_compiler
 from exdbsql.engine.query.definitions.index_routines import may_read_zones
+from exdbsql.engine.query.definitions.session_readers import has_style_reader
 from exdbsql.engine.query.ir.call_costs import is_costly
 from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.engine.query.ir.plan import walk
@@ -31,7 +32,7 @@ from exdbsql.schema.model.table_rules import index_expressions
 from exdbsql.schema.types.number_types import with_any_digits
 from exdbsql.schema.types.sql_types import TEXT, SqlType
 from exdbsql.schema.values.array_bounds import with_restriction
-from exdbsql.schema.values.date_style import ISO_ONLY
+from exdbsql.schema.values.date_style import DEFAULT, ISO_ONLY
 
 
 def index_function(table: Table, definition: IndexDef, dictionary: Dictionary) -> IndexFunction:
@@ -51,6 +52,8 @@ def index_function(table: Table, definition: IndexDef, dictionary: Dictionary) -
     bound = tuple(bound_expression(table, text, dictionary) for text, _ in index_expressions(definition))
     if any(map(_depends_on_settings, bound)):
         value_of = partial(ISO_ONLY.run, value_of)
+    elif any(map(has_style_reader, bound)):  # The stored text of a range or a row can have dates that are not ISO.
+        value_of = partial(DEFAULT.run, value_of)
     if _may_read_numbers(bound):
         value_of = partial(with_any_digits, value_of)
     if any(called_routines(bound)):  # A row has the same key in every session.

@@ -6,7 +6,6 @@ different indexes. DDL that changes anything which such a routine can reach is t
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable
 from dataclasses import replace
 from itertools import chain
@@ -18,7 +17,13 @@ from exdbsql.engine.query.ir.plan import walk
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.lexer.stored_names import bare_name, schema_of, split_name, stored_schema
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.names.named_routines import REACHED_PARTS, mentions, named_objects, routine_texts
+from exdbsql.schema.model.names.named_routines import (
+    REACHED_PARTS,
+    may_use_dates,
+    mentions,
+    named_objects,
+    routine_texts,
+)
 from exdbsql.schema.model.objects.extensions import mentioned_extensions
 from exdbsql.schema.model.objects.routines import Routine
 from exdbsql.schema.model.objects.table import IndexDef, Table
@@ -29,8 +34,6 @@ from exdbsql.schema.model.table_rules import index_expressions
 from exdbsql.schema.structures.persistent_map import persistent
 
 _REACHED_PARTS: Final = tuple(part for part in REACHED_PARTS if part != "extensions")
-_MAY_BE_TEMPORAL: Final = re.compile(r"time|date|tz|range|execute|path|@[?@]|u&", re.IGNORECASE)
-"""Any text that can make a date or a time from other values has one of these parts."""
 
 
 def may_read_zones(table: Table, index: IndexDef, dictionary: Dictionary) -> bool:
@@ -41,9 +44,7 @@ def may_read_zones(table: Table, index: IndexDef, dictionary: Dictionary) -> boo
         roots += context.called.values()
         kinds = (part.type for part in walk(value) if isinstance(part, Expr) and part.type is not None)
         texts += [text, *(one.name for kind in kinds for one in kind.scalar_types)]
-    found = reachable(dictionary, roots)
-    texts += [text for one in chain(roots, *found.routines.values()) for text in routine_texts(one)]
-    return bool(found.types) or any(map(_MAY_BE_TEMPORAL.search, texts))
+    return may_use_dates(dictionary, roots, texts)
 
 
 def reachable(dictionary: Dictionary, roots: Iterable[Routine]) -> Dictionary:

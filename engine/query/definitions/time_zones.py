@@ -1,10 +1,12 @@
-"""Finds the definitions whose results may depend on the time zone, and refuses new ones that would compute in UTC."""
+"""Finds the definitions whose results may depend on the time zone or other state of a session, and refuses new ones."""
 
 from collections.abc import Iterator
-from functools import partial
+from typing import Final, Literal, NamedTuple
 
 from exdbsql.engine.query.binder.definitions import ROW_REL, stored_expression
-from exdbsql.engine.query.ir.expressions import Clock
+from exdbsql.engine.query.definitions.expression_checks import needs_transaction
+from exdbsql.engine.query.definitions.session_readers import has_session_reader, has_style_reader
+from exdbsql.engine.query.ir.expressions import Clock, Expr
 from exdbsql.engine.query.ir.plan import walk
 from exdbsql.engine.query.ir.zone_dependence import converts_zone
 from exdbsql.engine.query.semantics.operators import assigned
@@ -13,11 +15,26 @@ from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.objects.domains import expanded
-from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.objects.table import Table, TableKind
 from exdbsql.schema.model.table_rules import index_expressions
 from exdbsql.schema.sqlstate import INVALID_OBJECT_DEFINITION
 from exdbsql.schema.types.nested_types import user_types
 from exdbsql.schema.types.sql_types import SqlType
+
+_REMEDIES: Final = {
+    "the time zone": "Name a zone with AT TIME ZONE. Pass such a timestamp to a routine, or give it SET TimeZone.",
+    "DateStyle": "Name the format, as in to_date(value, 'YYYY-MM-DD') or to_char(value::timestamp, 'YYYY-MM-DD').",
+    "the session": "Write a constant instead of the setting or the catalog function, or fill a column with a trigger.",
+}
+
+
+class _Expression(NamedTuple):
+    """An expression of a table. A "key" belongs to a unique index or an exclusion constraint."""
+
+    kind: Literal["check", "column", "index", "key"]
+    subject: str
+    text: str
+    target: SqlType | None = None
 
 
 def reads_zone(
@@ -34,73 +51,92 @@ def reads_zone(
     An expression that reads the clock always uses the session's zone. DDL reports an invalid expression later.
     With `inlines`, a simple SQL routine is judged by its body instead of its signature.
     """
-    place = "an index predicate" if inlines else "CHECK"
-    try:
-        context, node, value = stored_expression(text, dictionary, table, ROW_REL, place)
-        value = value if target is None else assigned(context, node, value, target, "")
-    except (DataError, NotSupportedError, ProgrammingError):
+    if (value := _bound(dictionary, table, text, target, "an index predicate" if inlines else "CHECK")) is None:
         return False
     return converts_zone(value, trusts_routines=trusts_routines) and not any(
         isinstance(part, Clock) for part in walk(value)
     )
 
 
+def _bound(dictionary: Dictionary, table: Table, text: str, target: SqlType | None, place: str) -> Expr | None:
+    try:
+        context, node, value = stored_expression(text, dictionary, table, ROW_REL, place)
+        return value if target is None else assigned(context, node, value, target, "")
+    except (DataError, NotSupportedError, ProgrammingError):
+        return None
+
+
 def refuse_zone_readers(before: Dictionary, made: Dictionary, owner: str) -> None:
-    """Raise 42P17 for a definition that computes in UTC and may read the zone, unless it did so before.
+    """Raise 42P17 for a definition that all sessions must compute alike and that depends on one, unless it did before.
 
     `owner` is a table, or a domain, which includes the tables that have it.
     """
     for old, new in changed_tables(before, made):
         if new and owner in (new.name, *(one.name for c in new.columns for one in user_types(c.domain or c.type))):
             parent = new.partition_of and before.tables.get(new.partition_of.parent)
-            if subject := next(_new_zone_readers(before, old or parent, made, new), None):
-                raise _zone_error(subject, new)
+            if found := next(_new_readers(before, old or parent, made, new), None):
+                raise _dependence_error(new, *found)
 
 
 def refuse_zone_callers(before: Dictionary, made: Dictionary, table: Table) -> None:
     """Like `refuse_zone_readers`, for a table whose routines have changed."""
-    former = set(_new_zone_readers(before, None, before, table))
-    for subject in _new_zone_readers(made, None, made, table):
-        if subject not in former:
-            raise _zone_error(subject, table)
+    former = set(_new_readers(before, None, before, table))
+    for found in _new_readers(made, None, made, table):
+        if found not in former:
+            raise _dependence_error(table, *found)
 
 
-def _zone_error(subject: str, table: Table) -> ProgrammingError:
+def _dependence_error(table: Table, subject: str, cause: str) -> ProgrammingError:
     return ProgrammingError(
-        f'{subject} of "{bare_name(table.name)}" must not depend on the time zone',
+        f'{subject} of "{bare_name(table.name)}" must not depend on {cause}',
         sqlstate=INVALID_OBJECT_DEFINITION,
         detail="All sessions and nodes must compute the same value.",
-        hint="Name a zone with AT TIME ZONE. Pass such a timestamp to a routine, or give it SET TimeZone.",
+        hint=_REMEDIES[cause],
     )
 
 
 def has_zone_readers(dictionary: Dictionary, table: Table) -> bool:
     """Whether `refuse_zone_readers` would refuse a stored table as a new one."""
-    return any(_new_zone_readers(dictionary, None, dictionary, table))
+    return any(_new_readers(dictionary, None, dictionary, table))
 
 
-def _new_zone_readers(before: Dictionary, old: Table | None, made: Dictionary, new: Table) -> Iterator[str]:
+def _new_readers(before: Dictionary, old: Table | None, made: Dictionary, new: Table) -> Iterator[tuple[str, str]]:
+    """The description of each expression that has a new dependence, with a key of `_REMEDIES`."""
     former = list(_expressions(before, old)) if old else []
     keeps_types = old is None or all(a.type == b.type for a, b in zip(old.columns, new.columns, strict=False))
-    for subject, text, kind in _expressions(made, new):
-        if keeps_types and (subject, text, kind) in former:
-            continue
-        is_index = subject.startswith("index")  # A session in another zone uses no index on a routine.
-        reads = partial(reads_zone, trusts_routines=is_index, inlines=not is_index)
-        if reads(made, new, text, kind):
-            is_copy = old is not None and old.id != new.id  # A partition copies its parent's, under other names.
-            same = (one for one in former if (one[1] == text if is_copy else one[0] == subject))
-            if not (old and any(reads(before, old, *one[1:]) for one in same)):
-                yield subject
+    is_copy = old is not None and old.id != new.id  # A partition copies its parent's, under other names.
+    for one in _expressions(made, new):
+        if not (keeps_types and one in former) and (cause := _dependence(made, new, one)):
+            same = (was for was in former if (was.text == one.text if is_copy else was.subject == one.subject))
+            if not (old and any(_dependence(before, old, was) for was in same)):
+                yield one.subject, cause
 
 
-def _expressions(dictionary: Dictionary, table: Table) -> Iterator[tuple[str, str, SqlType | None]]:
-    """The description, the text and the target type of each expression of a table that computes in UTC."""
+def _dependence(dictionary: Dictionary, table: Table, one: _Expression) -> str | None:
+    # Only a key that enforces something is judged by its routines' bodies. A session in another zone uses no such index.
+    is_index, inlines = one.kind in ("index", "key"), one.kind != "index"
+    if reads_zone(dictionary, table, one.text, one.target, trusts_routines=is_index, inlines=inlines):
+        return "the time zone"
+    if (value := _bound(dictionary, table, one.text, one.target, "CHECK")) is None:
+        return None
+    if one.kind == "check":  # Only another site tests a row again, and it skips a check that needs a transaction.
+        is_repeated = table.kind is TableKind.DISTRIBUTED and not needs_transaction(value)
+        return "DateStyle" if is_repeated and has_style_reader(value) else None
+    if has_session_reader(value):
+        return "the session"
+    return "DateStyle" if not is_index and has_style_reader(value) else None  # An index has a fixed style.
+
+
+def _expressions(dictionary: Dictionary, table: Table) -> Iterator[_Expression]:
+    """The expressions of a table that compute in UTC."""
     for check in expanded(table).checks:
         if not check.uses_session_zone:
-            yield f'check constraint "{bare_name(check.name)}"', check.expression, None
+            yield _Expression("check", f'check constraint "{bare_name(check.name)}"', check.expression)
     for column in table.columns:
         if column.generated is not None:
-            yield f'generated column "{column.name}"', column.generated, column.type
+            yield _Expression("column", f'generated column "{column.name}"', column.generated, column.type)
     for index in dictionary.indexes_of(table.name):
-        yield from ((f'index "{bare_name(index.name)}"', text, None) for text, _ in index_expressions(index))
+        for text, _ in index_expressions(index):
+            yield _Expression(
+                "key" if index.unique or index.exclusion else "index", f'index "{bare_name(index.name)}"', text
+            )

@@ -1,11 +1,13 @@
 """Finds the calls whose result may depend on TimeZone or an output format, and evaluates them with the defaults."""
 
+from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 from typing import Final
 
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr
 from exdbsql.engine.query.ir.plan import rewrite, walk
-from exdbsql.schema.types.sql_types import TIMESTAMPTZ
+from exdbsql.schema.types.sql_types import TIMESTAMPTZ, SqlType
 from exdbsql.schema.values.session_zone import in_utc
 
 ZONED_TEST: Final = "zoned_test"
@@ -16,6 +18,8 @@ _CARRYING: Final = frozenset(
     + ["cardinality", "trim_array", "width_bucket", "timestamptz_send"]
     + [f"array_{one}" for one in ("length", "lower", "upper", "dims", "ndims", "fill", "position", "positions")]
 )
+_STYLED: Final = ("date", "timestamp without time zone", TIMESTAMPTZ.name)
+_PRINTING: Final = ("cast", "format", "quote_literal", "quote_nullable", "array_to_string", "hstore")
 
 
 def _reads_zone(call: Call) -> bool:
@@ -46,6 +50,24 @@ def reads_style(call: Call) -> bool:
     types = [t.subtype or t for part in (call, *call.args) if part.type is not None for t in part.type.scalar_types]
     converts_text = any(t.is_text or t.is_json for t in types) and any(t.is_temporal for t in types)
     return converts_text or _reads_zone(call) or _prints_bytes(call)
+
+
+def reads_date_style(call: Call) -> bool:
+    """Whether a built-in call reads or prints a date or a timestamp as DateStyle says. JSON does so only in a range."""
+    if call.routine is not None or (result := call.type) is None:
+        return False
+    args = [arg.type for arg in call.args if arg.type is not None]
+    if _has_styled(result):
+        parses = call.name == "cast" and (args[0].element or args[0]).is_text
+        return parses or call.name.endswith("populate_record")
+    if call.name in _PRINTING:
+        return ((result.element or result).is_text or call.name == "hstore") and any(map(_has_styled, args))
+    ranges = (t for arg in args for t in arg.scalar_types if t.subtype)
+    return result.is_json and call.name != "field" and any(map(_has_styled, ranges))
+
+
+def _has_styled(kind: SqlType) -> bool:
+    return any((t.subtype or t).name in _STYLED for t in kind.scalar_types)
 
 
 def depends_on_zone(value: Expr) -> bool:
@@ -82,18 +104,18 @@ def _has_timetz(value: Expr) -> bool:
     return value.type is not None and any(one.name == _TIMETZ for one in value.type.scalar_types)
 
 
-def evaluated_in_utc(value: Expr) -> Expr:
-    """The expression with the result that it has in UTC, in every session."""
-    return rewrite(value, _call_in_utc)
+def evaluated_in_utc(value: Expr, also: Callable[[Call], bool] | None = None) -> Expr:
+    """The expression with the result that it has in UTC, in every session. `also` selects further calls to wrap."""
+    return rewrite(value, partial(_call_in_utc, also))
 
 
-def _call_in_utc(call: Expr) -> Expr | None:
-    if not isinstance(call, Call) or not (_reads_zone(call) or _prints_bytes(call)):
+def _call_in_utc(also: Callable[[Call], bool] | None, call: Expr) -> Expr | None:
+    if not isinstance(call, Call) or not (_reads_zone(call) or _prints_bytes(call) or (also and also(call))):
         return None
     variables = [f"operand{i}" for i in range(len(call.args))]
     body, slots = call.template, ""
     for i, variable in enumerate(variables):
         body, slots = body.replace(f"{{{i}}}", variable), f"{slots}, {{{i}}}"
     template = f"in_utc(lambda {', '.join(variables)}: {body}{slots})"
-    args = tuple(map(evaluated_in_utc, call.args))
+    args = tuple(evaluated_in_utc(arg, also) for arg in call.args)
     return replace(call, template=template, args=args, names=(*call.names, ("in_utc", in_utc)))

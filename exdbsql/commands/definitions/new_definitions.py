@@ -12,6 +12,7 @@ from exdbsql.engine.query.binder.queries.view_rules import view_row_type
 from exdbsql.engine.query.bound.refused_expressions import CHECKS_EXPRESSIONS, relative_word, unknown_sequence
 from exdbsql.engine.query.bound.retyping import require_old_literals
 from exdbsql.engine.query.definitions.lost_collations import lost_collation
+from exdbsql.engine.query.definitions.ordered_classes import class_error
 from exdbsql.engine.query.definitions.time_zones import refuse_zone_callers, refuse_zone_readers
 from exdbsql.schema import sqlstate
 from exdbsql.schema.bound.new_texts import with_new_texts
@@ -33,7 +34,7 @@ _CALLING_PARTS: Final = ("tables", "indexes", "types")
 
 
 def check_new_definition(session: CommandSession, before: Dictionary, statement: ddl.DdlStatement) -> None:
-    """Raise 42P01, 42P16, 42P17, 42804, 42883 or 0A000. The execution reports all other errors of the statement."""
+    """Raise 42P01, 42P16, 42P17, 42704, 42804, 42883 or 0A000. The execution reports all other errors of the statement."""
     if not has_current_rules():
         return
     checks_expressions = session.settings.get(CHECKS_EXPRESSIONS) == "on"
@@ -58,6 +59,17 @@ def check_new_definition(session: CommandSession, before: Dictionary, statement:
     if checks_expressions:
         refuse_zone_readers(before, made, owner)
         _require_sequences(before, made, owner)
+        if isinstance(statement, ddl.CreateIndex):
+            _require_classes(statement, made)
+
+
+def _require_classes(statement: ddl.CreateIndex, made: Dictionary) -> None:
+    try:
+        error = class_error(made, statement.index, statement.classes)
+    except Error:  # The execution reports an invalid expression.
+        return
+    if error is not None:
+        raise error
 
 
 def _require_sequences(before: Dictionary, made: Dictionary, owner: str) -> None:

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain
 from typing import Final
 
 from exdbsql.schema.lexer.identifiers import quote_name, split_identifiers
@@ -17,6 +18,8 @@ from exdbsql.schema.types.sql_types import SqlType
 
 REACHED_PARTS: Final = ("routines", "types", "extensions", "search_configurations", "search_dictionaries")
 """The parts of the dictionary that such a routine can reach."""
+_MAY_BE_TEMPORAL: Final = re.compile(r"time|date|tz|range|execute|path|@[?@]|u&", re.IGNORECASE)
+"""Any text that can make a date or a time from other values has one of these parts."""
 
 
 def own_path(routine: Routine) -> SearchPath:
@@ -60,6 +63,13 @@ def mentions(routines: Iterable[Routine], name: str) -> bool:
     strings = (token.value.lower() for text in texts for token in scan(text) if token.kind is TokenKind.STRING)
     word = re.compile(r"(?<![\w$]){}(?![\w$])".format(re.escape(bare_name(name).lower().replace('"', ""))))
     return any(word.search(one.replace('"', "")) for one in strings)
+
+
+def may_use_dates(dictionary: Dictionary, roots: Sequence[Routine], texts: Iterable[str] = ()) -> bool:
+    """Return False only if no date or time can occur in some routines, at any depth, or in further `texts`."""
+    routines, types = named_objects(dictionary, roots)
+    reached = (text for one in chain(roots, *routines.values()) for text in routine_texts(one))
+    return bool(types) or any(map(_MAY_BE_TEMPORAL.search, chain(texts, reached)))
 
 
 def routine_texts(routine: Routine) -> Iterator[str]:

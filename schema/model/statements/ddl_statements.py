@@ -127,11 +127,15 @@ class DropMaterializedView(DropTable):
 
 @lazy_dataclass(frozen=True)
 class CreateIndex(DdlStatement):
-    """``CREATE INDEX``. An index that was not named has the name "". `concurrently` selects a weaker table lock."""
+    """``CREATE INDEX``. An index that was not named has the name "". `concurrently` selects a weaker table lock.
+
+    `classes` has the operator class of each key part as written, because a btree index does not keep them.
+    """
 
     index: IndexDef
     if_not_exists: bool = False
     concurrently: bool = False
+    classes: tuple[str | None, ...] = field(default=(), compare=False, repr=False)
 
 
 @lazy_dataclass(frozen=True)

@@ -19,6 +19,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.objects.table import IndexDef, Table, UniqueKey
 from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.values import date_style
 
 
 def arbiters(context: StatementContext, node: syntax.OnConflict, table: Table, target: Source) -> tuple[UniqueKey, ...]:
@@ -85,7 +86,9 @@ def _inferred(
     if not expressions:
         found += [key for key in table.unique_keys if set(table.column_positions(key.columns)) == columns]
     for index in (one for one in context.dictionary.indexes_of(table.name) if one.unique):
-        matcher, parts = Matcher(context, source.rel), bound_index(table, index, context.dictionary)
+        # The target only names an index, so it matches in every zone and DateStyle.
+        parts = date_style.DEFAULT.run(bound_index, table, index, context.dictionary)
+        matcher = Matcher(context, source.rel)
         own = {table.column_index(part.name) for part in index.columns if part.expression is None}
         matched = own == columns and _has_expressions(matcher, index, parts, expressions)
         matched = matched and all(matcher.implies(conditions, wanted, parts.contexts[-1]) for wanted in parts.where)
