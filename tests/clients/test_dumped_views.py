@@ -30,19 +30,3 @@ def test_a_grouped_view_of_domains_restores_into_postgresql(run, ports):
     restored = run("psql", "-qAt", "-v", "ON_ERROR_STOP=1", target, stdin=script)
     with psycopg.connect(ours) as connection:
         assert restored.strip().splitlines() == [name for (name,) in connection.execute(TYPES)]
-
-
-@pytest.mark.slow
-def test_a_dump_with_quoted_identifiers_restores(run, ports):
-    server = f"host=127.0.0.1 port={ports[0]} user=exdb dbname="
-    run("psql", "-c", "CREATE DATABASE unquoted", "-c", "CREATE DATABASE quoted", f"{server}exdb")
-    more = """
-        CREATE TYPE mood AS ENUM ('ok'); CREATE TABLE "order" (id serial, n bigint GENERATED ALWAYS AS IDENTITY, m mood);
-        CREATE INDEX ON coded (lower(plain)); INSERT INTO "order" (m) VALUES ('ok');
-        CREATE FUNCTION nothing() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END';
-        CREATE TRIGGER log AFTER INSERT ON coded EXECUTE FUNCTION nothing()"""
-    run("psql", "-v", "ON_ERROR_STOP=1", "-c", SCRIPT, "-c", more, f"{server}unquoted")
-    script = run("pg_dump", "--quote-all-identifiers", f"{server}unquoted")
-    run("psql", "-q", "-v", "ON_ERROR_STOP=1", f"{server}quoted", stdin=script)
-    first, second = (run("pg_dump", server + name).splitlines() for name in ("unquoted", "quoted"))
-    assert [line for line in first if "restrict" not in line] == [line for line in second if "restrict" not in line]

@@ -189,7 +189,7 @@ _RESTRICTED: Final = {
     "password_encryption": only(
         enum("scram-sha-256", "md5", "scram-sha-256"), reason="Passwords are always stored as SCRAM verifiers."
     ),
-    "quote_all_identifiers": boolean("off"),  # pg_dump sets it. Names are still quoted only where necessary.
+    "quote_all_identifiers": only(boolean("off"), reason="Names are quoted only where necessary."),
     "timezone_abbreviations": only(text("Default"), reason="There is one set of abbreviations."),
     "backslash_quote": only(
         enum("safe_encoding", "safe_encoding", "on", "off"),

@@ -161,7 +161,7 @@ def test_stored_values_do_not_depend_on_bytea_output(conninfo):
 
 MISLEADING = """
     array_nulls backslash_quote extra_float_digits idle_session_timeout ignore_checksum_failure intervalstyle
-    lo_compat_privileges password_encryption standard_conforming_strings track_activities
+    lo_compat_privileges password_encryption quote_all_identifiers standard_conforming_strings track_activities
     transform_null_equals zero_damaged_pages xmlbinary temp_file_limit compute_query_id jit_dump_bitcode
     allow_in_place_tablespaces allow_system_table_mods debug_print_parse debug_print_plan debug_print_rewritten
     trace_notify trace_sort track_counts track_functions track_io_timing track_wal_io_timing log_duration
