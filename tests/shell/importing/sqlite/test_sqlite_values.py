@@ -134,3 +134,9 @@ def test_generated_values_reach_an_existing_table(migration):
     migration.run("CREATE TABLE t (b int, g int); COMMIT")
     migration.file("CREATE TABLE t (b INT, g INT AS (b * 2)); INSERT INTO t VALUES (1)", append=True)
     assert migration.rows("SELECT * FROM t") == [(1, 2)]
+
+
+def test_a_text_column_over_a_date_stays_generated(migration):
+    assert migration.file("CREATE TABLE t (d DATE, g TEXT AS (d)); INSERT INTO t VALUES ('2020-01-02')") == {}
+    migration.run("SET DateStyle = 'SQL, DMY'; INSERT INTO t VALUES ('2020-03-04')")
+    assert migration.rows("SELECT g FROM t ORDER BY d") == [("2020-01-02",), ("2020-03-04",)]
