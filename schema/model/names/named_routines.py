@@ -18,7 +18,9 @@ from exdbsql.schema.types.sql_types import SqlType
 
 REACHED_PARTS: Final = ("routines", "types", "extensions", "search_configurations", "search_dictionaries")
 """The parts of the dictionary that such a routine can reach."""
-_MAY_BE_TEMPORAL: Final = re.compile(r"time|date|tz|range|execute|path|@[?@]|u&", re.IGNORECASE)
+_MAY_BE_TEMPORAL: Final = re.compile(
+    r"time|(?<!up)(?<!vali)(?<!candi)date|tz|range|execute|jsonb?_?path|@[?@]|u&", re.IGNORECASE
+)
 """Any text that can make a date or a time from other values has one of these parts."""
 
 
