@@ -17,7 +17,12 @@ CREATE DISTRIBUTED TABLE x (id int PRIMARY KEY, s text, d date);
 CREATE FUNCTION day(timestamptz) RETURNS date LANGUAGE sql IMMUTABLE AS 'SELECT $1::date';
 CREATE FUNCTION utc_day(timestamptz) RETURNS date LANGUAGE sql IMMUTABLE RETURN ($1 AT TIME ZONE 'UTC')::date;
 CREATE FUNCTION text_day(text) RETURNS text LANGUAGE plpgsql IMMUTABLE AS 'BEGIN RETURN $1::timestamptz::date; END';
-CREATE FUNCTION folded(text) RETURNS text LANGUAGE plpgsql IMMUTABLE AS 'BEGIN RETURN lower($1); END'
+CREATE FUNCTION folded(path text) RETURNS text LANGUAGE plpgsql IMMUTABLE AS $$
+    DECLARE candidate text := lower(path); BEGIN RETURN candidate; END $$;
+CREATE FUNCTION slot(timestamptz, int) RETURNS tstzrange LANGUAGE sql IMMUTABLE
+    RETURN tstzrange($1 - make_interval(mins => 5), $1 + $2 * interval '1 minute');
+CREATE FUNCTION days(timestamptz, int) RETURNS tstzrange LANGUAGE sql IMMUTABLE
+    RETURN tstzrange($1, $1 + $2 * interval '1 day' + interval '1 hour')
 """
 INSERT = """INSERT INTO t (s, d, at, r)
 VALUES ('2020-01-02 01:00+00', '2020-01-02', '2020-01-02 01:00+00', '[2020-01-02,)')"""
@@ -44,6 +49,8 @@ REFUSED = {
     "CREATE UNIQUE INDEX ON t (id, day(at))": "42P17",
     "CREATE UNIQUE INDEX ON t (id) WHERE day(at) > d": "42P17",
     "ALTER TABLE t ADD EXCLUDE (day(at) WITH =)": "42P17",
+    "ALTER TABLE t ADD EXCLUDE USING gist (days(at, id) WITH &&)": "42P17",
+    "CREATE UNIQUE INDEX ON t ((at + make_interval(days => id)))": "42P17",
     "CREATE INDEX ON t (id nosuch_ops)": "42704",
     "CREATE INDEX ON t USING hash (id nosuch_ops)": "42704",
     "CREATE UNIQUE INDEX ON t (ci text_ops)": "0A000",
@@ -56,6 +63,7 @@ ACCEPTED = [
     "ALTER TABLE t ADD CHECK (s::date < d)",
     "CREATE INDEX ON t (day(at), (s::date))",
     "CREATE UNIQUE INDEX ON t (utc_day(at))",
+    "ALTER TABLE t ADD EXCLUDE USING gist (slot(at, id) WITH &&)",
     "CREATE INDEX ON t (ci text_pattern_ops, h btree_hstore_ops, l ltree_ops, j jsonb_ops)",
     "CREATE UNIQUE INDEX ON t (id pg_catalog.int4_ops, v text_ops, s varchar_pattern_ops, ch bpchar_pattern_ops)",
     "CREATE UNIQUE INDEX ON t (ci public.citext_pattern_ops, lower(ci::text) text_pattern_ops)",

@@ -43,7 +43,7 @@ def reads_zone(
     text: str,
     target: SqlType | None = None,
     *,
-    trusts_routines: bool = False,
+    is_index: bool = False,
     inlines: bool = False,
 ) -> bool:
     """Whether the zone that a definition chooses may change an expression, or its conversion to `target`.
@@ -53,9 +53,7 @@ def reads_zone(
     """
     if (value := _bound(dictionary, table, text, target, "an index predicate" if inlines else "CHECK")) is None:
         return False
-    return converts_zone(value, trusts_routines=trusts_routines) and not any(
-        isinstance(part, Clock) for part in walk(value)
-    )
+    return converts_zone(value, is_index=is_index) and not any(isinstance(part, Clock) for part in walk(value))
 
 
 def _bound(dictionary: Dictionary, table: Table, text: str, target: SqlType | None, place: str) -> Expr | None:
@@ -115,7 +113,7 @@ def _new_readers(before: Dictionary, old: Table | None, made: Dictionary, new: T
 def _dependence(dictionary: Dictionary, table: Table, one: _Expression) -> str | None:
     # Only a key that enforces something is judged by its routines' bodies. A session in another zone uses no such index.
     is_index, inlines = one.kind in ("index", "key"), one.kind != "index"
-    if reads_zone(dictionary, table, one.text, one.target, trusts_routines=is_index, inlines=inlines):
+    if reads_zone(dictionary, table, one.text, one.target, is_index=is_index, inlines=inlines):
         return "the time zone"
     if (value := _bound(dictionary, table, one.text, one.target, "CHECK")) is None:
         return None

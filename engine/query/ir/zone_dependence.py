@@ -8,6 +8,7 @@ from typing import Final
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr
 from exdbsql.engine.query.ir.plan import rewrite, walk
 from exdbsql.schema.types.sql_types import TIMESTAMPTZ, SqlType
+from exdbsql.schema.values.interval import Interval
 from exdbsql.schema.values.session_zone import in_utc
 
 ZONED_TEST: Final = "zoned_test"
@@ -75,21 +76,24 @@ def depends_on_zone(value: Expr) -> bool:
     return any(isinstance(part, Call) and _reads_zone(part) for part in walk(value))
 
 
-def converts_zone(value: Expr, *, trusts_routines: bool = False) -> bool:
+def converts_zone(value: Expr, *, is_index: bool = False) -> bool:
     """Like `depends_on_zone`, without the calls that only compare or carry a timestamptz, or print an interval.
 
-    An IMMUTABLE routine is independent of the zone if it sets its own, or with `trusts_routines`.
+    An IMMUTABLE routine is independent of the zone if it sets its own, or in an index. Only an index may add hours,
+    because the result for a check is stored with it, and must be that of earlier releases.
     """
-    return any(isinstance(part, Call) and _converts_zone(part, trusts_routines) for part in walk(value))
+    return any(isinstance(part, Call) and _converts_zone(part, is_index) for part in walk(value))
 
 
-def _converts_zone(call: Call, trusts_routines: bool) -> bool:
+def _converts_zone(call: Call, is_index: bool) -> bool:
     if call.routine is not None:
         routine = call.routine.routine
         has_own_zone = any(name.lower() == "timezone" for name, _ in routine.settings)
-        return _reads_zone(call) and not (routine.volatility == "immutable" and (trusts_routines or has_own_zone))
+        return _reads_zone(call) and not (routine.volatility == "immutable" and (is_index or has_own_zone))
     if call.name == ZONED_TEST:
         return True
+    if is_index and _adds_fixed_length(call):
+        return False
     match call:
         case Call(name="to_timestamp", args=(_,)) | Call(name="extract" | "date_part", args=(Const(value="epoch"), _)):
             return False
@@ -98,6 +102,22 @@ def _converts_zone(call: Call, trusts_routines: bool) -> bool:
         return _has_timetz(call) and not any(map(_has_timetz, call.args))  # It gets the offset of the session.
     only_carries = call.name in _CARRYING or names <= {TIMESTAMPTZ.name, "boolean"}
     return TIMESTAMPTZ.name in names and not only_carries and _reads_zone(call)
+
+
+def _adds_fixed_length(call: Call) -> bool:
+    return call.name in ("+", "-") and any(map(_has_fixed_length, call.args))
+
+
+def _has_fixed_length(value: Expr) -> bool:
+    """Whether this is an interval that cannot have months or days, whose length would depend on the zone."""
+    match value:
+        case Const(value=Interval(months=0, days=0)):
+            return True
+        case Call(name="*", routine=None):
+            return any(map(_has_fixed_length, value.args))
+        case Call(name="make_interval", routine=None):
+            return all(isinstance(arg, Const) and arg.value == 0 for arg in value.args[:4])
+    return False
 
 
 def _has_timetz(value: Expr) -> bool:
