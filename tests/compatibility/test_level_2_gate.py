@@ -62,7 +62,7 @@ KNOWN = [
     'CREATE TABLE plain (id serial PRIMARY KEY, q qty REFERENCES t, r int4range, s text COLLATE "C" UNIQUE)',
     "CREATE FUNCTION txid_status(bigint) RETURNS text RETURN 'own'",
     "CREATE FUNCTION named(r regclass) RETURNS text LANGUAGE plpgsql AS 'BEGIN RETURN txid_status(1) || r; END'",
-    "CREATE VIEW known AS SELECT txid_status(1), named('t'), '1'::jsonb @? '$'::jsonpath, 1 OPERATOR(pg_catalog.+) 1 n",
+    "CREATE VIEW known AS SELECT public.txid_status(1), named('t'), '1'::jsonb @? '$'::jsonpath, 1 OPERATOR(pg_catalog.+) 1 n",
     "ALTER TABLE t ADD CHECK (jsonb_path_exists(j, '$') AND setweight('a', 'A') <> '')",
 ]
 CATALOG_QUERY = "SELECT oid::regclass AS r, relkind, pg_typeof(1), relacl FROM pg_class WHERE relname = 't'"

@@ -15,12 +15,11 @@ from exdbsql.engine.query.binder.definitions import ROW_REL, stored_expression
 from exdbsql.engine.query.codegen.expressions import ExpressionCompiler
 from exdbsql.engine.query.codegen.function import compile_function, expression_compiler
 from exdbsql.engine.query.definitions.index_routines import may_read_zones
-from exdbsql.engine.query.definitions.session_readers import has_style_reader
 from exdbsql.engine.query.ir.call_costs import is_costly
 from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.engine.query.ir.plan import walk
 from exdbsql.engine.query.ir.volatility import called_routines
-from exdbsql.engine.query.ir.zone_dependence import depends_on_zone
+from exdbsql.engine.query.ir.zone_dependence import depends_on_zone, has_style_reader
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.collation_keys import column_key
 from exdbsql.engine.query.semantics.padding_keys import unpadded_key

@@ -5,10 +5,10 @@ from typing import Final, Literal, NamedTuple
 
 from exdbsql.engine.query.binder.definitions import ROW_REL, stored_expression
 from exdbsql.engine.query.definitions.expression_checks import needs_transaction
-from exdbsql.engine.query.definitions.session_readers import has_session_reader, has_style_reader
-from exdbsql.engine.query.ir.expressions import Clock, Expr
+from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Expr
 from exdbsql.engine.query.ir.plan import walk
-from exdbsql.engine.query.ir.zone_dependence import converts_zone
+from exdbsql.engine.query.ir.setting_dependence import IN_SESSION
+from exdbsql.engine.query.ir.zone_dependence import converts_zone, has_style_reader
 from exdbsql.engine.query.semantics.operators import assigned
 from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import bare_name
@@ -21,6 +21,9 @@ from exdbsql.schema.sqlstate import INVALID_OBJECT_DEFINITION
 from exdbsql.schema.types.nested_types import user_types
 from exdbsql.schema.types.sql_types import SqlType
 
+_SESSION_FUNCTIONS: Final = ("current_schemas", "pg_is_in_recovery")
+_SESSION_SETTINGS: Final = ("timezone", "datestyle", "intervalstyle", "search_path", "client_encoding")
+"""The preset settings that a session can change. Binding refuses those that are not preset."""
 _REMEDIES: Final = {
     "the time zone": "Name a zone with AT TIME ZONE. Pass such a timestamp to a routine, or give it SET TimeZone.",
     "DateStyle": "Name the format, as in to_date(value, 'YYYY-MM-DD') or to_char(value::timestamp, 'YYYY-MM-DD').",
@@ -120,9 +123,16 @@ def _dependence(dictionary: Dictionary, table: Table, one: _Expression) -> str |
     if one.kind == "check":  # Only another site tests a row again, and it skips a check that needs a transaction.
         is_repeated = table.kind is TableKind.DISTRIBUTED and not needs_transaction(value)
         return "DateStyle" if is_repeated and has_style_reader(value) else None
-    if has_session_reader(value):
+    if any(isinstance(part, Call) and part.routine is None and _reads_session(part) for part in walk(value)):
         return "the session"
     return "DateStyle" if not is_index and has_style_reader(value) else None  # An index has a fixed style.
+
+
+def _reads_session(call: Call) -> bool:
+    """Whether a built-in call returns a setting of the session, or looks up objects in the catalogs."""
+    if call.name == "current_setting":
+        return isinstance(name := call.args[0], Const) and str(name.value).lower() in _SESSION_SETTINGS
+    return call.name in _SESSION_FUNCTIONS or any(name == IN_SESSION for name, _ in call.names)
 
 
 def _expressions(dictionary: Dictionary, table: Table) -> Iterator[_Expression]:

@@ -76,11 +76,16 @@ def depends_on_zone(value: Expr) -> bool:
     return any(isinstance(part, Call) and _reads_zone(part) for part in walk(value))
 
 
+def has_style_reader(value: Expr) -> bool:
+    """Whether a built-in call may give another result under another DateStyle."""
+    return any(isinstance(part, Call) and reads_date_style(part) for part in walk(value))
+
+
 def converts_zone(value: Expr, *, is_index: bool = False) -> bool:
     """Like `depends_on_zone`, without the calls that only compare or carry a timestamptz, or print an interval.
 
     An IMMUTABLE routine is independent of the zone if it sets its own, or in an index. Only an index may add hours,
-    because the result for a check is stored with it, and must be that of earlier releases.
+    because the result for a check is stored with it, and must not change.
     """
     return any(isinstance(part, Call) and _converts_zone(part, is_index) for part in walk(value))
 

@@ -76,7 +76,7 @@ def find(binder: ExpressionBinder, node: syntax.Call, *, is_built_in: bool, is_c
 
 
 def _may_hide(context: StatementContext, routine: Routine) -> bool:
-    """Whether a contested call means the routine, as in earlier releases.
+    """Whether a contested call means the routine.
 
     It does in stored text. In a string body, the routine must also belong to the caller or to its schema's owner.
     """
