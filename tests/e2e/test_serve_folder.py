@@ -102,7 +102,7 @@ def test_a_port_in_use_leaves_no_database(tmp_path):
         ("nodes/node0.toml", "nodes", "belongs to a configured node"),
         ("state0/node-0.marker.json", "state0", "belongs to a configured node"),
         ("state0/node-0.marker.json", "state0/node-0", "belongs to a configured node"),
-        ("other", "localhost:5500", "does not exist"),
+        ("other", "localhost:5500", "looks like an address"),
     ],
 )
 def test_other_folders_stay_untouched(tmp_path, monkeypatch, file, folder, message):
