@@ -17,8 +17,9 @@ OWN_FILES = sorted((HERE / "files").glob("*.test"))
 PUBLIC_FILES = sorted(PUBLIC.glob("*.test"))
 LONG_BYTES = 100_000
 RECORDS_OF_LONG = 500
-# This file predates PostgreSQL's updatable views. Its only conditions for SQL Server expect such updates to succeed.
-RUN_AS = {"evidence_slt_lang_createview": "mssql"}
+# In these files, only the conditions for SQL Server describe what PostgreSQL does: it updates views, and it refuses
+# to assign a column twice.
+RUN_AS = {"evidence_slt_lang_createview": "mssql", "evidence_slt_lang_update": "mssql"}
 
 
 @pytest.mark.parametrize("path", OWN_FILES, ids=lambda p: p.stem)

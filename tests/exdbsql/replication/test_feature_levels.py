@@ -42,7 +42,11 @@ def test_a_new_cluster_starts_at_the_current_level_without_all_members(tmp_path,
 
         announced[2] = 2
         cluster.start(2)
-        eventually(lambda: "node 2 supports only level 2" in reasons(cluster, 0), "the older node is refused")
+        # Node 2 stops at the first refusal, so only one of the others may meet it.
+        eventually(
+            lambda: "node 2 supports only level 2" in reasons(cluster, 0) + reasons(cluster, 1),
+            "the older node is refused",
+        )
 
 
 @pytest.mark.parametrize(
