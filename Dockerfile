@@ -1,10 +1,10 @@
 # The image for one server or a node of a cluster. docs/guide/containers.md describes its use.
-FROM python:3.11-slim AS build
+FROM python:3.14-slim AS build
 WORKDIR /source
 COPY . .
 RUN python -m venv /opt/exdbsql && /opt/exdbsql/bin/pip install --no-cache-dir '.[disk,encryption,object-store,vector]'
 
-FROM python:3.11-slim
+FROM python:3.14-slim
 # psql and the decompressors run the scripts in /docker-entrypoint-initdb.d.
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends postgresql-client xz-utils zstd \

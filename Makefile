@@ -46,7 +46,7 @@ help:
 	@echo "make clean          remove .venv, builds and caches"
 
 $(INSTALLED): pyproject.toml $(LOCK)
-	@$(PYTHON) -c 'import sys; sys.exit(0 if sys.version_info >= (3, 11) else "exdbsql needs Python 3.11 or later; %s is %s. Set PYTHON=/path/to/python3.11" % (sys.executable, sys.version.split()[0]))'
+	@$(PYTHON) -c 'import sys; sys.exit(0 if sys.version_info >= (3, 14) else "exdbsql needs Python 3.14 or later; %s is %s. Set PYTHON=/path/to/python3.14" % (sys.executable, sys.version.split()[0]))'
 	@$(PYTHON) -c 'import venv, ensurepip' || { echo "this Python has no venv module; on Debian: apt-get install python3-venv"; exit 1; }
 	@echo "installing into $(VENV) (once)"
 	@test -x $(BIN)/python -a -x $(BIN)/pip || $(PYTHON) -m venv $(VENV)
@@ -144,7 +144,7 @@ test-debezium: $(VENV)/debezium
 	unshare --net sh -c 'ip link set lo up && $(BIN)/python -m pytest -q tests/debezium'
 
 $(VENV)/containers: | $(INSTALLED)
-	@$(PIP_INSTALL) --target $@ 'django>=5.2,<5.3' 'psycopg-pool>=3.2'
+	@$(PIP_INSTALL) --target $@ 'django>=6.1,<6.2' 'psycopg-pool>=3.2'
 
 # The PID namespace ends every container with the tests.
 test-containers: $(VENV)/containers
@@ -190,7 +190,7 @@ LOCKED_EXTRAS := arrow bench clients dask dev docs mpi test-integrations
 lock:
 	@$(PYTHON) -m venv $(VENV)/uv
 	@$(VENV)/uv/bin/python -m pip install --quiet --disable-pip-version-check --constraint constraints.txt uv
-	$(VENV)/uv/bin/uv pip compile --quiet --universal --python-version 3.11 --no-annotate --custom-compile-command 'make lock' \
+	$(VENV)/uv/bin/uv pip compile --quiet --universal --python-version 3.14 --no-annotate --custom-compile-command 'make lock' \
 		$(LOCKED_EXTRAS:%=--extra %) --group tools $(UPGRADE) --output-file constraints.txt pyproject.toml
 
 release:
