@@ -9,7 +9,7 @@ import logging
 import os
 import ssl
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 from exdbsql.cluster.parameters import SslParameters, wrong
 from exdbsql.schema.errors import InvalidParameterError
@@ -19,7 +19,6 @@ log = logging.getLogger("exdbsql.cluster")
 
 VERIFY_PEER: Final = 1
 REQUIRE_CERTIFICATE: Final = 2
-_DER: Final = 2  # _ssl.ENCODING_DER
 
 
 class TlsContexts:
@@ -162,7 +161,7 @@ def refuse_chain(tls: ssl.SSLObject | ssl.SSLSocket | None, parameters: SslParam
         return "it has the certificate of a confined site"
     if tls is None or not (parameters.max_cert_list or parameters.verify_depth):
         return ""
-    chain = _chain(tls)
+    chain = tls.get_unverified_chain()
     size = sum(map(len, chain))
     if parameters.max_cert_list and size > parameters.max_cert_list:
         return f"its certificates are {size} bytes, more than max_cert_list={parameters.max_cert_list}"
@@ -170,16 +169,3 @@ def refuse_chain(tls: ssl.SSLObject | ssl.SSLSocket | None, parameters: SslParam
     if parameters.verify_depth and authorities > parameters.verify_depth:
         return f"its certificate chain has depth {authorities}, more than verify_depth={parameters.verify_depth}"
     return ""
-
-
-def _chain(tls: ssl.SSLObject | ssl.SSLSocket) -> list[bytes]:
-    """The certificates that the other side sent, in DER, its own first."""
-    public: Any = getattr(tls, "get_unverified_chain", None)
-    if public is not None:  # from Python 3.13 on
-        return [bytes(one) for one in public()]
-    hidden: Any = getattr(tls, "_sslobj", None)
-    try:
-        return [one.public_bytes(_DER) for one in hidden.get_unverified_chain() or ()]
-    except AttributeError:
-        leaf = tls.getpeercert(binary_form=True)
-        return [leaf] if leaf else []

@@ -207,8 +207,7 @@ class LocalCluster:
         """Send SIGSTOP, and wait until every thread of the node has stopped."""
         process = self._process(node)
         process.send_signal(signal.SIGSTOP)
-        if hasattr(os, "waitid"):  # macOS has it since Python 3.13
-            os.waitid(os.P_PID, process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
+        os.waitid(os.P_PID, process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
     def resume(self, node: int) -> None:
         """Let a paused node continue."""

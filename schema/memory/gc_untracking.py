@@ -1,13 +1,13 @@
 """Removes long-lived acyclic containers from Python's cyclic garbage collector.
 
-The collector untracks tuples of plain values, but not named tuples or tuples that contain a dict. A full collection
-visits every tracked object, which pauses the process for 100 ms with half a million objects.
+The collector untracks tuples of plain values, but no dict, no named tuple and no tuple that contains a Decimal. A full
+collection visits every tracked object, which pauses the process for 100 ms with half a million objects. It also visits
+each entry of a tracked dict.
 
-A dict stays untracked until it receives a tracked object (Objects/dictobject.c, "GC tracking"). One new row would thus
-make the next collection of each generation visit the whole table, which takes 20 ms per million rows. Rows are
-therefore untracked before they are stored. :mod:`exdbsql.engine.mvcc.base.sharing` untracks their UUIDs and documents.
+The dicts of tables and indexes are therefore untracked once, and rows before they are stored.
+:mod:`exdbsql.engine.mvcc.base.sharing` untracks their numerics, UUIDs and documents.
 
-Untracking is safe for any value. The collector treats an untracked object as reachable, so at worst a cycle leaks.
+Untracking is safe for any container. The collector treats an untracked object as reachable, so at worst a cycle leaks.
 """
 
 import ctypes
@@ -42,7 +42,7 @@ def _find(*, converts: bool) -> Callable[[Any], None]:
 
 
 untrack: Final = _find(converts=True)
-"""Untrack one container. It may be untracked already."""
+"""Untrack one container. It may be untracked already. Another value, such as an int, can crash the process."""
 
 
 def untrack_source(variable: str, scope: dict[str, Any]) -> str:

@@ -59,7 +59,7 @@ class Supervisor:
         try:
             start(*arguments)
         except RuntimeError as error:
-            if "interpreter shutdown" not in str(error):  # Python 3.12 has no class for this error.
+            if not isinstance(error, PythonFinalizationError):
                 self.report(name, error)
             raise
 

@@ -8,7 +8,6 @@ A document is changed in place, because many rows may hold it. Each change repla
 concurrent reader sees no difference.
 """
 
-import gc
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence
 from decimal import Decimal
@@ -84,8 +83,7 @@ class DocumentSharing:
         self._limit_parts()
         all_members = list(zip(*map(self._column, columns), strict=True))
         documents = Jsonb.of_roots(all_members, layout)
-        if any(type(node) in (dict, list) for node in all_members[0]):  # the collector untracks other tuples itself
-            untrack_each(all_members)
+        _untrack_members(all_members)
         return documents
 
     def _store_all(self, documents: list[Jsonb], roots: list[dict[str, Any]], layout: Layout) -> None:
@@ -95,8 +93,7 @@ class DocumentSharing:
             if document._layout is None:  # as `Jsonb.store_as`
                 document._layout = layout
                 document._root = members
-        if gc.is_tracked(roots[0]):  # with nested values; the collector untracks other tuples itself
-            untrack_each(all_members)
+        _untrack_members(all_members)
         untrack_each(documents)
 
     def _column(self, nodes: Sequence[Any]) -> Iterable[Any]:
@@ -123,6 +120,7 @@ class DocumentSharing:
         if kind is int or (kind is str and len(node) <= _LONGEST_STRING):
             return parts.setdefault(node, node)
         if kind is Decimal:
+            untrack(node)
             return parts.setdefault((key,), node) if (key := exact_key(node)) else node
         if (kind is not dict and kind is not list) or depth > _DEEPEST:
             return node
@@ -143,6 +141,11 @@ class DocumentSharing:
                 node[place] = shared
         untrack(node)
         return node
+
+
+def _untrack_members(all_members: list[tuple[Any, ...]]) -> None:
+    if any(type(node) in (dict, list, Decimal) for node in all_members[0]):  # the collector untracks other tuples
+        untrack_each(all_members)
 
 
 def _has_short_keys(node: dict[str, Any]) -> bool:

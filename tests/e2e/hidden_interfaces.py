@@ -14,7 +14,7 @@ import zoneinfo
 from contextlib import suppress
 
 ONLY_LINUX = {
-    "os": "fdatasync posix_fadvise posix_fallocate sched_getaffinity waitid pipe2 eventfd memfd_create pidfd_open",
+    "os": "fdatasync posix_fadvise posix_fallocate sched_getaffinity pipe2 eventfd memfd_create pidfd_open",
     "select": "epoll EPOLLIN EPOLLOUT",
     "socket": "SO_PEERCRED TCP_INFO TCP_KEEPIDLE TCP_USER_TIMEOUT TCP_QUICKACK MSG_NOSIGNAL",
     "time": "CLOCK_BOOTTIME pthread_getcpuclockid",

@@ -1,18 +1,8 @@
 """Copies of containers that another thread may modify.
 
-A single C call is not always atomic. Python 3.11 may run the garbage collector at any container allocation, and a
-destructor may then switch threads. Later versions collect only between instructions ("What's New In Python 3.12",
-gh-97922).
-
-- ``list(x)`` is atomic for a list, a set, a dict, its keys and its values, because it allocates before it reads.
-- ``list(d.items())`` and ``tuple(d)`` allocate while they iterate, and may raise RuntimeError.
-- A slice and ``copy()`` read before they allocate (`list_slice` in Objects/listobject.c, `PyDict_Copy` in
-  dictobject.c). A slice of a list that shrinks reads freed memory. A dict copy can have the old items and the new
-  length.
-- ``reversed(d)`` holds a position in the hash table, and overruns it if the table shrinks while the length is
-  unchanged.
-
-The functions here therefore create their result first, and then fill it.
+Threads switch only between instructions, so a slice, and ``list(x)`` of a list, set or dict, are atomic. An iterator that
+one call creates and another consumes is not. ``reversed(d)`` then overruns the hash table if that has shrunk while the
+length is unchanged. The functions here therefore create their iterators inside the call that consumes them.
 """
 
 from collections.abc import Iterable, Reversible
@@ -23,16 +13,6 @@ from typing import TypeVar
 
 K = TypeVar("K")
 V = TypeVar("V")
-
-
-def slice_of(shared: list[V], start: int, stop: int) -> list[V]:
-    """``shared[start:stop]``, for bounds that are not negative. It is atomic if `start` is 0."""
-    if 4 * start > 3 * stop:  # indexing a few items is cheaper than skipping many
-        try:
-            return list(map(shared.__getitem__, range(start, stop)))
-        except IndexError:
-            pass
-    return list(islice(shared, start, stop if stop < maxsize else None))
 
 
 def copy_of(shared: dict[K, V]) -> dict[K, V]:

@@ -84,7 +84,7 @@ def _rule(kind: SqlType) -> tuple[str, str] | None:
 def _holds_objects(kind: SqlType) -> bool:
     """Whether the garbage collector may track the values."""
     is_plain = kind.is_text or kind.is_numeric or kind.is_temporal or kind.name in ("boolean", "bytea", "json")
-    return kind.name == "interval" or not is_plain
+    return kind.name in ("interval", "numeric") or not is_plain
 
 
 def shared_positions(table: Table) -> list[int]:

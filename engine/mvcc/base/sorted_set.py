@@ -19,7 +19,7 @@ from operator import attrgetter
 from typing import Any, Final, TypeAlias
 from uuid import UUID
 
-from exdbsql.engine.mvcc.base.atomic import last_of, slice_of
+from exdbsql.engine.mvcc.base.atomic import last_of
 from exdbsql.schema.memory.gc_untracking import untrack
 from exdbsql.schema.values.enum_value import EnumValue
 
@@ -80,7 +80,7 @@ class SortedBlocks:
         if not blocks:
             return []
         if near is None and far is None:  # the first or last entries, usually from one block
-            found = last_of(blocks[-1], size) if reverse else slice_of(blocks[0], 0, size)
+            found = last_of(blocks[-1], size) if reverse else blocks[0][:size]
             if len(found) == size:
                 return found
         last = len(blocks) - 1
@@ -98,7 +98,7 @@ class SortedBlocks:
             except IndexError:  # a concurrent removal
                 return []
         if reverse:
-            found = slice_of(block, position - size if position > size else 0, position)
+            found = block[position - size if position > size else 0 : position]
             while len(found) < size and at and (far is None or not fences[at - 1] < far[0]):
                 at -= 1
                 found[:0] = last_of(blocks[at], size - len(found))[::-1]
@@ -111,11 +111,11 @@ class SortedBlocks:
                 end = (bisect_right if far[1] else bisect_left)(block, far[0], position)
             except IndexError:  # a concurrent removal
                 return []
-            return slice_of(block, position, end if end - position < size else position + size)
-        found = slice_of(block, position, position + size)
+            return block[position : end if end - position < size else position + size]
+        found = block[position : position + size]
         while len(found) < size and at < last and (far is None or not far[0] < fences[at]):
             at += 1
-            found += slice_of(blocks[at], 0, size - len(found))
+            found += blocks[at][: size - len(found)]
         if far is not None and found and not found[-1] < far[0]:
             del found[(bisect_right if far[1] else bisect_left)(found, far[0]) :]
         return found

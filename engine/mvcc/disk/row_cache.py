@@ -12,7 +12,7 @@ from weakref import WeakKeyDictionary, WeakSet
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.mvcc.disk.column_cache import ENTRIES, ColumnCache, Segment, first_part
 from exdbsql.engine.mvcc.encoding.layouts import Item
-from exdbsql.schema.memory.gc_untracking import BULK, untrack_each
+from exdbsql.schema.memory.gc_untracking import BULK, untrack_each, untrack_nested
 from exdbsql.schema.memory.lazy_free import LARGE, free_lazily
 from exdbsql.schema.threads.locks import new_lock
 
@@ -66,8 +66,9 @@ class CachedRows:
 
     def keep(self, items: Mapping[bytes, Item | None], size: int, writes: int) -> None:
         """Cache rows of `size` bytes that were read after `writes` writes."""
-        # The collector never untracks a row with an enum label, so it would take long to visit a large cache.
+        # The collector never untracks a row with a numeric or an enum label, so it would take long to visit a large cache.
         if len(items) >= BULK and len(self.young) >= LARGE:
+            untrack_nested([item[1] for item in items.values() if item])
             untrack_each(one for item in items.values() if item for one in (item, item[1]))
         with self.shared.lock:
             if writes == self.writes:

@@ -11,6 +11,7 @@ from typing import Any, Final
 from exdbsql.engine.mvcc.base.keys import sorted_values
 from exdbsql.engine.mvcc.base.sorted_set import BLOCK_ENTRIES, Bound, SortedBlocks
 from exdbsql.engine.mvcc.base.versions import Key
+from exdbsql.schema.memory.gc_untracking import untrack
 from exdbsql.schema.memory.lazy_free import LARGE
 
 Buckets = dict[Any, Any]
@@ -52,7 +53,8 @@ def add_to_bucket(buckets: Buckets, value: Any, key: Key) -> None:
     if type(bucket) is dict:
         bucket[key] = None
     elif bucket is not key and bucket != key:
-        buckets[value] = {bucket: None, key: None}
+        buckets[value] = bucket = {bucket: None, key: None}
+        untrack(bucket)
 
 
 def remove_duplicate(buckets: Buckets, value: Any, key: Key) -> None:
@@ -76,6 +78,7 @@ class ColumnEntries:
 
     def __init__(self, is_ordered: bool) -> None:
         self.buckets: Final[Buckets] = {}
+        untrack(self.buckets)
         self.ordered: Final = SortedBlocks()
         self.is_ordered = is_ordered
         self.queues: Final[dict[Any, int]] = {}
@@ -123,7 +126,8 @@ class ColumnEntries:
             elif type(bucket) is dict:
                 bucket[key] = None
             else:
-                buckets[value] = {bucket: None, key: None}
+                buckets[value] = bucket = {bucket: None, key: None}
+                untrack(bucket)
         if self.is_ordered:
             self.ordered.add_sorted(sorted_values(new))
 
@@ -151,7 +155,8 @@ class ColumnEntries:
         if type(bucket) is not dict:
             del self.queues[value]
         elif removed * removed > _COPY_COST * len(bucket):
-            self.buckets[value] = dict.fromkeys(bucket)
+            self.buckets[value] = bucket = dict.fromkeys(bucket)
+            untrack(bucket)
             del self.queues[value]
 
     def bucket_batch(self, near: Bound, far: Bound, reverse: bool, size: int) -> tuple[list[Any], Any]:

@@ -25,6 +25,7 @@ from exdbsql.engine.mvcc.base.keys import TOP, KeyOrder, sorted_values
 from exdbsql.engine.mvcc.base.sorted_set import Bound, SortedBlocks, within
 from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.indexing.entries import Buckets, add_to_bucket, count_keys, remove_duplicate
+from exdbsql.schema.memory.gc_untracking import untrack
 from exdbsql.schema.memory.lazy_free import LARGE
 
 SMALL_GROUP: Final = 32
@@ -69,6 +70,7 @@ class GroupedEntries(Mapping[Any, Any]):
         self.head: Any = 0 if split == 1 else slice(split)
         self.tail: Any = slice(split, None) if self._is_wide else split
         self.groups: dict[Any, Any] = {}
+        untrack(self.groups)
         self.prefixes = SortedBlocks()
         self.suffixes: dict[Any, SortedBlocks] = {}
         self.is_ordered = is_ordered
@@ -331,7 +333,8 @@ class GroupedEntries(Mapping[Any, Any]):
             if type(bucket) is dict:
                 bucket[key] = None
             else:
-                group[suffix] = {bucket: None, key: None}
+                group[suffix] = bucket = {bucket: None, key: None}
+                untrack(bucket)
         self._size += added + len(new)
         for prefix, suffixes in grown.items():
             if prefix not in large:
@@ -385,6 +388,7 @@ class GroupedEntries(Mapping[Any, Any]):
         if type(type(suffix).__lt__) is FunctionType and suffix is not self._order.nulls[-1]:
             self._small = min(self._small, _SMALL_GROUP_OF_OBJECTS)
         group = self.groups[prefix] = {suffix: key}
+        untrack(group)
         return group
 
     def _sort_group(self, prefix: Any) -> None:

@@ -34,6 +34,7 @@ from exdbsql.engine.mvcc.memory.scan_replay import ChangedRow, ScanCache
 from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.storage import NEWEST, Storage, Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.schema.memory.gc_untracking import untrack
 from exdbsql.schema.memory.lazy_free import LazyFree
 
 _FEW_KEYS: Final = 16
@@ -57,6 +58,7 @@ class MemoryRows(Storage):
     def __init__(self, table: StoredTable) -> None:
         self.table, self.disk = table, None
         self._rows: dict[Key, Row] = {}
+        untrack(self._rows)
         self._lazy_free = LazyFree(self._rows)
         self._scans: ScanCache | None = None
         self._scan_changes: list[ChangedRow] = []
@@ -74,6 +76,8 @@ class MemoryRows(Storage):
         """Replace the rows. `lazy_free` is that of the rows' other owner."""
         self._rows, self.table.size, self._lazy_free = rows, size, lazy_free or LazyFree(rows)
         self.table.newest = rows.get
+        if type(rows) is dict:
+            untrack(rows)
 
     def get(self, key: Key, snapshot: int) -> Row | None:
         row = self._rows.get(key)

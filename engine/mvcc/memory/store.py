@@ -37,7 +37,7 @@ from exdbsql.engine.mvcc.tables.storage import NEWEST, Inheritance
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.errors import Error, InternalError
 from exdbsql.schema.memory.allocator import release_when_quiet
-from exdbsql.schema.memory.gc_untracking import MANY, untrack_each
+from exdbsql.schema.memory.gc_untracking import MANY, untrack, untrack_each
 from exdbsql.schema.memory.lazy_free import LARGE, Footprint, free_lazily
 
 _SAMPLED_ROWS: Final = 8
@@ -173,6 +173,7 @@ class MemoryStore(MemoryRows):
             for index in self.table._all_indexes():
                 index.add_many(inserted)
             rows.update(inserted)
+            untrack(rows)  # `update` tracks an empty dict again
         growth += self.table.size_of_rows(writes.values())
         self.table.size += growth
         self.note_growth()

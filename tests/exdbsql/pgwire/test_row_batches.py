@@ -76,8 +76,8 @@ def test_copy_calls_no_function_for_each_row(database, form):
     writer = RowWriter([c.name for c in shape.columns], [c.sql_type for c in shape.columns], CopyOptions(format=form))
 
     def calls(count):
-        with cProfile.Profile(builtins=False) as profile:
+        with cProfile.Profile() as profile:
             assert len(next(writer.records([rows[:count]]))) == count
-        return sum(entry.callcount for entry in profile.getstats())
+        return sum(entry.callcount for entry in profile.getstats() if not isinstance(entry.code, str))  # not C
 
     assert calls(100) + 50 > calls(400)

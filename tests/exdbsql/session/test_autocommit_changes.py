@@ -1,5 +1,6 @@
 """Autocommit statements that change one row."""
 
+import gc
 from collections.abc import Iterator
 from decimal import localcontext
 from threading import Thread
@@ -176,8 +177,6 @@ def test_counting_from_many_threads_loses_nothing(database: Database, connection
 
 
 def test_rows_do_not_concern_the_collector(database: Database, connection: Connection) -> None:
-    import gc
-
     gc.collect()
     connection.execute(INSERT, (500, 1, "x", 1))
     connection.execute(UPDATE, (2, "y", 500))
@@ -185,6 +184,24 @@ def test_rows_do_not_concern_the_collector(database: Database, connection: Conne
         other.execute(INSERT, (501, 1, "z", 1))
         other.commit()
     assert not gc.is_tracked(database.engine.tables["t"].storage._rows)
+
+
+def test_a_full_collection_visits_neither_the_rows_nor_the_indexes_of_a_large_table(connection):
+    def visited():
+        gc.collect()
+        return len(gc.get_referents(*gc.get_objects()))
+
+    def fill(count):
+        connection.execute("CREATE TABLE sale (id integer PRIMARY KEY, half integer, price numeric)")
+        connection.execute("CREATE INDEX ON sale (half)")
+        connection.execute("CREATE INDEX ON sale (half, price)")
+        connection.execute("INSERT INTO sale SELECT g, g / 2, g + 0.5 FROM generate_series(1, ?) g", [count])
+
+    fill(2000)  # This loads the modules.
+    connection.execute("DROP TABLE sale")
+    before = visited()
+    fill(30_000)
+    assert visited() - before < 30_000
 
 
 def test_each_change_sees_the_previous_one(connection):

@@ -111,7 +111,7 @@ def test_repeated_values_are_shared(way):
     documents = [one[7] for one in stored]
     assert len({id(key) for document in documents for key in document.root}) == 3
     assert len({id(document.root[key]) for document in documents for key in ("tags", "label")}) == 6
-    assert not any(map(gc.is_tracked, [*stored, *documents, *(one[6] for one in stored)]))
+    assert not any(map(gc.is_tracked, [*stored, *documents, *(one[at] for one in stored for at in (3, 6))]))
 
 
 def test_uncommitted_updates_that_keep_their_objects_are_untracked():
