@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import exdbsql
 from exdbsql.daemon.initialize import InitPlan, write_cluster
@@ -25,8 +25,6 @@ sys.path.append(str(Path(__file__).parent.parent / "examples"))
 
 import local_cluster
 import loopback
-
-T = TypeVar("T")
 
 COLUMNS = "name text, amount integer"
 TABLES = {
@@ -56,7 +54,7 @@ def megabytes(process: Path, field: str) -> float:
     return int(re.findall(rf"{field}:\s*(\d+)", (process / "status").read_text())[0]) / 1024
 
 
-def timed(work: Callable[[], T]) -> tuple[T, str]:
+def timed[T](work: Callable[[], T]) -> tuple[T, str]:
     """The result of `work` and its duration."""
     began = time.perf_counter()
     return work(), f"{time.perf_counter() - began:.2f} s"

@@ -69,7 +69,7 @@ class Processes:
             self.close()
             raise
 
-    def _start(self, command: Sequence[str]) -> "subprocess.Popen[str]":
+    def _start(self, command: Sequence[str]) -> subprocess.Popen[str]:
         pipe, nothing = subprocess.PIPE, subprocess.DEVNULL
         return subprocess.Popen(command, stdin=pipe, stdout=pipe, stderr=nothing, text=True)
 

@@ -333,12 +333,12 @@ def measure(
     return figures(latencies, time.perf_counter() - began)
 
 
-def measure_tasks(system: "Exdbsql | RemoteExdbsql", writers: int, seconds: float, rows: int) -> dict[str, Any]:
+def measure_tasks(system: Exdbsql | RemoteExdbsql, writers: int, seconds: float, rows: int) -> dict[str, Any]:
     """The same from tasks of one event loop."""
     return asyncio.run(_measure_tasks(system, writers, seconds, rows))
 
 
-async def _measure_tasks(system: "Exdbsql | RemoteExdbsql", writers: int, seconds: float, rows: int) -> dict[str, Any]:
+async def _measure_tasks(system: Exdbsql | RemoteExdbsql, writers: int, seconds: float, rows: int) -> dict[str, Any]:
     commits = [await system.task_writer(number, rows) for number in range(writers)]
     latencies: list[list[float]] = [[] for _ in commits]
     clock = time.perf_counter

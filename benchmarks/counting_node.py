@@ -39,7 +39,7 @@ class SlowTime:
                 self._real = real or epoll()
 
             @staticmethod
-            def fromfd(descriptor: int) -> "Epoll":
+            def fromfd(descriptor: int) -> Epoll:
                 return Epoll(epoll.fromfd(descriptor))
 
             def poll(self, timeout: float | None = None, limit: int = -1) -> list[tuple[int, int]]:

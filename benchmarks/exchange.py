@@ -38,7 +38,7 @@ SCATTER = "SCATTER reading TO 1"
 class Node:
     """The node of a worker process."""
 
-    current: "Node"
+    current: Node
 
     def __init__(self, node_id: int, addresses: list[str], folder: str, is_disk: bool, indexes: str) -> None:
         exdbsql.init_runtime(cluster=True, is_disk=is_disk)

@@ -25,7 +25,7 @@ def free_ports(count: int) -> list[int]:
         return [one.getsockname()[1] for one in sockets]
 
 
-def child(command: Sequence[str], log: Path) -> "subprocess.Popen[bytes]":
+def child(command: Sequence[str], log: Path) -> subprocess.Popen[bytes]:
     """Start a server that is killed when the calling thread ends."""
     with log.open("wb") as output:
         guarded = ["setpriv", "--pdeathsig", "KILL", *command]

@@ -70,7 +70,7 @@ PERIODS, ROUNDS = 5, 20
 class Node:
     """The node of a worker process. Node 0 is the hub."""
 
-    current: "Node"
+    current: Node
 
     def __init__(
         self, node_id: int, ports: range, folder: Path, nwparams: dict[str, Any] | None = None, ddl: str = SCHEMA

@@ -145,7 +145,7 @@ class ClusterNodeParams:
             split_address(self.addr)
         check_int("qrank", self.qrank, 0, MAX_RANK)
 
-    def at_rank(self, rank: int) -> "ClusterNodeParams":
+    def at_rank(self, rank: int) -> ClusterNodeParams:
         """The same node over MPI, where it is reached by its rank in the job whatever other address it has.
 
         Raises:
@@ -205,7 +205,7 @@ class SslParameters:
             raise wrong("ssl_params.check_hostname", f"needs verification, but verify_mode is {self.verify_mode}")
 
     @classmethod
-    def from_mapping(cls, given: object) -> "SslParameters":
+    def from_mapping(cls, given: object) -> SslParameters:
         """The checked form of a dictionary.
 
         Raises:
@@ -243,7 +243,7 @@ class TcpParameters:
             raise wrong("nwparams.socketDomain", f"{self.socketDomain!r} is unknown", '"inet" or "local"')
 
     @classmethod
-    def from_mapping(cls, given: object) -> "TcpParameters":
+    def from_mapping(cls, given: object) -> TcpParameters:
         """The checked form of ``nwparams``; None means all defaults.
 
         Raises:

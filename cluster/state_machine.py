@@ -139,9 +139,7 @@ class DistributedTables(Protocol):
     def count_unknown_to(self, table: str, vector: Vector, row_filter: str | None = None) -> int:
         """The number of rows and tombstones that `vector` does not cover. Any thread may call."""
 
-    def read_changes(
-        self, wanted: Mapping[str, Vector], filters: Mapping[str, str]
-    ) -> Generator[TableShipment | None, None, None]:
+    def read_changes(self, wanted: Mapping[str, Vector], filters: Mapping[str, str]) -> Generator[TableShipment | None]:
         """Yield the changes that each table's vector does not cover, from one snapshot. None means: ask again later."""
 
     def is_confined(self, node_id: int) -> bool:
@@ -153,10 +151,10 @@ class DistributedTables(Protocol):
         wanted: Mapping[str, Vector],
         filters: Mapping[str, str],
         keys_of: Callable[[str, DotSet], Iterable[TableShipment] | None],
-    ) -> Generator[TableShipment | None, None, None]:
+    ) -> Generator[TableShipment | None]:
         """Like `read_changes`, for a confined site. `keys_of` asks it to `read_keys`, and gives None until they are here."""
 
-    def read_keys(self, table: str, skipped: DotSet) -> Generator[TableShipment | None, None, None]:
+    def read_keys(self, table: str, skipped: DotSet) -> Generator[TableShipment | None]:
         """Like `read_changes`, for the keys of a table whose dots are not `skipped`, without rows."""
 
     def map_on_disk(self, table: str, cost: int) -> ScratchMap | None:

@@ -6,6 +6,8 @@ application never gets an in-memory database instead of a durable one.
 Transaction managers other than MVCC raise NotSupportedError.
 """
 
+from __future__ import annotations  # `inspect.signature` would fail on the names that only mypy imports
+
 import os
 from dataclasses import dataclass
 from datetime import datetime
@@ -563,7 +565,7 @@ def verify(
     replay: bool = True,
     progress: Progress | None = None,
     identity: PathName | None = None,
-) -> "Verification":
+) -> Verification:
     """Check a backup file, an archive, a data directory or a node's state directory, without changing it.
 
     Args:

@@ -45,10 +45,10 @@ class Notice(str):
         return "\n".join([str(self), *lines])
 
     @classmethod
-    def of(cls, text: str) -> "Notice":
+    def of(cls, text: str) -> Notice:
         """The notice itself, or the notice for a plain string."""
         return text if isinstance(text, Notice) else cls(text)
 
-    def reworded(self, text: str) -> "Notice":
+    def reworded(self, text: str) -> Notice:
         """The same notice with another text."""
         return Notice(text, self.sqlstate, is_native_only=self.is_native_only, **self.fields)

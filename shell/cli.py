@@ -100,7 +100,7 @@ def certs(
     _say_renewed(or_exit(lambda: renew(folder, host, alt_names, days)))
 
 
-def _say_renewed(expiries: "dict[Path, datetime | None]") -> None:
+def _say_renewed(expiries: dict[Path, datetime | None]) -> None:
     for path, expiry in expiries.items():
         click.echo(f"wrote {path}, valid until {expiry:%Y-%m-%d}" if expiry else f"wrote {path}")
         if path.suffix == ".sql":
@@ -169,7 +169,7 @@ def serve(
     port: int | None,
     schema: Path | None,
     archive: str | None,
-    without_archive: "WithoutArchive | None",
+    without_archive: WithoutArchive | None,
     config: Path | None,
     until_eof: bool,
     **join: Any,
@@ -219,7 +219,7 @@ def serve(
         )
 
 
-def _serve_node(config: Path, *, until_eof: bool = False, without_archive: "WithoutArchive | None" = None) -> None:
+def _serve_node(config: Path, *, until_eof: bool = False, without_archive: WithoutArchive | None = None) -> None:
     from exdbsql.daemon.config import load_config
     from exdbsql.daemon.serve import serve as run_node
 
@@ -267,7 +267,7 @@ def shell(
     tuples_only: bool,
     variables: tuple[str, ...],
     readonly: bool,
-    without_archive: "WithoutArchive | None",
+    without_archive: WithoutArchive | None,
     database: str | None = None,
 ) -> None:
     """Open a SQL shell on TARGET.

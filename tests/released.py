@@ -42,7 +42,7 @@ def source(commit=COMMIT):
     command = ["git", "-C", str(ROOT), "archive", commit, "exdbsql", "engine", "cluster", "schema", "shell"]
     try:
         archive = subprocess.run(command, capture_output=True, check=True).stdout
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         if os.environ.get("CI"):
             raise
         pytest.skip(f"this test needs git and the released commit {commit}")

@@ -20,7 +20,7 @@ def seed_of(folder: Path) -> str:
     """The commit that is checked out in the folder, or "0" if git cannot tell."""
     try:
         return subprocess.check_output(["git", "rev-parse", "HEAD"], cwd=folder, text=True, stderr=subprocess.PIPE)[:8]
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         return "0"
 
 

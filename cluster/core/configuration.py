@@ -54,7 +54,7 @@ class Configuration(_Lists):
         return self._ranks.get(node_id, 0)
 
     @cached_property
-    def voters(self) -> "Configuration":
+    def voters(self) -> Configuration:
         """The same without the learners."""
         outgoing = self.outgoing and tuple(m for m in self.outgoing if m.rank)
         return self._replace(members=tuple(m for m in self.members if m.rank), outgoing=outgoing)

@@ -71,7 +71,7 @@ class Append:
     prev_leader: int
     """Incarnation of the leader that began prev_term in the sender's log, 0 where that is not known (R5)."""
 
-    def repeats(self, other: "Append") -> bool:
+    def repeats(self, other: Append) -> bool:
         """Whether this certainly equals another message, judged without comparing entry contents."""
         return (
             self.entries is other.entries

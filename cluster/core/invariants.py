@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from exdbsql.cluster.core.raft import Core
 
 
-def check(core: "Core") -> None:
+def check(core: Core) -> None:
     """Raise InternalError naming a violated invariant. It runs after every turn, so it must be cheap."""
     log = core.log
     last, applied = log.last_index, core.applied
@@ -60,7 +60,7 @@ def _are_neighbours(before: Configuration, after: Configuration) -> bool:
     return forced or not before.members
 
 
-def _broken(core: "Core", what: str) -> InternalError:
+def _broken(core: Core, what: str) -> InternalError:
     return InternalError(
         f"node {core.id} is broken: {what}",
         detail=f"log {core.log.base_index} to {core.log.last_index}, commit {core.commit}, applied {core.applied},"

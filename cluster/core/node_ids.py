@@ -33,7 +33,7 @@ class IdRequest(NamedTuple):
     lowest: int
 
     @classmethod
-    def read(cls, wire: object) -> "IdRequest | None":
+    def read(cls, wire: object) -> IdRequest | None:
         """Decode a request. Return None if it is malformed."""
         match wire:
             case [str(addr), int(wanted), int(lowest)] if 0 < len(addr) <= MAX_ADDRESS:

@@ -134,7 +134,7 @@ class Confinement:
 
     def read_changes(
         self, node_id: int, name: str, wanted: Mapping[str, Vector], filters: Mapping[str, str]
-    ) -> Generator[TableShipment | None, None, None]:
+    ) -> Generator[TableShipment | None]:
         """As ``DistributedTables.read_changes``, for the receiver `node_id` of an operation."""
         if not self._store.is_confined(node_id):
             yield from self._store.read_changes(wanted, filters)

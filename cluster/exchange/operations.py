@@ -28,7 +28,7 @@ class OperationHost(Protocol):
 
     def read_changes(
         self, node_id: int, name: str, wanted: Mapping[str, Vector], filters: Mapping[str, str]
-    ) -> Generator[TableShipment | None, None, None]: ...
+    ) -> Generator[TableShipment | None]: ...
 
     def reader(self, source: int) -> frames.ShipmentReader: ...
 
@@ -64,7 +64,7 @@ class Operation(ABC):
         host: OperationHost,
         runner: tasks.Tasks,
         asker: Done,
-        on_end: "Callable[[Operation, ExchangeReport | Exception], None]",
+        on_end: Callable[[Operation, ExchangeReport | Exception], None],
         keep: str | None = None,
         filters: Mapping[str, str] | None = None,
     ) -> None:

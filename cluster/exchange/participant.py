@@ -277,9 +277,7 @@ class Participant:
         if (yield from self._send_pieces(origin, name, pieces, frames.SHIPMENT)):
             self._answers.send(origin, name, frames.frame(frames.SHIPPED, name))
 
-    def _send_pieces(
-        self, node: int, name: str, pieces: Generator[TableShipment | None, None, None], step: int
-    ) -> Steps[bool]:
+    def _send_pieces(self, node: int, name: str, pieces: Generator[TableShipment | None], step: int) -> Steps[bool]:
         """Return False if the connection is lost."""
         with closing(pieces):
             for number, piece in enumerate(pieces, 1):

@@ -29,7 +29,7 @@ _EMPTY_STATE_BYTES: Final = 32
 class SiteBuffer(frames.ShipmentReader):
     """The frames of one operation. They can be read repeatedly. `buffers` has all those of the site."""
 
-    def __init__(self, store: DistributedTables, buffers: "WeakSet[SiteBuffer]") -> None:
+    def __init__(self, store: DistributedTables, buffers: WeakSet[SiteBuffer]) -> None:
         super().__init__(store.map_on_disk)
         self._store = store
         self.counts = Counter[str]()

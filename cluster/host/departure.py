@@ -41,7 +41,7 @@ class Departure:
         draining: this node and the connected voters if they drain, each with whether it still has clients.
     """
 
-    def __init__(self, runtime: "Runtime") -> None:
+    def __init__(self, runtime: Runtime) -> None:
         self.detached = self.seen_off = self.is_stopping = self.lacked_quorum = False
         self.also_stopping: frozenset[int] = frozenset()
         self.draining: dict[int, bool] = {}

@@ -124,7 +124,7 @@ class GilContention:
         return -max(fit)[2]
 
 
-def has_long_work(runtime: "Runtime") -> bool:
+def has_long_work(runtime: Runtime) -> bool:
     """Whether a leader knows of a large commit, a migration or a snapshot. A transfer for speed then waits."""
     core, server = runtime.replica.core, runtime.locks.service.server
     if core.repair.transfers or any(one.transfer for one in core.leading.progress.values()):
@@ -140,7 +140,7 @@ class ContentionTransfer:
         delayed_until: until this time, the node must not seek the leadership, because it would hand it over again.
     """
 
-    def __init__(self, runtime: "Runtime") -> None:
+    def __init__(self, runtime: Runtime) -> None:
         self.contention = GilContention()
         self.delayed_until = 0.0
         self._runtime = runtime
@@ -182,7 +182,7 @@ class ReachabilityTransfer:
     Used only in the listener thread, with `time.monotonic` times.
     """
 
-    def __init__(self, runtime: "Runtime") -> None:
+    def __init__(self, runtime: Runtime) -> None:
         self._runtime = runtime
         self._report_at = self._rest_until = 0.0
 

@@ -55,7 +55,7 @@ class _Report(NamedTuple):
 class Placement:
     """One node's part in the placement. It runs in the node's strand, with `time.monotonic` times."""
 
-    def __init__(self, runtime: "Runtime") -> None:
+    def __init__(self, runtime: Runtime) -> None:
         self._runtime = runtime
         self._reports: dict[int, _Report] = {}
         self._reads: Counter[int] = Counter()

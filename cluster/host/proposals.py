@@ -122,14 +122,14 @@ class Proposals:
         else:
             submission.settle(self._last_word(submission.number, why, NoQuorumError))
 
-    def give_up_all(self, why: str, definite: type[NoQuorumError] | type[ClusterStoppedError]) -> None:
+    def give_up_all(self, why: str, definite: type[NoQuorumError | ClusterStoppedError]) -> None:
         """Withdraw all proposals. Those that never left this node fail with the definite error."""
         waiting, self._waiting = self._waiting, {}
         self._rounds.clear()
         for number, waiter in waiting.items():
             waiter(self._last_word(number, why, definite))
 
-    def _last_word(self, number: int, why: str, definite: type[NoQuorumError] | type[ClusterStoppedError]) -> Error:
+    def _last_word(self, number: int, why: str, definite: type[NoQuorumError | ClusterStoppedError]) -> Error:
         if self._replica.withdraw(number):
             return definite(f"{why}; the transaction was not sent to any node")
         config = self._replica.config

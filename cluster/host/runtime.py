@@ -144,7 +144,7 @@ class Runtime:
         schema_text: str,
         on_change: Callable[[], None],
         weak_locks: WeakLocks,
-        resumed: "Runtime | None" = None,
+        resumed: Runtime | None = None,
         debug: bool = False,
         disk: LogDisk | None = None,
         saved: core_ready.Saved | None = None,

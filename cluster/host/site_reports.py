@@ -33,7 +33,7 @@ class SiteReport(NamedTuple):
         return [age_s, self.backlog, self.quarantined, _one_line(self.error), *later]
 
     @staticmethod
-    def from_wire(wire: object, now: float) -> "SiteReport | None":
+    def from_wire(wire: object, now: float) -> SiteReport | None:
         """Decode a report at a Unix time. Return None if it is malformed."""
         match wire:
             case [int(age_s), int(backlog), int(held), str(error), *more] if 0 <= backlog | held < _MAX_NUMBER:

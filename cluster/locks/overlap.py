@@ -21,7 +21,7 @@ class OverlappingKeys(set[Hashable]):
         self._index: ConflictSet | None = None
         self._indexed: set[Hashable] = set()
 
-    def copy(self) -> "OverlappingKeys":
+    def copy(self) -> OverlappingKeys:
         """Return the same keys without the index."""
         return OverlappingKeys(self._operators, self)
 

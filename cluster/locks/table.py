@@ -113,7 +113,7 @@ class LockRequest:
 
     overtakes = is_overdue = is_new = refuses_loans = passes_own_loans = False
     reserved: Collection[Hashable] = ()
-    rest: Sequence["LockRequest"] = ()
+    rest: Sequence[LockRequest] = ()
     writers: set[Owner] | None = None
     passed: tuple[Owner, ...] = ()
     since = 0.0
@@ -156,7 +156,7 @@ class LockRequest:
         is_own = self.passes_own_loans and loan[0][0] == self.owner[0] and loan[1] != UNREPORTED
         return is_own or (self.is_new and loan[1] == KEY_SHARE)
 
-    def queues_behind(self, other: "LockRequest") -> bool:
+    def queues_behind(self, other: LockRequest) -> bool:
         """Whether an earlier request, which waits, must be granted first."""
         if other.space != self.space or not self.conflicts(other.mode, other.keys):
             return False

@@ -232,7 +232,7 @@ class Agreements:
         ]
 
     @classmethod
-    def from_wire(cls, wire: list[Any]) -> "Agreements":
+    def from_wire(cls, wire: list[Any]) -> Agreements:
         """Decode the state from a snapshot."""
         made = cls()
         if isinstance(wire[0], (int, str)):

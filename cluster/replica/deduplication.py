@@ -202,7 +202,7 @@ class Deduplicator:
         return [nodes, list(self._order)]
 
     @classmethod
-    def from_wire(cls, wire: list[Any]) -> "Deduplicator":
+    def from_wire(cls, wire: list[Any]) -> Deduplicator:
         """Decode the state from a snapshot."""
         made = cls()
         for node_id, newest, settled, over in wire[0]:

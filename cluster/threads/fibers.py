@@ -25,7 +25,7 @@ from concurrent.futures import Executor, ThreadPoolExecutor
 from contextlib import AbstractContextManager, contextmanager
 from functools import partial
 from math import inf
-from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Final, Protocol, cast
 
 from greenlet import GreenletExit, getcurrent, greenlet
 
@@ -35,7 +35,6 @@ if TYPE_CHECKING:
 
 log = logging.getLogger("exdbsql.cluster")
 
-T = TypeVar("T")
 
 LOOK_S: Final = 1.0
 """Every so often it is looked whether what a fiber waits for is there: whoever was about to say so may have been hit by Ctrl-C."""
@@ -148,7 +147,7 @@ class Fiber(greenlet):
             fibers.waiting.discard(self)
         return awaited.done
 
-    def ask(self, awaitable: Awaitable[T]) -> T:
+    def ask[T](self, awaitable: Awaitable[T]) -> T:
         """Have the coroutine that runs this fiber await the given object."""
         self.demand = awaitable
         return cast(T, self._leave())
@@ -188,7 +187,7 @@ class Fibers:
         self._post = poster(loop)
         self._threads: ThreadPoolExecutor | None = None
 
-    def begin(self, work: Callable[[T], object], argument: T) -> None:
+    def begin[T](self, work: Callable[[T], object], argument: T) -> None:
         """Run ``work(argument)`` in a detached fiber until it ends or waits. An exception is logged.
 
         The caller must not be a fiber, because greenlet rejects a cycle of parents.
@@ -197,7 +196,7 @@ class Fibers:
         fiber.parent = getcurrent()
         fiber.switch(work, argument)
 
-    async def run(self, work: Callable[[], T]) -> T:
+    async def run[T](self, work: Callable[[], T]) -> T:
         """Run `work` in a fiber; what it waits for, the task that awaits this waits for.
 
         A cancellation of the task arrives in `work`, where it waits.
@@ -357,7 +356,7 @@ def sleep(seconds: float) -> None:
         fiber.wait_for(pause)
 
 
-def within_statement(work: Callable[[], T]) -> T:
+def within_statement[T](work: Callable[[], T]) -> T:
     """Call a function that waits in the middle of a statement. A fiber in the application's loop blocks that loop."""
     fiber = current()
     return work() if fiber is None or fiber.is_detached else cast(T, greenlet(work).switch())
@@ -379,7 +378,7 @@ def _held_by_fiber(lock: threading.Lock) -> Iterator[None]:
         lock.release()
 
 
-def offload(work: Callable[[], T]) -> T:
+def offload[T](work: Callable[[], T]) -> T:
     """Call a blocking function. In a fiber, a thread calls it while the loop continues."""
     fiber = current()
     if fiber is None:

@@ -7,14 +7,12 @@ condition variables and cost several times as much.
 import threading
 from collections import deque
 from collections.abc import Callable
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from greenlet import getcurrent
 
 from exdbsql.cluster.threads.fibers import Fiber
 from exdbsql.schema.errors import ClusterStoppedError, InternalError
-
-Item = TypeVar("Item")
 
 LOOK_UP_S: Final = 1.0
 """A sleeping thread sees for itself after so long whether its result is there: whoever was about to wake it may have been hit by Ctrl-C."""
@@ -111,7 +109,7 @@ class WakeupQueue:
         self.held = self.waking = self.awaited = False
         self.woken = 0
 
-    def add(self, sleeper: "Submission") -> None:
+    def add(self, sleeper: Submission) -> None:
         """Queue a submission's thread for wakeup."""
         self._sleepers.append(sleeper)  # before `held` is read: whoever resets it rings for this one too
         if not self.held:
@@ -202,7 +200,7 @@ class Request(Call):
 
     __slots__ = ("action", "detached_too")
 
-    def __init__(self, action: "Callable[[Request], None]", detached_too: bool = False) -> None:
+    def __init__(self, action: Callable[[Request], None], detached_too: bool = False) -> None:
         super().__init__()
         self.action = action
         self.detached_too = detached_too
@@ -266,7 +264,7 @@ class RequestQueue:
             item.settle(ClusterStoppedError("the cluster runtime of this node has stopped"))
 
 
-def _take_all(queue: deque[Item]) -> list[Item]:
+def _take_all[Item](queue: deque[Item]) -> list[Item]:
     taken = []
     try:
         while queue:

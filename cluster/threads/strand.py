@@ -11,7 +11,7 @@ from collections.abc import Callable
 from queue import SimpleQueue
 from threading import Event, get_ident
 from time import monotonic
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, cast
 
 from greenlet import getcurrent
 
@@ -20,7 +20,6 @@ from exdbsql.cluster.threads.request_queue import Call, listener_threads
 from exdbsql.schema.threads.jobs import PROCESS_JOBS
 from exdbsql.schema.threads.supervisor import PROCESS
 
-T = TypeVar("T")
 _Offloaded = SimpleQueue[tuple[Callable[[], object], Call] | None]
 
 SLICE_S: Final = 0.002
@@ -94,7 +93,7 @@ class Strand:
                 self.supervisor.report("node", error)
         self._fiber, self.is_busy = None, False
 
-    def offload(self, work: Callable[[], T], *, is_long: bool = False) -> T:
+    def offload[T](self, work: Callable[[], T], *, is_long: bool = False) -> T:
         """Call a function that may take long. The strand's fiber waits for a thread to do it.
 
         A loop without clients uses the thread only for work that is known or expected to be long.

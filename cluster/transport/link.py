@@ -108,7 +108,7 @@ class Turn:
         while waiting:
             waiting.pop(0).flush()
 
-    def add(self, link: "Link") -> None:
+    def add(self, link: Link) -> None:
         """A link has something to send."""
         if not self._waiting:
             self._at_end(self.flush)
@@ -118,13 +118,13 @@ class Turn:
 class LinkOwner(Protocol):
     """Receives a link's frames and state changes, in the event loop's thread."""
 
-    def link_opened(self, link: "Link") -> None:
+    def link_opened(self, link: Link) -> None:
         """The connection is there; nothing was heard yet."""
 
-    def frame_received(self, link: "Link", frame: Frame) -> None:
+    def frame_received(self, link: Link, frame: Frame) -> None:
         """One frame that is neither ping nor pong. May raise ProtocolError, which closes the link."""
 
-    def link_closed(self, link: "Link") -> None:
+    def link_closed(self, link: Link) -> None:
         """The connection is gone; called once."""
 
 

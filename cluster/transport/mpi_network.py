@@ -88,7 +88,7 @@ class MpiNetwork:
 
     # ---- what the transport asks ----
 
-    async def listen(self, make: Callable[[], asyncio.Protocol], addr: str) -> "MpiNetwork":
+    async def listen(self, make: Callable[[], asyncio.Protocol], addr: str) -> MpiNetwork:
         self._make = make
         self._look_within(SHORTEST_S)
         return self

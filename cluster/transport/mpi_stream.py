@@ -56,10 +56,10 @@ class StreamOwner(Protocol):
     def has_sent(self, rank: int) -> None:
         """Note that a message to a peer is in flight."""
 
-    def had_turn(self, stream: "MpiStream") -> None:
+    def had_turn(self, stream: MpiStream) -> None:
         """Note that a stream has sent all that it currently can."""
 
-    def has_ended(self, stream: "MpiStream", error: ConnectionError | None) -> None:
+    def has_ended(self, stream: MpiStream, error: ConnectionError | None) -> None:
         """Note that a stream has ended."""
 
 

@@ -216,7 +216,7 @@ def _mismatch(history: History) -> ProtocolError:
 class Assembler:
     """Collects the parts that arrive on one connection."""
 
-    def __init__(self, history: History, resumption: "Resumption") -> None:
+    def __init__(self, history: History, resumption: Resumption) -> None:
         history.writer = self
         self.offer: Offer = history.id, history.size
         self._history, self._resumption = history, resumption

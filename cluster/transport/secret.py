@@ -92,7 +92,7 @@ def _scram_message(frame: Frame) -> Iterator[str]:
         raise ProtocolError("the peer did not prove the cluster secret")
     try:
         yield frame[1]
-    except (_scramp().ScramException, ValueError, LookupError):
+    except _scramp().ScramException, ValueError, LookupError:
         raise ProtocolError("the peer's proof of the cluster secret is wrong") from None
 
 

@@ -156,7 +156,7 @@ def _refuse_living(path: str) -> None:
         probe.settimeout(1.0)
         try:
             probe.connect(path)
-        except (FileNotFoundError, ConnectionRefusedError):
+        except FileNotFoundError, ConnectionRefusedError:
             return
         raise OSError(errno.EADDRINUSE, "the socket is in use")
 
@@ -179,7 +179,7 @@ class TlsAcceptor:
         """Close the connections whose handshake has not finished."""
         await asyncio.gather(*map(self._drop, list(self._pending)), return_exceptions=True)
 
-    def _begin(self, pending: "_Pending", transport: asyncio.Transport) -> None:
+    def _begin(self, pending: _Pending, transport: asyncio.Transport) -> None:
         if len(self._pending) >= MAX_HANDSHAKES:
             self._drop(next(iter(self._pending)))
         transport.pause_reading()
@@ -192,7 +192,7 @@ class TlsAcceptor:
         self._pending.pop(task).abort()
         return task
 
-    async def _handshake(self, pending: "_Pending", transport: asyncio.Transport) -> None:
+    async def _handshake(self, pending: _Pending, transport: asyncio.Transport) -> None:
         peer, context = transport.get_extra_info("peername"), self._contexts.for_accepting()
         try:
             secured = await asyncio.get_running_loop().start_tls(
@@ -222,7 +222,7 @@ class TlsAcceptor:
 class _Pending(asyncio.Protocol):
     """Keeps the data that arrives together with the end of the handshake."""
 
-    def __init__(self, begin: Callable[["_Pending", asyncio.Transport], None]) -> None:
+    def __init__(self, begin: Callable[[_Pending, asyncio.Transport], None]) -> None:
         self._begin = begin
         self.received = b""
 

@@ -20,7 +20,7 @@ from exdbsql.schema.threads.steps import Steps
 
 KEYS_PER_STEP: Final = BATCH_KEYS
 
-Batches = Generator[Writes, None, None]
+Batches = Generator[Writes]
 
 
 def in_steps(items: Iterator[tuple[Key, Row | None]], size: int = KEYS_PER_STEP) -> Batches:

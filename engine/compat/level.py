@@ -2,13 +2,12 @@
 
 from collections.abc import Callable
 from functools import partial
-from typing import Any, Final, NoReturn, TypeVar
+from typing import Any, Final, NoReturn
 
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.versioning.overrides import Overrides
 
 AnyFunction = Callable[..., Any]
-F = TypeVar("F", bound=AnyFunction)
 
 
 class Level:
@@ -18,7 +17,7 @@ class Level:
         self._number = number
         self.replacements: dict[AnyFunction, AnyFunction] = {}
 
-    def replaces(self, *targets: AnyFunction) -> Callable[[F], F]:
+    def replaces[F: AnyFunction](self, *targets: AnyFunction) -> Callable[[F], F]:
         """Register a replacement for functions that are `overridable` or that generated code calls."""
 
         def register(replacement: F) -> F:

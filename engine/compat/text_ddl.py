@@ -11,7 +11,7 @@ only from the same starting dictionary. `base` is its fingerprint, or "" if the 
 import hashlib
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from exdbsql.engine.compat.level import LEVEL_0
 from exdbsql.engine.compat.level_0.rejected_ddl import new_definition
@@ -43,14 +43,13 @@ EXTENDED_STATEMENT: Final = "ddl1"
 """A statement that was proposed after feature level 1 had been activated."""
 TRANSACTION: Final = "ddl+txn"
 
-T = TypeVar("T")
 
 _WITHOUT_BOUNDS: Final = Restriction("feature level 5", lambda: False, lambda notice: None)
 _LEVEL_1_MARK: Final = "\n/* coercion rules 2 */"
 """Ends each text that is applied under the rules of level 1. A text without it has those of level 0."""
 
 
-def under_rules_of(texts: Sequence[str], work: Callable[..., T], *arguments: Any, **options: Any) -> T:
+def under_rules_of[T](texts: Sequence[str], work: Callable[..., T], *arguments: Any, **options: Any) -> T:
     """Call `work`, which applies the logged `texts`, under the rules that they were written under."""
     with overriding(LEVEL_1_RULES if all(text.endswith(_LEVEL_1_MARK) for text in texts) else LEVEL_0_RULES):
         return with_restriction(_WITHOUT_BOUNDS, partial(work, *arguments, **options))

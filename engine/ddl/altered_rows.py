@@ -254,7 +254,7 @@ class Action:
 
 
 def altered_by(
-    action: Action, transaction: "Transaction", previous: AlteredTable, with_sequences: Callable[[], "PrivateCatalog"]
+    action: Action, transaction: Transaction, previous: AlteredTable, with_sequences: Callable[[], PrivateCatalog]
 ) -> AlteredTable:
     """The table after one more action. `with_sequences` returns a catalog with the sequences that the action creates.
 
@@ -317,7 +317,7 @@ def _unaffected_indexes(action: Action) -> set[str]:
     return {index.name for index in kept.difference(_reading_computed(action, kept)) if index.is_plain}
 
 
-def _still_deferred(action: Action, transaction: "Transaction", altered: AlteredTable) -> frozenset[str]:
+def _still_deferred(action: Action, transaction: Transaction, altered: AlteredTable) -> frozenset[str]:
     """The indexes that own rows may violate until the commit. An action checks those that it adds or converts."""
     deferred = transaction.deferral.deferred_of(altered.store).intersection(action.kept_deferrables.values())
     if deferred and (retyped := set(action.new.column_positions(sorted(action.retyped_columns)))):
@@ -408,7 +408,7 @@ def _refuse_for_node_local(action: Action) -> None:
 @overridable
 def write_all_rows(
     action: Action,
-    transaction: "Transaction",
+    transaction: Transaction,
     previous: AlteredTable,
     altered: AlteredTable,
     own: Writes,
@@ -429,7 +429,7 @@ def write_all_rows(
     )
 
 
-def _is_large(action: Action, transaction: "Transaction", table: AlteredTable) -> bool:
+def _is_large(action: Action, transaction: Transaction, table: AlteredTable) -> bool:
     """Whether the converted rows of a table must not be kept in memory.
 
     Raises:
@@ -443,7 +443,7 @@ def _is_large(action: Action, transaction: "Transaction", table: AlteredTable) -
     return action.has_layouts and size > database.placement.spill_bytes
 
 
-def _may_send_values(action: Action, transaction: "Transaction", table: AlteredTable) -> bool:
+def _may_send_values(action: Action, transaction: Transaction, table: AlteredTable) -> bool:
     """Whether the results of a volatile expression can travel as computed values, which need unchanged keys."""
     key = action.old.primary_key
     keeps_keys = key is None or action.retyped_columns.isdisjoint(key.columns)
@@ -452,7 +452,7 @@ def _may_send_values(action: Action, transaction: "Transaction", table: AlteredT
 
 
 def _compute_once(
-    action: Action, transaction: "Transaction", previous: AlteredTable, altered: AlteredTable, catalog: "PrivateCatalog"
+    action: Action, transaction: Transaction, previous: AlteredTable, altered: AlteredTable, catalog: PrivateCatalog
 ) -> None:
     """Extend `altered` by a volatile conversion. It is not repeated for rows that others change, so these conflict."""
     name, position = action.old.name, volatile_column(action.statement, action.made, action.new)
@@ -471,7 +471,7 @@ def _compute_once(
 
 
 def _extend_mapping(
-    action: Action, transaction: "Transaction", previous: AlteredTable, altered: AlteredTable
+    action: Action, transaction: Transaction, previous: AlteredTable, altered: AlteredTable
 ) -> RowMapping:
     """Give `altered` the mapping of all actions so far, and return that of the last one."""
     step = RowMapping(_sources(action, transaction))
@@ -480,7 +480,7 @@ def _extend_mapping(
 
 
 def _evaluate(
-    transaction: "Transaction", altered: AlteredTable, step: RowMapping, change: RowChange, former: Rows
+    transaction: Transaction, altered: AlteredTable, step: RowMapping, change: RowChange, former: Rows
 ) -> None:
     """Convert and validate the committed rows now. A computed column loses its position if one of its values changes."""
     rows: dict[Key, Row] = {}
@@ -501,7 +501,7 @@ def _evaluate(
 
 
 def _confirm_values(
-    transaction: "Transaction", altered: AlteredTable, step: RowMapping, change: RowChange, former: Rows
+    transaction: Transaction, altered: AlteredTable, step: RowMapping, change: RowChange, former: Rows
 ) -> None:
     """Like `_evaluate`, for a large table. It raises _NewValueError unless all values stay, as from integer to bigint."""
     kept = step.recomputed.items()
@@ -519,7 +519,7 @@ def _confirm_values(
     altered.source = derived(former, lambda some: dict(zip(some, map(change, some.values()), strict=True)))
 
 
-def _validate(transaction: "Transaction", altered: AlteredTable, check: RowChange, rows: Rows) -> None:
+def _validate(transaction: Transaction, altered: AlteredTable, check: RowChange, rows: Rows) -> None:
     """Like `_evaluate`, without keeping the results."""
     for some in in_slices(transaction, f"checking table {altered.store.name}", rows.values(), len(rows)):
         for row in some:
@@ -528,7 +528,7 @@ def _validate(transaction: "Transaction", altered: AlteredTable, check: RowChang
 
 
 def _convert(
-    action: Action, transaction: "Transaction", previous: AlteredTable, altered: AlteredTable, own: Collection[Key]
+    action: Action, transaction: Transaction, previous: AlteredTable, altered: AlteredTable, own: Collection[Key]
 ) -> RowChange | None:
     """Extend `altered` by the conversion of the rows, and return its function."""
     old, new = action.old, action.new
@@ -554,7 +554,7 @@ def _convert(
     return change
 
 
-def _checked_change(action: Action, transaction: "Transaction", step: RowMapping) -> RowChange:
+def _checked_change(action: Action, transaction: Transaction, step: RowMapping) -> RowChange:
     """The function that converts and validates a row. It does not repeat a default that `step` has as a constant."""
     added = action.new.columns[len(action.old.columns) :]
     if not added or added[0].generated is not None:
@@ -578,7 +578,7 @@ def _late_check(action: Action, change: RowChange | None) -> RowChange | None:
     return validating(action.statement, old, action.made, added, change or (lambda row: row))
 
 
-def _sources(action: Action, transaction: "Transaction") -> tuple[Source, ...]:
+def _sources(action: Action, transaction: Transaction) -> tuple[Source, ...]:
     """Where the values of the new columns come from, in terms of the row before this action."""
     old, new, scales = action.old, action.new, action.new_scales
     computed = action.retyped_columns | action.columns_losing_fields
@@ -596,7 +596,7 @@ def _sources(action: Action, transaction: "Transaction") -> tuple[Source, ...]:
     return *kept, *added.values()
 
 
-def _added_sources(action: Action, transaction: "Transaction") -> dict[str, Source]:
+def _added_sources(action: Action, transaction: Transaction) -> dict[str, Source]:
     """A default is evaluated once. If that fails, the column counts as computed, so the first row reports the error."""
     added = [column for column in action.new.columns if not action.old.has_column(column.name)]
     is_volatile = volatile_column(action.statement, action.made, action.new) is not None
@@ -605,7 +605,7 @@ def _added_sources(action: Action, transaction: "Transaction") -> dict[str, Sour
         new, checks = (without_late_kinds(action.new), ()) if action.is_late else (action.new, action.constant_checks)
         try:
             values = first_values(action.before, action.old, action.made, new, transaction, checks)
-        except (DataError, IntegrityError):
+        except DataError, IntegrityError:
             if action.rows_differ:
                 raise
         else:
@@ -642,7 +642,7 @@ def _reading_computed(action: Action, indexes: Iterable[IndexDef]) -> list[Index
 
 
 def _build_for_commit(
-    action: Action, transaction: "Transaction", origin: StoredTable, checked: list[IndexDef], lent: set[str]
+    action: Action, transaction: Transaction, origin: StoredTable, checked: list[IndexDef], lent: set[str]
 ) -> None:
     """Build new indexes on the committed table, where the commit finds them. Those in `checked` may raise errors."""
     wanted = set(checked)
@@ -661,7 +661,7 @@ def _must_fit(action: Action, index: IndexDef) -> bool:
 
 def _verify_indexes(
     action: Action,
-    transaction: "Transaction",
+    transaction: Transaction,
     altered: AlteredTable,
     own: Collection[Key],
     verified: Collection[IndexDef],

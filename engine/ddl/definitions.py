@@ -267,7 +267,7 @@ def finish_definitions(database: EngineState, schema_change: SchemaChange) -> No
             _replace(database, schema_change, advances=True)
             database.memory.used = sum(store.size for store in database.tables_by_id.values())
             database.in_force = Definitions(database.dictionary, database.tables)
-        except (KeyboardInterrupt, SystemExit):
+        except KeyboardInterrupt, SystemExit:
             continue
 
 

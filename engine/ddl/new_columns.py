@@ -100,7 +100,7 @@ def with_key_last(statement: DdlStatement, before: Dictionary) -> DdlStatement:
     return statement if tuple(actions) == statement.actions else replace(statement, actions=tuple(actions))
 
 
-def adding_value(transaction: "Transaction", catalog: "PrivateCatalog", table: Table, position: int) -> RowChange:
+def adding_value(transaction: Transaction, catalog: PrivateCatalog, table: Table, position: int) -> RowChange:
     """The function that puts a new value of a volatile default into a row, and checks the row."""
     value = compiler().default_function(table, catalog, position)
     valid = expanded(replace(table, checks=tuple(check for check in table.checks if check.is_valid))).checks
@@ -111,7 +111,7 @@ def adding_value(transaction: "Transaction", catalog: "PrivateCatalog", table: T
 
 
 def fill(
-    transaction: "Transaction", catalog: "PrivateCatalog", store: StoredTable, position: int, deferred: Container[str]
+    transaction: Transaction, catalog: PrivateCatalog, store: StoredTable, position: int, deferred: Container[str]
 ) -> None:
     """Give each row that the transaction has written to `store` a value in the new column.
 
@@ -134,7 +134,7 @@ def fill(
 
 
 @contextmanager
-def using_catalog(transaction: "Transaction", catalog: "PrivateCatalog", table: Table) -> Iterator[None]:
+def using_catalog(transaction: Transaction, catalog: PrivateCatalog, table: Table) -> Iterator[None]:
     """Let expressions see the unfinished catalog of a table, which may have new sequences."""
     before = transaction.catalog, transaction.temporary
     try:

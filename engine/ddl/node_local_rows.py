@@ -190,7 +190,7 @@ def _discard_orphans(found: dict[int, Successor], stores: Collection[StoredTable
         lost.update(found.pop(table_id).former.name for table_id in orphans)
 
 
-def node_local_writes(database: "EngineState", prepared: PreparedCommit) -> Changes:
+def node_local_writes(database: EngineState, prepared: PreparedCommit) -> Changes:
     """Return the node-local writes of a commit whose DDL and replicated writes arrived in a snapshot.
 
     Writes to committed tables have moved with them. Writes after the commit's own DDL are converted here.

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
 
 def move_writes(
-    transaction: "Transaction",
+    transaction: Transaction,
     old: StoredTable,
     private: StoredTable,
     change: RowChange | None,
@@ -52,7 +52,7 @@ def move_writes(
 
 
 def rewrite_rows(
-    transaction: "Transaction",
+    transaction: Transaction,
     previous: AlteredTable,
     own: Writes,
     private: StoredTable,
@@ -92,12 +92,12 @@ def check_indexes(overlay: Overlay, snapshot: int, unchecked: Container[str]) ->
             constraints.check_index(overlay, index, snapshot, clash_in_build)
 
 
-def change_counts(transaction: "Transaction") -> dict[StoredTable, int]:
+def change_counts(transaction: Transaction) -> dict[StoredTable, int]:
     """Return the present value for `PrivateCatalog.rewrites`."""
     return {store: writes.changes for store, writes in changes_of(transaction) if isinstance(writes, SpilledWrites)}
 
 
-def has_client_writes(transaction: "Transaction", catalog: PrivateCatalog) -> bool:
+def has_client_writes(transaction: Transaction, catalog: PrivateCatalog) -> bool:
     """Whether a transaction may have writes that a repetition of its DDL would not make."""
     return any(
         not isinstance(writes, SpilledWrites) or writes.changes != catalog.rewrites.get(store)
@@ -114,7 +114,7 @@ def _seen_batches(table: AlteredTable, own: Writes) -> Iterator[Writes]:
         yield from batches_of(own)
 
 
-def _new_overlay(transaction: "Transaction", private: StoredTable, is_spilled: bool) -> Overlay:
+def _new_overlay(transaction: Transaction, private: StoredTable, is_spilled: bool) -> Overlay:
     overlay = transaction.by_table[private] = Overlay(private)
     if is_spilled:
         spill_table(transaction, private)

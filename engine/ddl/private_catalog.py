@@ -46,7 +46,7 @@ Changed = list[tuple[Table | None, Table | None]]
 
 
 def execute_privately(
-    transaction: "Transaction", catalog: PrivateCatalog, step: DdlStatement, *, in_cluster: bool = False
+    transaction: Transaction, catalog: PrivateCatalog, step: DdlStatement, *, in_cluster: bool = False
 ) -> PrivateCatalog:
     """The catalog after one more statement; rows that the transaction has written move to the tables it makes.
 
@@ -92,7 +92,7 @@ def _changed_by(statement: DdlStatement, before: Dictionary, made: Dictionary) -
 
 
 def with_tables(
-    transaction: "Transaction", catalog: PrivateCatalog, statement: DdlStatement, made: Dictionary, in_cluster: bool
+    transaction: Transaction, catalog: PrivateCatalog, statement: DdlStatement, made: Dictionary, in_cluster: bool
 ) -> PrivateCatalog:
     """The catalog with the dictionary that one step has made, and with the tables for it."""
     before = catalog.dictionary
@@ -147,7 +147,7 @@ def _tables_to_mark(made: Dictionary, changed: Changed, actions: list[Action]) -
     ]
 
 
-def _after_action(transaction: "Transaction", catalog: PrivateCatalog, action: Action) -> AlteredTable | None:
+def _after_action(transaction: Transaction, catalog: PrivateCatalog, action: Action) -> AlteredTable | None:
     """The table after an action, or None if the transaction goes on using the committed table."""
     old, new, store = action.old, action.new, catalog.store_of(action.old)
     if (
@@ -221,12 +221,12 @@ def _committed_names(catalog: PrivateCatalog, table: Table, names: tuple[str, ..
     return found if len(found) == len(names) else None
 
 
-def _rows_of(transaction: "Transaction", store: StoredTable, altered: AlteredTable | None) -> Iterable[Row]:
+def _rows_of(transaction: Transaction, store: StoredTable, altered: AlteredTable | None) -> Iterable[Row]:
     """The rows that the transaction sees. A table that is not filled has no writes."""
     return transaction.scan_in_batches(store) if altered is None or altered.is_filled else altered.rows().values()
 
 
-def _check_new_references(transaction: "Transaction", catalog: PrivateCatalog, action: Action) -> None:
+def _check_new_references(transaction: Transaction, catalog: PrivateCatalog, action: Action) -> None:
     """Rows that the transaction sees must fulfil new foreign keys, and those from or to a column with new values."""
     if only_renames(action.statement):
         return
@@ -252,20 +252,20 @@ def _has_only_nulls(catalog: PrivateCatalog, reference: Reference) -> bool:
     return altered is not None and all(altered.mapping.sources[at].is_null for at in reference.child_positions)
 
 
-def _referencing_rows(transaction: "Transaction", catalog: PrivateCatalog, reference: Reference) -> Iterable[Row]:
+def _referencing_rows(transaction: Transaction, catalog: PrivateCatalog, reference: Reference) -> Iterable[Row]:
     child = reference.child
     if not transaction.can_read(child):
         raise constraints.altered_table_conflict(child.name)
     return _rows_of(transaction, child, catalog.altered.get(child.definition.id))
 
 
-def _check_reference(transaction: "Transaction", catalog: PrivateCatalog, reference: Reference) -> None:
+def _check_reference(transaction: Transaction, catalog: PrivateCatalog, reference: Reference) -> None:
     rows = _referencing_rows(transaction, catalog, reference)
     _check_rows(transaction, catalog, reference, rows, catalog.origin_of(reference.child).count())
 
 
 def _check_rows(
-    transaction: "Transaction", catalog: PrivateCatalog, reference: Reference, rows: Iterable[Row], count: int
+    transaction: Transaction, catalog: PrivateCatalog, reference: Reference, rows: Iterable[Row], count: int
 ) -> None:
     for some in in_slices(transaction, f"checking constraint {reference.key.name}", rows, count):
         for store in reference.parent_stores:

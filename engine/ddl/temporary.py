@@ -151,7 +151,7 @@ def _check_parents(keys: Iterable[ForeignKey], below: Dictionary, *, is_temporar
 
 
 def after_permanent_ddl(
-    transaction: "Transaction",
+    transaction: Transaction,
     temporary: PrivateCatalog,
     statement: DdlStatement,
     before: PrivateCatalog,
@@ -169,7 +169,7 @@ def after_permanent_ddl(
 
 
 def execute_temporary(
-    transaction: "Transaction", temporary: PrivateCatalog | None, statement: DdlStatement
+    transaction: Transaction, temporary: PrivateCatalog | None, statement: DdlStatement
 ) -> PrivateCatalog:
     """The temporary tables after a statement that is about them.
 
@@ -185,14 +185,14 @@ def execute_temporary(
     return with_names(names, _executed, transaction, before, statement, before.permanent.seen)
 
 
-def _object_names(transaction: "Transaction", below: Dictionary, own: Dictionary) -> ResolverSource:
+def _object_names(transaction: Transaction, below: Dictionary, own: Dictionary) -> ResolverSource:
     """The session's names for values such as a ``regclass``. The dictionary of the DDL lacks most permanent objects."""
     path = transaction.given_values.path
     return cache(lambda: below.binder.object_names(Names(merged_dictionary(below, own), path)))
 
 
 def _executed(
-    transaction: "Transaction", before: PrivateCatalog, statement: DdlStatement, below: Dictionary
+    transaction: Transaction, before: PrivateCatalog, statement: DdlStatement, below: Dictionary
 ) -> PrivateCatalog:
     own = replace(before.dictionary, access=with_current_roles(before.dictionary.access, below.access))
     before, below = replace(before, dictionary=own), with_defaults_of(below, transaction.given_values.path.database)

@@ -92,7 +92,7 @@ def _violation_of(reads: Reads, store: StoredTable, references: tuple[Reference,
     return None
 
 
-def scan_rows(database: EngineState, table_id: int) -> Generator[tuple[StoredTable, Row, Error | None], None, None]:
+def scan_rows(database: EngineState, table_id: int) -> Generator[tuple[StoredTable, Row, Error | None]]:
     """Yield each committed row with its first error, from one snapshot. A dropped table has none."""
     with database.commit_lock:  # The definitions belong to the snapshot, and the rows of a commit with DDL are in it.
         if (store := database.tables_by_id.get(table_id)) is None:

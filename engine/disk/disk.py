@@ -19,7 +19,7 @@ from itertools import count
 from math import inf
 from pathlib import Path
 from time import monotonic, sleep
-from typing import Final, TypeVar
+from typing import Final
 
 from exdbsql.engine.disk import forks
 from exdbsql.engine.disk.binding import HAS_ROCKSDB, require_rocksdb
@@ -43,9 +43,6 @@ from exdbsql.schema.threads.jobs import PROCESS_JOBS, Scheduler
 from exdbsql.schema.threads.locks import new_reentrant_lock
 from exdbsql.schema.threads.steps import Steps
 from exdbsql.schema.threads.supervisor import Task
-
-T = TypeVar("T")
-E = TypeVar("E", bound=BaseException)
 
 DEFAULT_MEMORY: Final = 256 << 20
 
@@ -126,13 +123,13 @@ class Disk:
             except DiskError as error:
                 return self.repeat(self.noted(error), self._open_empty)
 
-    def repeat(self, error: DiskError, work: Callable[[], T]) -> T:
+    def repeat[T](self, error: DiskError, work: Callable[[], T]) -> T:
         """Raise the error of some work, unless a logged commit can do it again or wait for a file descriptor."""
         if classify(error) not in (Fault.NO_DESCRIPTOR, Fault.UNREADABLE) or not self.is_logged():
             raise error
         return awaiting_descriptors(work, self.can_stall)
 
-    def noted(self, error: E) -> E:
+    def noted[E: BaseException](self, error: E) -> E:
         """Let the health follow an error, and return it. A database that has no files needs no working disk."""
         if self.folder is not None or self.is_open:
             self.damaged_files.note(error)
@@ -542,7 +539,7 @@ def _usage_of(number: int, keys: int = 0, size: int = 0, deletions: int = 0) -> 
     return Usage(prefix_of(number), prefix_of(number + 1), keys, size, deletions)
 
 
-def _close(reference: "weakref.ref[Disk]") -> None:
+def _close(reference: weakref.ref[Disk]) -> None:
     if (disk := reference()) is not None:
         disk.close()
 

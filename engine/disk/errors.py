@@ -10,7 +10,7 @@ from exdbsql.schema.files.faults import DAMAGE, classify, file_sqlstate
 class DiskError(OperationalError):
     """A fault of this node's table files. It says nothing about a transaction, so it is never a verdict."""
 
-    def again(self) -> "DiskError":
+    def again(self) -> DiskError:
         """Return a copy to raise, because a stored error would collect tracebacks."""
         return DiskError(self.message, sqlstate=self.sqlstate, hint=self.hint)
 

@@ -34,7 +34,7 @@ def prefix_of(number: int) -> bytes:
 class Spaces(Protocol):
     """The place of temporary key spaces: a disk, or memory."""
 
-    def new_space(self) -> "KeySpace":
+    def new_space(self) -> KeySpace:
         """Return an empty key space."""
 
 
@@ -59,7 +59,7 @@ class KeySpace:
 
     __slots__ = ("_claim", "_end", "_frozen", "_prefix", "disk", "number")
 
-    def __init__(self, disk: "Disk", number: int, claim: Claim) -> None:
+    def __init__(self, disk: Disk, number: int, claim: Claim) -> None:
         self.disk, self.number, self._claim = disk, number, claim
         self._prefix, self._end = prefix_of(number), prefix_of(number + 1)
         self._frozen: Cursor | None = None
@@ -199,13 +199,13 @@ class KeySpace:
         with self._claim.lock:
             self.disk.ranges.evict(self.number)
 
-    def pinned(self) -> "KeySpace":
+    def pinned(self) -> KeySpace:
         """Return a frozen handle of the present state."""
         copy = KeySpace(self.disk, self.number, self._claim)
         copy._frozen = self.disk.lasting_cursor(self._prefix, self._end)
         return self if self._frozen else copy
 
-    def fork(self) -> "KeySpace":
+    def fork(self) -> KeySpace:
         """Freeze this handle, and return one that takes the later writes."""
         self._frozen = self.pinned()._frozen
         return KeySpace(self.disk, self.number, self._claim)

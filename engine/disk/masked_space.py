@@ -44,7 +44,7 @@ class MaskedSpace(KeySpace):
 
     read_cached = read
 
-    def pinned(self) -> "MaskedSpace":
+    def pinned(self) -> MaskedSpace:
         return MaskedSpace(self.unmasked.pinned(), self._mask)
 
     def _shown(self, keys: Sequence[bytes]) -> list[bool]:

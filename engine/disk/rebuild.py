@@ -89,7 +89,7 @@ class Rebuild:
         self._replaced: WeakSet[Rocks] = WeakSet()  # the tables from before a DDL statement can keep their files
         self._warned = ""
 
-    def step(self, disk: "Disk") -> bool:
+    def step(self, disk: Disk) -> bool:
         """Do a little work, and return whether there is more."""
         try:
             disk.rocks.report_background_errors(disk.reserve.is_nearly_full)
@@ -114,7 +114,7 @@ class Rebuild:
         if self._steps is not None:
             self._steps.close()
 
-    def _is_due(self, disk: "Disk") -> bool:
+    def _is_due(self, disk: Disk) -> bool:
         if self._loss is not None and self._loss.start[:PREFIX_BYTES] not in dict(disk.filled_ranges()):
             self._loss, self._retry_at, self._unowned_ticks = None, 0.0, 0
         if self._replaced or (self._loss is not None and not disk.damaged_files.subject_of(self._loss.start)):
@@ -123,7 +123,7 @@ class Rebuild:
                 disk.damaged_files.free_discarded()
         return monotonic() >= self._retry_at and bool(disk.rocks.damaged_paths())
 
-    def _copy(self, disk: "Disk", source: Rocks) -> Steps[None]:
+    def _copy(self, disk: Disk, source: Rocks) -> Steps[None]:
         confine_unopened_files(source)
         names = {path.name for path in source.damaged_paths()}
         suspects = [] if self._loss is None else [self._loss[:2]]  # the fault may have been transient
@@ -152,7 +152,7 @@ class Rebuild:
                 source.after_write = None
 
     def _read(
-        self, disk: "Disk", ranges: list[tuple[bytes, bytes]], receive: Callable[[list[bytes]], object]
+        self, disk: Disk, ranges: list[tuple[bytes, bytes]], receive: Callable[[list[bytes]], object]
     ) -> Steps[bool]:
         """Pass on the keys of the ranges. Return False at the first loss."""
         for start, stop in ranges:

@@ -78,7 +78,7 @@ class Reserve:
         on_shortage: called when a shortage begins.
     """
 
-    def __init__(self, disk: "Disk") -> None:
+    def __init__(self, disk: Disk) -> None:
         self.available = self.spare = 1 << 62
         self.data_bytes = self._checkpoint_bytes = 0
         self.is_nearly_full = False

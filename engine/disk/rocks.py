@@ -97,7 +97,7 @@ def memtable_bytes(memory_bytes: int) -> int:
     return min(memory_bytes // 4, _FILE_BYTES)
 
 
-def _base_options(folder: Path) -> "rocksdict.Options":
+def _base_options(folder: Path) -> rocksdict.Options:
     file = folder / "OPTIONS-000001"
     file.write_text(_BASE_OPTIONS, "ascii")
     options = rocksdict.Options.load_latest(str(folder))[0]
@@ -105,7 +105,7 @@ def _base_options(folder: Path) -> "rocksdict.Options":
     return options
 
 
-def _options(memory_bytes: int, base: "rocksdict.Options | None" = None) -> "rocksdict.Options":
+def _options(memory_bytes: int, base: rocksdict.Options | None = None) -> rocksdict.Options:
     """Half of the memory caches blocks, with their indexes and filters. The other half holds the memtables."""
     table = rocksdict.BlockBasedOptions()
     table.set_format_version(_FORMAT_VERSION)
@@ -206,7 +206,7 @@ class Rocks:
     is_running = _is_stopped = False
     has_failed = False
     """RocksDB refuses all writes, as after a failed sync of its manifest. Only a rebuild or a recovery helps."""
-    after_write: "Callable[[Callable[[Rocks], object]], None] | None" = None
+    after_write: Callable[[Callable[[Rocks], object]], None] | None = None
     """Receives a function that repeats the write on another database."""
     stall_timeout_s: Callable[[], float] = staticmethod(lambda: LONGEST_DELAY_S)
     """Tells how long a write may wait after a failed flush or compaction."""
@@ -397,7 +397,7 @@ class Rocks:
                     after_write(methodcaller("delete_range", start, stop))
                 return
 
-    def _accepts(self, batch: "rocksdict.WriteBatch") -> bool:
+    def _accepts(self, batch: rocksdict.WriteBatch) -> bool:
         """Write and consume a batch, or pause if RocksDB must first catch up."""
         try:
             with self._saving:

@@ -29,7 +29,7 @@ _BYTES_PER_S: Final = 1 << 20
 """The rest after a pass grows with its size, so that the average rate stays below this."""
 STEP_BYTES: Final = 256 << 10
 
-Steps = Generator[int, None, None]
+Steps = Generator[int]
 """Each step yields the bytes that it has read. Damage raises XX001."""
 
 

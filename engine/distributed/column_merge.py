@@ -78,13 +78,13 @@ class _Side:
         self.holder = holder
         self.times = self.claimed = ColumnTimes.of(self.dot)  # Rules 6 and 7 demote the stamps of `times`.
 
-    def is_known_to(self, other: "_Side", stamp: Stamp) -> bool:
+    def is_known_to(self, other: _Side, stamp: Stamp) -> bool:
         """Whether the other node has received this whole version, or the stamp is unverified and so no change."""
         # A filter may have skipped a delete, unless the other row was inserted later.
         row = self.row or (other.row if other.times.base > self.times.base else None)
         return stamp[0] <= self.times.reinserted or other.holder.has_seen(self.dot, row)
 
-    def is_heard_by(self, other: "_Side", stamp: Stamp) -> bool:
+    def is_heard_by(self, other: _Side, stamp: Stamp) -> bool:
         """Whether the knowledge of the other node includes one of the changes of this version."""
         return self.is_known_to(other, stamp) or other.holder.has_seen((stamp[1], stamp[0]), self.row)
 
@@ -95,7 +95,7 @@ class _Side:
 class ColumnMerge:
     """Merges the rows of one source and table. `site` is that source if it is confined and no relay."""
 
-    def __init__(self, database: "EngineState", states: RowStates, keep: str | None, site: int | None) -> None:
+    def __init__(self, database: EngineState, states: RowStates, keep: str | None, site: int | None) -> None:
         self._database, self._table, self._counters = database, states.table, states.counters
         self._keep, self._site, self._origin = keep, site, resolution_origin(database.origin)
         columns = zip(self._table.columns, states.column_ids, strict=True)

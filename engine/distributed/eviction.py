@@ -24,7 +24,7 @@ from contextlib import AbstractContextManager, ExitStack, closing
 from functools import partial
 from itertools import chain, groupby
 from operator import itemgetter
-from typing import TYPE_CHECKING, Final, Protocol, TypeAlias
+from typing import TYPE_CHECKING, Final, Protocol
 
 from exdbsql.engine.distributed.causality import Causality
 from exdbsql.engine.distributed.pieces import cost_of, pieces, read_slices
@@ -49,13 +49,13 @@ from exdbsql.schema.threads.steps import Steps
 if TYPE_CHECKING:
     from exdbsql.engine.txn.shared.state import EngineState
 
-Receipts: TypeAlias = Mapping[int, Mapping[str, Inventory]]
+type Receipts = Mapping[int, Mapping[str, Inventory]]
 """The synced inventories of the receivers, by node and table."""
 
-Counts: TypeAlias = tuple[dict[str, int], dict[str, int]]
+type Counts = tuple[dict[str, int], dict[str, int]]
 """By table, the evicted rows, and the matching rows that stay."""
 
-LockFreeRows: TypeAlias = Callable[[Space, Sequence[Key]], AbstractContextManager[Sequence[Key]]]
+type LockFreeRows = Callable[[Space, Sequence[Key]], AbstractContextManager[Sequence[Key]]]
 
 MAX_FAMILY: Final = 50_000
 """A cascade follows at most this many references at once. It orders them in one step."""
@@ -72,7 +72,7 @@ class Eviction:
     """One eviction of several tables. All calls and steps need the commit lock."""
 
     def __init__(
-        self, database: "EngineState", hooks: Hooks, tables: Sequence[tuple[StoredTable, Dots, Condition | None]]
+        self, database: EngineState, hooks: Hooks, tables: Sequence[tuple[StoredTable, Dots, Condition | None]]
     ) -> None:
         self._database = database
         self._staying: set[_Member] = set()  # of a recent family, so that the next pieces do not read it again
@@ -100,7 +100,7 @@ class Eviction:
                 due += [other for other in tables.values() if other not in due and any(map(other.waits_for, shrunk))]
         return {name: one.evicted for name, one in tables.items()}, {name: one.kept for name, one in tables.items()}
 
-    def _read(self, table: "_TableEviction") -> Steps[None]:
+    def _read(self, table: _TableEviction) -> Steps[None]:
         table.kept, table.has_referenced_rows = 0, False
         with closing(table.matching()) as found:
             for cost, wanted in found:
@@ -113,12 +113,12 @@ class Eviction:
                 table.kept += len(left)
                 yield cost
 
-    def _evict(self, table: "_TableEviction", wanted: Mapping[Key, Row | None]) -> Collection[Key]:
+    def _evict(self, table: _TableEviction, wanted: Mapping[Key, Row | None]) -> Collection[Key]:
         for other in self._tables.values():  # Otherwise one step would have to follow a whole table's eviction.
             other.children.catch_up()
         return table.evict(wanted)
 
-    def _cascade(self, table: "_TableEviction", keys: Sequence[Key]) -> Steps[None]:
+    def _cascade(self, table: _TableEviction, keys: Sequence[Key]) -> Steps[None]:
         """Evict rows with their dependents. If these are too many, it takes each half of the rows in turn."""
         reader = self._database.begin(read_only=True)
         try:
@@ -139,7 +139,7 @@ class Eviction:
             yield from self._cascade(table, keys[:half])
             yield from self._cascade(table, keys[half:])
 
-    def _find_dependents(self, family: "_Family", reader: Reads) -> Steps[bool]:
+    def _find_dependents(self, family: _Family, reader: Reads) -> Steps[bool]:
         """Complete a family, or return False if it is too large."""
         while family.unread:
             table, keys = family.unread.popitem()
@@ -163,7 +163,7 @@ class Eviction:
         return True
 
 
-_Member: TypeAlias = tuple["_TableEviction", Key]
+type _Member = tuple["_TableEviction", Key]
 
 
 class _Family:
@@ -217,7 +217,7 @@ class _TableEviction:
     children: Children
 
     def __init__(
-        self, database: "EngineState", hooks: Hooks, store: StoredTable, dots: Dots, condition: Condition | None
+        self, database: EngineState, hooks: Hooks, store: StoredTable, dots: Dots, condition: Condition | None
     ) -> None:
         self.store = store
         self.evicted = self.kept = 0
@@ -248,7 +248,7 @@ class _TableEviction:
         has_rest = self.has_referenced_rows and self.kept > 0
         return has_rest and any(reference.child is child for reference in self.references)
 
-    def matching(self) -> Generator[tuple[int, dict[Key, Row | None]], None, None]:
+    def matching(self) -> Generator[tuple[int, dict[Key, Row | None]]]:
         """Yield pieces of the matching rows and of the tombstones, each after its cost."""
         store, choice = self.store, self.choice
         plain = (
@@ -309,9 +309,7 @@ class _TableEviction:
         return dots
 
 
-def evict_keys(
-    database: "EngineState", store: StoredTable, gone: Mapping[Key, Dot], with_rows: Collection[Key]
-) -> None:
+def evict_keys(database: EngineState, store: StoredTable, gone: Mapping[Key, Dot], with_rows: Collection[Key]) -> None:
     """Commit the removal of some dots, and of the rows among them. The caller holds the commit lock."""
     if gone:
         assert store.distributed is not None
@@ -322,7 +320,7 @@ def evict_keys(
         take_in(store.distributed, knowledge, {}, list(gone), log)
 
 
-def _spared(database: "EngineState", dots: Dots, after: Knowledge, evicted: Iterable[Dot]) -> list[tuple[int, Edges]]:
+def _spared(database: EngineState, dots: Dots, after: Knowledge, evicted: Iterable[Dot]) -> list[tuple[int, Edges]]:
     """Return the spared dots of the origins for which an eviction changes them."""
     node = node_of(database.origin)
     if node not in database.dictionary.access.admissions or not database.features.has_level_5():

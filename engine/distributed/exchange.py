@@ -15,7 +15,7 @@ from itertools import groupby, starmap
 from operator import attrgetter
 from shutil import disk_usage
 from tempfile import gettempdir
-from typing import TYPE_CHECKING, Final, TypeVar, cast
+from typing import TYPE_CHECKING, Final, cast
 
 from exdbsql.engine.ddl.index_problems import review_table
 from exdbsql.engine.disk.spilled_map import SpilledMap
@@ -71,9 +71,8 @@ from exdbsql.schema.threads.steps import BLOCKED, BYTES_PER_ROW, Steps, run_step
 if TYPE_CHECKING:
     from exdbsql.engine.txn.shared.state import EngineState
 
-T = TypeVar("T")
 Shipped = Sequence[tuple[int, Iterable[TableShipment]]]
-Pieces = Generator[TableShipment | None, None, None]
+Pieces = Generator[TableShipment | None]
 KeysOf = Callable[[str, DotSet], Iterable[TableShipment] | None]
 
 _WHAT_HELPS: Final = {
@@ -96,7 +95,7 @@ class Exchange:
         save_losers: gets the name of a table and some of its losing rows, before their exchange commits.
     """
 
-    def __init__(self, database: "EngineState") -> None:
+    def __init__(self, database: EngineState) -> None:
         self.compile_filter: Callable[[StoredTable, str], RowFilter] = FilterCache(database).compile
         self.lock_free_rows: LockFreeRows = lambda space, keys: nullcontext(keys)
         self.first_locked_row: Callable[[Space, Sequence[Key]], Key | None] = lambda space, keys: None
@@ -249,7 +248,7 @@ class Exchange:
         """The free space for the maps of `map_on_disk`."""
         return disk_usage(self._database.disk.temporary_folder() or gettempdir()).free
 
-    def _locked(
+    def _locked[T](
         self, steps: Steps[T], check: Callable[[], None] = lambda: None, between: Callable[[], None] = lambda: None
     ) -> Steps[T]:
         """Run `check` and each step under the commit lock, while no installation is in progress, and `between` without."""

@@ -36,7 +36,7 @@ class ExchangeLog:
     """
 
     def __init__(
-        self, database: "EngineState", pending: dict[str, PreparedExchange], drop: Callable[[str], None]
+        self, database: EngineState, pending: dict[str, PreparedExchange], drop: Callable[[str], None]
     ) -> None:
         self.staged: dict[str, PreparedExchange] = {}
         self.has_logged_pieces = False

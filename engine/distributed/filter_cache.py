@@ -18,7 +18,7 @@ MAX_ENTRIES: Final = 512
 class FilterCache:
     """The filters for the current dictionary, and the errors of the texts that do not fit it."""
 
-    def __init__(self, database: "EngineState") -> None:
+    def __init__(self, database: EngineState) -> None:
         self._database = database
         self._dictionary: Dictionary | None = None
         self._entries: dict[tuple[int, str], RowFilter | Error] = {}

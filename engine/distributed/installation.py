@@ -50,7 +50,7 @@ class Installation:
         is_done: whether the rows are visible.
     """
 
-    def __init__(self, database: "EngineState", pending: PreparedExchange, first_dots: Mapping[int, Dot]) -> None:
+    def __init__(self, database: EngineState, pending: PreparedExchange, first_dots: Mapping[int, Dot]) -> None:
         self._database = database
         self._pending = pending
         self._first_dots = first_dots
@@ -157,7 +157,7 @@ class Installation:
         self._reader.end()
 
 
-def overflowing_tables(database: "EngineState", pending: PreparedExchange) -> list[StoredTable]:
+def overflowing_tables(database: EngineState, pending: PreparedExchange) -> list[StoredTable]:
     """The tables in memory that have no room for their incoming rows."""
     stores = [one.store for one in pending.live() if one.spilled and not one.store.is_on_disk]
     return [store for store in stores if database.placement.allows_disk(store.definition)]

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from itertools import islice
 from time import sleep
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.distributed.causality import Causality
 from exdbsql.engine.distributed.exchange import Exchange
@@ -21,8 +21,6 @@ from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.errors import ConflictError
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.threads.preemption import give_way, yielding
-
-T = TypeVar("T")
 
 _POLL_S: Final = 0.01
 
@@ -49,7 +47,7 @@ class KeyRanges:
         self._exchange = exchange
         self._store = store
 
-    def _locked(self, read: Callable[[], T]) -> T:
+    def _locked[T](self, read: Callable[[], T]) -> T:
         """Read under the commit lock, while no exchange is partly installed. Dots have no older versions."""
         while True:
             with self._database.commit_lock:

@@ -89,7 +89,7 @@ class MergeTarget:
     """The receiving side of one source's shipment. `earlier` is what the earlier sources of the exchange have brought."""
 
     def __init__(
-        self, database: "EngineState", pending: PreparedExchange, incoming: Incoming, dots: Dots, conflicts: Conflicts
+        self, database: EngineState, pending: PreparedExchange, incoming: Incoming, dots: Dots, conflicts: Conflicts
     ) -> None:
         self.earlier = incoming.gained
         self._database = database

@@ -46,7 +46,7 @@ class _Repeat(NamedTuple):
 class Parking:
     """Decides which entries are parked."""
 
-    def __init__(self, database: "EngineState") -> None:
+    def __init__(self, database: EngineState) -> None:
         self._database = database
         self._repeats: dict[tuple[int, int], _Repeat] = {}  # by table id and sender
         self._clearings = Counter[int]()  # by sender, the exchanges that have cleared an entry

@@ -2,14 +2,12 @@
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import islice
-from typing import Final, TypeVar
+from typing import Final
 
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.threads.steps import BYTES_PER_ROW
 from exdbsql.schema.types.codec import pack
-
-T = TypeVar("T")
 
 PIECE_ROWS: Final = 1000
 _SAMPLE_EVERY: Final = 61
@@ -21,7 +19,7 @@ def piece_rows() -> int:
     return PIECE_ROWS
 
 
-def pieces(items: Iterable[T], scale: int = 1) -> Iterator[list[T]]:
+def pieces[T](items: Iterable[T], scale: int = 1) -> Iterator[list[T]]:
     """Split items into lists of `scale` times PIECE_ROWS."""
     rest = iter(items)
     while piece := list(islice(rest, scale * PIECE_ROWS)):

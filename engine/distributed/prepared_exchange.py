@@ -170,7 +170,7 @@ class Incoming:
             return self.spilled.dots(piece_rows())
         return (dict(zip(keys, self.dots_of(keys), strict=True)) for keys in pieces(self.rows))
 
-    def frozen(self) -> "Incoming":
+    def frozen(self) -> Incoming:
         """Return a copy of the changes that stays the same during and after their installation."""
         if (spilled := copy(self.spilled)) is not None:
             spilled.writes = spilled.writes.frozen()
@@ -303,7 +303,7 @@ class PreparedExchange:
         self.cost += cost
         incoming.size += cost * BYTES_PER_ROW + rows * _OVERHEAD_BYTES
 
-    def should_spill(self, incoming: Incoming, placement: "Placement") -> bool:
+    def should_spill(self, incoming: Incoming, placement: Placement) -> bool:
         """Whether a table's changes are many, and the table is on disk or will have to move there."""
         if incoming.spilled is not None or incoming.size <= placement.spill_bytes or not self.is_large:
             return False

@@ -69,7 +69,7 @@ class Withholding:
     """Takes the changes of rejected keys out of one source's shipment of one table."""
 
     def __init__(
-        self, database: "EngineState", pending: PreparedExchange, incoming: Incoming, dots: Dots, source: int
+        self, database: EngineState, pending: PreparedExchange, incoming: Incoming, dots: Dots, source: int
     ) -> None:
         self._database, self._pending, self._incoming, self._dots = database, pending, incoming, dots
         self._source, self._is_confined = source, source in database.dictionary.access.admissions
@@ -217,7 +217,7 @@ class Withholding:
         return column_names(self._incoming.store.definition)
 
 
-def layout_of(database: "EngineState", store: StoredTable) -> str:
+def layout_of(database: EngineState, store: StoredTable) -> str:
     """Unlike the form of a shipment, it outlasts renames and dropped constraints."""
     return f"{database.dictionary.layouts.of(store.definition).revisions[-1]} {store.definition.key_positions}"
 
@@ -274,7 +274,7 @@ def _last_edges(counters: Sequence[int]) -> Steps[Edges]:
     return tuple(sorted(edges))
 
 
-def check_quotas(database: "EngineState", pending: PreparedExchange, everyone: Iterable[PreparedExchange]) -> None:
+def check_quotas(database: EngineState, pending: PreparedExchange, everyone: Iterable[PreparedExchange]) -> None:
     """Raise OperationalError if the new entries of an exchange exceed a quota. `everyone` has the pending exchanges."""
     rejections = pending.rejections
     senders = {block.group.sender for one in pending.live() for block in one.conflicts.quarantine.blocks}

@@ -43,7 +43,7 @@ class SelectedEntries:
         future: the number of those that DISCARD leaves, because their time is too far ahead.
     """
 
-    def __init__(self, database: "EngineState", store: StoredTable, dots: Dots, keep: str | None) -> None:
+    def __init__(self, database: EngineState, store: StoredTable, dots: Dots, keep: str | None) -> None:
         self._database, self._store, self._dots, self._keep = database, store, dots, keep
         self._form, self._layout = form_of(store, database.dictionary), layout_of(database, store)
         self._merged = defaultdict[tuple[int, str | None, int], list[EntryBlock]](list)

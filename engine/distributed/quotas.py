@@ -25,7 +25,7 @@ class Quotas(NamedTuple):
     has_level_5: bool
 
     @staticmethod
-    def of(database: "EngineState") -> "Quotas":
+    def of(database: EngineState) -> Quotas:
         """Return the present limits."""
         share = MOST_TOTAL_BYTES if (limit := database.memory.limit) is None else limit // _MEMORY_SHARE
         return Quotas(min(max(share, LEAST_TOTAL_BYTES), MOST_TOTAL_BYTES), database.features.has_level_5())

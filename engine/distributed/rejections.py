@@ -35,7 +35,7 @@ class Cause(NamedTuple):
     reason: str
 
     @staticmethod
-    def of(store: StoredTable, key: Key, reason: str) -> "Cause":
+    def of(store: StoredTable, key: Key, reason: str) -> Cause:
         """Name a row."""
         return Cause(f"{key_text(store, key):.{_SHORT_LENGTH}} of table {without_prefixes(store.name)}", reason)
 
@@ -49,7 +49,7 @@ class Reason(NamedTuple):
     cause: Cause | None = None
 
     @staticmethod
-    def of(error: Error, length: int = _REASON_LENGTH) -> "Reason":
+    def of(error: Error, length: int = _REASON_LENGTH) -> Reason:
         """Return the reason of an error."""
         return Reason(error.sqlstate, sys.intern(error.message[:length]), (error.detail or "")[:length])
 
@@ -151,7 +151,7 @@ class Rejections:
         """Return why this attempt omits the change of a key."""
         return next((reasons[key] for reasons in self.omitted(store) if key in reasons), None)
 
-    def for_next_attempt(self) -> "Rejections":
+    def for_next_attempt(self) -> Rejections:
         """Return the rejections that omit the keys found so far."""
         united = {store: {**self.earlier.get(store, {}), **new} for store, new in (self.found or self.rivals).items()}
         is_checked = self.in_any_table or not self.has_new_refusals

@@ -65,7 +65,7 @@ class _Keys:
 class ReturnedParents:
     """Follows the references of one shipment. It is made under the commit lock, with the snapshot `reads`."""
 
-    def __init__(self, database: "EngineState", tables: Iterable[ShippedTable], reads: Reads) -> None:
+    def __init__(self, database: EngineState, tables: Iterable[ShippedTable], reads: Reads) -> None:
         self._lock, self._reads, tables = database.commit_lock, reads, list(tables)
         # A sender that lacks an evicted change could send an earlier version of its row.
         self._parents = {

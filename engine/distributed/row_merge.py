@@ -120,7 +120,7 @@ class RowMerge:
 
     def __init__(
         self,
-        database: "EngineState",
+        database: EngineState,
         exchanges: Exchanges,
         pending: PreparedExchange,
         incoming: Incoming,

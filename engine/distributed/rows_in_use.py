@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from exdbsql.engine.txn.shared.state import EngineState
 
 
-def without_pending_use(database: "EngineState", store: StoredTable, rows: dict[Key, Row]) -> dict[Key, Row]:
+def without_pending_use(database: EngineState, store: StoredTable, rows: dict[Key, Row]) -> dict[Key, Row]:
     """Return the rows that no open transaction, prepared commit or exchange has changed or referenced.
 
     Only its own thread may read a transaction's spilled writes, so those count as using every row.
@@ -42,7 +42,7 @@ def _referenced(reference: Reference, row: Row) -> Value:
     return reference.normalized(reference.parent_value(row))
 
 
-def _open_writes(database: "EngineState", store: StoredTable) -> list[Writes]:
+def _open_writes(database: EngineState, store: StoredTable) -> list[Writes]:
     overlays = (one.by_table.get(store) for one in list(database.snapshots.holders) if isinstance(one, Transaction))
     return [overlay.writes for overlay in overlays if overlay is not None]
 
@@ -50,7 +50,7 @@ def _open_writes(database: "EngineState", store: StoredTable) -> list[Writes]:
 class Children:
     """Finds the committed rows that reference rows of one table."""
 
-    def __init__(self, database: "EngineState", references: Sequence[Reference]) -> None:
+    def __init__(self, database: EngineState, references: Sequence[Reference]) -> None:
         self._database, self._references = database, references
         self._listed = {
             one: KeyLists(one, partial(_new_map, database, one)) for one in references if not _has_index(one)
@@ -106,7 +106,7 @@ def _has_index(reference: Reference) -> bool:
     return reference.cast is None and (reference.children or reference.by_prefix) is not None
 
 
-def _new_map(database: "EngineState", reference: Reference) -> ScratchMap:
+def _new_map(database: EngineState, reference: Reference) -> ScratchMap:
     return SpilledMap(database.disk) if reference.parent.is_on_disk or reference.child.is_on_disk else {}
 
 

@@ -112,7 +112,7 @@ def as_pieces(
     yield replace(empty, changes=changes)
 
 
-def keys_of(database: "EngineState", table: str, skipped: DotSet) -> Iterator[TableShipment]:
+def keys_of(database: EngineState, table: str, skipped: DotSet) -> Iterator[TableShipment]:
     """Capture the keys of a table whose dots are not `skipped`, as changes without rows. It needs the commit lock."""
     store = database.tables.get(table)
     if store is None or store.distributed is None:
@@ -125,7 +125,7 @@ def keys_of(database: "EngineState", table: str, skipped: DotSet) -> Iterator[Ta
 
 
 def select(
-    database: "EngineState",
+    database: EngineState,
     store: StoredTable,
     dots: Dots,
     target: Knowledge,

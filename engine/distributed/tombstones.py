@@ -202,7 +202,7 @@ def _of_nodes(dots: DotSet, nodes: set[int]) -> DotSet:
     return DotSet({origin: edges for origin, edges in dots.edges.items() if node_of(origin) in nodes})
 
 
-def inventory_of(database: "EngineState", store: StoredTable, dots: Dots) -> Inventory:
+def inventory_of(database: EngineState, store: StoredTable, dots: Dots) -> Inventory:
     """Return what this node has of a table."""
     knowledge = dots.knowledge
     absent = {}
@@ -218,7 +218,7 @@ def check_unaltered(store: StoredTable, dots: Dots) -> None:
 
 
 def sweep(
-    database: "EngineState",
+    database: EngineState,
     store: StoredTable,
     clearances: Clearances,
     asked_at: Mapping[int, int],
@@ -260,7 +260,7 @@ def _cleared_prefix(store: StoredTable, dots: Dots, cleared: DotSet) -> Steps[di
     return prefix if dots.epoch == epoch else {}
 
 
-def forget(database: "EngineState", store: StoredTable, vectors: Iterable[Mapping[int, int]]) -> Steps[int]:
+def forget(database: EngineState, store: StoredTable, vectors: Iterable[Mapping[int, int]]) -> Steps[int]:
     """Forget the tombstones that all vectors cover, and return their number."""
     dots, total = store.distributed, 0
     assert dots is not None
@@ -280,7 +280,7 @@ def forget(database: "EngineState", store: StoredTable, vectors: Iterable[Mappin
     return total
 
 
-def _evict(database: "EngineState", store: StoredTable, dots: Dots, handed: Mapping[int, int]) -> Steps[None]:
+def _evict(database: EngineState, store: StoredTable, dots: Dots, handed: Mapping[int, int]) -> Steps[None]:
     if covers_all(dots.swept, handed):
         return
     epoch = dots.epoch

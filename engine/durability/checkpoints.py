@@ -69,7 +69,7 @@ QUIET_BYTES: Final = 128 << 10
 REQUEST_TIMEOUT_S: Final = 60.0
 """CHECKPOINT fails if none can begin for this long."""
 
-Content = tuple[CheckpointFile, bytes, Generator[bytes, None, None]]
+Content = tuple[CheckpointFile, bytes, Generator[bytes]]
 """The file of a checkpoint, its first record, and the others, made one after the other."""
 
 
@@ -96,7 +96,7 @@ class Checkpoints:
         self._log, self._database, self._content, self._saves_disk = log, database, content, saves_disk
         log.may_pad = lambda: database.features.has_level_4() and not database.disk.reserve.is_nearly_full
         log.on_error = database.disk.damaged_files.note
-        self._rest: tuple[CheckpointFile, Generator[bytes, None, None]] | None = None
+        self._rest: tuple[CheckpointFile, Generator[bytes]] | None = None
         self._writing = new_lock()
         self._written_for = self._quiet_calls = 0
         self._covered_end = 0  # The checkpoint has written its `SHARE` of the log up to here.

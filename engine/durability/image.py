@@ -74,12 +74,12 @@ _FASTER_BY_COLUMN: Final = frozenset(
 
 
 def image(
-    database: "Database",
+    database: Database,
     kinds: Collection[TableKind] = ALL,
     *,
     by_column: bool = False,
     saved: Collection[int] | None = None,
-) -> Generator[bytes, None, None]:
+) -> Generator[bytes]:
     """Capture the tables of these kinds under the commit lock. The chunks may be consumed later.
 
     With `by_column`, large tables are stored as :mod:`exdbsql.schema.types.column_batches` describes.
@@ -127,7 +127,7 @@ def _chunks(
     numbered: Iterable[_Numbered],
     sequences: list[tuple[int, int]],
     by_column: bool,
-) -> Generator[bytes, None, None]:
+) -> Generator[bytes]:
     try:
         yield b""
         yield from heads
@@ -190,7 +190,7 @@ def _packed(
         yield from _packed(table_id, None if keys is None else keys[half], rows[half], max_bytes, by_column)
 
 
-def load(database: "Database", chunks: Iterable[bytes], may_lack: Callable[[int], bool] = lambda rows: False) -> None:
+def load(database: Database, chunks: Iterable[bytes], may_lack: Callable[[int], bool] = lambda rows: False) -> None:
     """Load an image into an unused database that has none of its rows. Reading stops at the end of the image.
 
     There, `may_lack` gets the number of missing rows.
@@ -221,7 +221,7 @@ def load(database: "Database", chunks: Iterable[bytes], may_lack: Callable[[int]
         ) from problem
 
 
-def _load_head(database: "Database", format_version: int, position: int, definitions: Any) -> None:
+def _load_head(database: Database, format_version: int, position: int, definitions: Any) -> None:
     if format_version != FORMAT:
         raise ValueError(f"it has format {format_version}, this version reads {FORMAT}")
     if definitions is not None:
@@ -230,7 +230,7 @@ def _load_head(database: "Database", format_version: int, position: int, definit
             database.advance(database.head[0], position)
 
 
-def _load_rows(database: "Database", gathering: Gathering, table_id: int, keys: Any, rows: Any) -> int:
+def _load_rows(database: Database, gathering: Gathering, table_id: int, keys: Any, rows: Any) -> int:
     store = database.tables_by_id[table_id]
     if keys is None:
         assert store.key_of is not None
@@ -238,27 +238,27 @@ def _load_rows(database: "Database", gathering: Gathering, table_id: int, keys: 
     return gathering.add(store, keys, rows)
 
 
-def _load_saved(database: "Database", table_id: int, state: Any) -> None:
+def _load_saved(database: Database, table_id: int, state: Any) -> None:
     store = database.tables_by_id[table_id]
     with database.commit_lock:
         open_saved(store, database.disk, state)
         database.placement.place([store])
 
 
-def _load_saved_dots(database: "Database", table_id: int, state: Any) -> None:
+def _load_saved_dots(database: Database, table_id: int, state: Any) -> None:
     dots = database.tables_by_id[table_id].distributed
     assert dots is not None
     open_dots(dots, database.disk, state)
 
 
-def _load_dots(database: "Database", table_id: int, keyed: Any) -> None:
+def _load_dots(database: Database, table_id: int, keyed: Any) -> None:
     dots = database.tables_by_id[table_id].distributed
     assert dots is not None
     with database.commit_lock:  # the table may be moving
         dots.record([(key_from_wire(key), tuple(dot)) for key, *dot in keyed])
 
 
-def _load_vector(database: "Database", table_id: int, knowledge: Any, floor: Any, *conflicts: Any) -> None:
+def _load_vector(database: Database, table_id: int, knowledge: Any, floor: Any, *conflicts: Any) -> None:
     dots = database.tables_by_id[table_id].distributed
     assert dots is not None
     known, log = Knowledge.from_wire(knowledge), ConflictLog(*conflicts)
@@ -267,13 +267,13 @@ def _load_vector(database: "Database", table_id: int, knowledge: Any, floor: Any
     dots.knowledge, dots.floor, dots.conflicts = known, dict(floor), log
 
 
-def _load_quarantine(database: "Database", table_id: int, part: Any) -> None:
+def _load_quarantine(database: Database, table_id: int, part: Any) -> None:
     dots = database.tables_by_id[table_id].distributed
     assert dots is not None
     dots.conflicts.quarantine.add_part(part)
 
 
-def _load_sequences(database: "Database", upcoming: Any) -> None:
+def _load_sequences(database: Database, upcoming: Any) -> None:
     database.sequences.replace(dict(upcoming))
 
 

@@ -66,7 +66,7 @@ def capture(
     saved: Collection[int] | None,
     *,
     by_column: bool = False,
-) -> tuple[CheckpointFile, Generator[bytes, None, None]]:
+) -> tuple[CheckpointFile, Generator[bytes]]:
     """Begin a checkpoint under the commit lock. Return its file and its `image`, which explains the arguments."""
     database.await_saved_drops(database.unsaved_drops)
     if saved is not None and database.disk.is_open:

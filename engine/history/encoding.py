@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import islice
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.history.records import COMMIT, PART, framed
 from exdbsql.engine.log.redo import LoggedChanges
@@ -19,9 +19,9 @@ _PART_BYTES: Final = 2 << 20
 _SAMPLED_ROWS: Final = 16
 _KEY_BYTES: Final = 8
 
-Batch: TypeAlias = tuple[Sequence[Key], Sequence[Row | None], Sequence[Any]]
+type Batch = tuple[Sequence[Key], Sequence[Row | None], Sequence[Any]]
 """Keys, their new rows, and their dots if they belong to a large exchange."""
-OldRows: TypeAlias = Callable[[Sequence[Key], int], list[Row | None]]
+type OldRows = Callable[[Sequence[Key], int], list[Row | None]]
 """Returns the rows that some keys had at a snapshot."""
 
 

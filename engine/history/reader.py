@@ -34,7 +34,7 @@ class Reader:
         self._source: tuple[Path, Position] | None = None
         self._offset = 0
 
-    def read(self) -> Generator[tuple[Commit, Dictionary], None, None]:
+    def read(self) -> Generator[tuple[Commit, Dictionary]]:
         """Yield the commits that are in the files now. The parts of each are readable until the next is asked for.
 
         Raises:

@@ -25,7 +25,7 @@ from functools import partial
 from itertools import starmap
 from pathlib import Path
 from time import monotonic
-from typing import Any, Final, Protocol, TypeAlias
+from typing import Any, Final, Protocol
 from weakref import proxy
 
 from exdbsql.engine.history.encoding import (
@@ -68,7 +68,7 @@ _UNDELAYED_ROWS: Final = 16
 _BOUNDARY_LSNS: Final = 8
 """The room that the start and the end of a transaction need in the change stream."""
 
-Stamp: TypeAlias = tuple[int, str]
+type Stamp = tuple[int, str]
 """The time of a commit in microseconds, and its role."""
 
 
@@ -291,7 +291,7 @@ class History:
 
     def announce(
         self, changes: LoggedChanges, index: int, dots: Sequence[TableDots], has_merges: bool, role: str
-    ) -> "LoggedChanges | None":
+    ) -> LoggedChanges | None:
         """Prepare for a commit before it is logged. Return the changes for `add`, or None if it is not recorded."""
         stamp, self.entry_stamp = self.entry_stamp, None
         is_entry, has_ddl = index > self._database.head[1], self._ddl is not NO_DDL

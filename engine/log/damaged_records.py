@@ -36,7 +36,7 @@ class Stretch(NamedTuple):
     is_corrected: bool = False
 
 
-def verify_file(path: Path, format_version: int, size: int, step_bytes: int) -> Generator[int, None, None]:
+def verify_file(path: Path, format_version: int, size: int, step_bytes: int) -> Generator[int]:
     """Check the first `size` bytes of a file in steps, each of which yields its bytes. Damage raises XX001."""
     done, end = 0, HEADER.size
     for record, end in read_records(path, format_version, open_uncached):

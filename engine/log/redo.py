@@ -33,7 +33,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
-from typing import TYPE_CHECKING, Any, Final, Protocol, TypeAlias
+from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from exdbsql.engine.log.features import Features
 from exdbsql.engine.mvcc.base.versions import Key, Row
@@ -57,9 +57,9 @@ SPILLED: Final = 3
 _UNSYNCED_PARTS: Final = 32
 """The sync of another commit must not have to write more."""
 
-LoggedChanges: TypeAlias = "Sequence[tuple[StoredTable, Mapping[Key, Row | None]]]"
-Vector: TypeAlias = Mapping[int, int]
-Merge: TypeAlias = "tuple[StoredTable, Knowledge, Vector, Sequence[Key], ConflictLog]"
+type LoggedChanges = "Sequence[tuple[StoredTable, Mapping[Key, Row | None]]]"
+type Vector = Mapping[int, int]
+type Merge = "tuple[StoredTable, Knowledge, Vector, Sequence[Key], ConflictLog]"
 """The arguments of `take_in` for a table."""
 
 

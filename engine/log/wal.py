@@ -185,7 +185,7 @@ class WriteAheadLog:
             newest = max(self._numbers(_CHECKPOINT))
             segments = [self._path(number, _SEGMENT) for number in self._numbers(_SEGMENT) if number >= newest]
             return self._path(newest, _CHECKPOINT).stat().st_size, sum(map(unpadded_size, segments))
-        except (OSError, ValueError):  # reading them reports the cause
+        except OSError, ValueError:  # reading them reports the cause
             return 0, 0
 
     def checkpoint(self) -> Iterator[bytes]:
@@ -450,7 +450,7 @@ class WriteAheadLog:
                 return
             except OSError:  # the next record tries again
                 return
-            except (KeyboardInterrupt, SystemExit):
+            except KeyboardInterrupt, SystemExit:
                 continue
 
     def is_synced(self, end: int) -> bool:
@@ -534,7 +534,7 @@ class WriteAheadLog:
 
     # ---- checkpoints ----
 
-    def begin_segment(self) -> "CheckpointFile":
+    def begin_segment(self) -> CheckpointFile:
         """Start a new segment and its checkpoint. The caller prevents concurrent appends.
 
         Raises:
@@ -797,7 +797,7 @@ def is_left(folder: Path) -> bool:
         os.kill(process, 0)
     except ProcessLookupError:
         return any(folder.glob(f"*{_CHECKPOINT}"))
-    except (OverflowError, OSError):
+    except OverflowError, OSError:
         pass  # it belongs to another user
     return False
 

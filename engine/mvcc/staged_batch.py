@@ -151,18 +151,18 @@ def replace_all(table: StoredTable, version: int, writes: SpilledWrites, stand_i
     disk_store(table)._begin_generation(version, _as_contents(table, writes, stand_ins))
 
 
-def _fitting(writes: SpilledWrites, fresh: "StagedBatch") -> "StagedBatch":
+def _fitting(writes: SpilledWrites, fresh: StagedBatch) -> StagedBatch:
     return ahead if isinstance(ahead := writes.staged, StagedBatch) and ahead.covers(fresh) else fresh
 
 
-def _files_of(batches: Collection["StagedBatch"]) -> SortedFiles | None:
+def _files_of(batches: Collection[StagedBatch]) -> SortedFiles | None:
     """Return the files that have exactly these batches. All tables share them, because each ingestion syncs."""
     shared = {batch.files for batch in batches}
     files, count = shared.pop() if len(shared) == 1 else (None, 0)
     return files if count == len(batches) else None
 
 
-def _changes(batches: Mapping["StagedBatch", SpilledWrites]) -> Iterator[tuple[KeySpace, _Pairs]]:
+def _changes(batches: Mapping[StagedBatch, SpilledWrites]) -> Iterator[tuple[KeySpace, _Pairs]]:
     """Yield all changes in the order of the disk's keys."""
     for number, batch in sorted({target: one for one in batches for target in one.targets}.items()):
         for pairs in batch.changes(number, batches[batch]):
@@ -191,7 +191,7 @@ def _as_contents(table: StoredTable, writes: SpilledWrites, stand_ins: Mapping[I
     return contents
 
 
-def _ingesting(store: DiskStore, version: int, writes: SpilledWrites) -> Callable[[], "StagedBatch"]:
+def _ingesting(store: DiskStore, version: int, writes: SpilledWrites) -> Callable[[], StagedBatch]:
     ended = store._contents
     batch = _fitting(writes, StagedBatch(ended, {one: ended.space_of(one) for one in store.table.secondary_indexes()}))
     sum(batch.compare(store, writes))
@@ -217,7 +217,7 @@ class StagedBatch:
         self._is_compared = False
         self._replaced: dict[Key, Row | None] = {}
 
-    def covers(self, other: "StagedBatch") -> bool:
+    def covers(self, other: StagedBatch) -> bool:
         """Whether it can stand for another batch of the same writes."""
         return self.targets.keys() >= other.targets.keys() and self._layouts.present == other._layouts.present
 
@@ -288,7 +288,7 @@ class StagedBatch:
             return self._layouts.encode(list(rows), list(rows.values()))
         return datas if tag == FIRST_TAG else [tag + data[len(tag) :] for data in datas]
 
-    def open_generation(self, store: DiskStore, ended: Contents, version: int, writes: SpilledWrites) -> "StagedBatch":
+    def open_generation(self, store: DiskStore, ended: Contents, version: int, writes: SpilledWrites) -> StagedBatch:
         """Give the table the generation that will take the changes, and return this batch. The call may be repeated."""
         if store._contents is ended:
             sum(self.read_for_journals(store.table, writes))  # for a build that began after the staging

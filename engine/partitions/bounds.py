@@ -7,7 +7,7 @@ from bisect import bisect_right
 from collections.abc import Callable, Mapping, Sequence
 from functools import lru_cache
 from operator import itemgetter
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from exdbsql.engine.mvcc.base.keys import canonical
 from exdbsql.engine.mvcc.base.versions import Row
@@ -20,8 +20,6 @@ from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.partition_hash import key_hasher
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.session_zone import in_utc
-
-T = TypeVar("T")
 
 RangeEnd = tuple[tuple[Any, ...], ...]
 """For each key part: ``(0, value)``, `MINVALUE` or `MAXVALUE`."""
@@ -54,7 +52,7 @@ class Bounds(ABC):
         """The partition of a key, or None."""
         return self._route(*key)
 
-    def router(self, targets: Mapping[str, T]) -> Callable[..., T | None]:
+    def router[T](self, targets: Mapping[str, T]) -> Callable[..., T | None]:
         """A function from the values of a key to the target of their partition, or to None."""
         find, types = self._router(targets, None if self.default is None else targets[self.default]), self.types
         if any(is_padded(kind) or kind.is_float or kind.name == "numeric" for kind in types):
@@ -66,7 +64,7 @@ class Bounds(ABC):
         """Build the search structure, and return the names in order."""
 
     @abstractmethod
-    def _router(self, targets: Mapping[str, T], default: T | None) -> Callable[..., T | None]:
+    def _router[T](self, targets: Mapping[str, T], default: T | None) -> Callable[..., T | None]:
         """Like `router`, for `comparable` values."""
 
 
@@ -92,7 +90,7 @@ class RangeBounds(Bounds):
             for kind, text in zip(self.types, texts, strict=True)
         )
 
-    def _router(self, targets: Mapping[str, T], default: T | None) -> Callable[..., T | None]:
+    def _router[T](self, targets: Mapping[str, T], default: T | None) -> Callable[..., T | None]:
         ends, found = self.ends, [default if name is None else targets[name] for name in self.owners]
         if len(self.types) > 1:
             return lambda *key: default if None in key else found[bisect_right(ends, tuple([(0, one) for one in key]))]
@@ -115,7 +113,7 @@ class ListBounds(Bounds):
         self.values = sorted(value for value in self.owners if value is not None)
         return list(dict.fromkeys([*map(self.owners.__getitem__, self.values), *bounds]))
 
-    def _router(self, targets: Mapping[str, T], default: T | None) -> Callable[..., T | None]:
+    def _router[T](self, targets: Mapping[str, T], default: T | None) -> Callable[..., T | None]:
         get = {value: targets[name] for value, name in self.owners.items()}.get
         return get if default is None else lambda value: get(value, default)
 
@@ -127,7 +125,7 @@ class HashBounds(Bounds):
         self._owners = sorted((bound.modulus, bound.remainder, name) for name, bound in bounds.items())
         return [name for _, _, name in self._owners]
 
-    def _router(self, targets: Mapping[str, T], default: T | None) -> Callable[..., T | None]:
+    def _router[T](self, targets: Mapping[str, T], default: T | None) -> Callable[..., T | None]:
         hash_of, by_modulus = key_hasher(self.types), dict[int, dict[int, T]]()
         for modulus, remainder, name in self._owners:
             by_modulus.setdefault(modulus, {})[remainder] = targets[name]

@@ -288,7 +288,7 @@ class Placement:
         job.report(f"moving table {store.name} to {'disk' if to_disk else 'memory'}", 0, store.count())
         job.run(self.move_steps(store, to_disk))
 
-    def move_steps(self, store: StoredTable, to_disk: bool = True) -> Generator[int, None, None]:
+    def move_steps(self, store: StoredTable, to_disk: bool = True) -> Generator[int]:
         """Try to move a table in short steps, between which no lock is held. DDL on the table ends the attempt."""
         database = self._database
         while store in database.installing:

@@ -19,7 +19,6 @@ from exdbsql.engine.query.ir.setting_dependence import setting_changes
 from exdbsql.engine.query.ir.statements import BoundStatement, Change, Insert, Merge, Update
 from exdbsql.engine.query.ir.volatility import evaluated_parts, require_isolated, uses_system_tables
 from exdbsql.engine.query.rules import is_enabled, optimise
-from exdbsql.engine.query.rules.common import Part
 from exdbsql.engine.query.rules.invariants import checked, needs_check
 from exdbsql.engine.query.rules.subqueries import flatten, inline_functions, single_use_tables, unused_outputs
 from exdbsql.engine.query.semantics.collation_keys import collate_statement
@@ -125,7 +124,7 @@ def _with_changes(tree: syntax.Statement, context: StatementContext, statistics:
     return BoundStatement(type(main).__name__.lower(), None, _optimised(main, statistics), columns, tuple(parts))
 
 
-def _flattened(part: Part, context: StatementContext, statistics: DatabaseStatistics) -> Part:
+def _flattened[Part: Plan | Change](part: Part, context: StatementContext, statistics: DatabaseStatistics) -> Part:
     """Apply the rules that must see all readers of a common table or subquery."""
     if not context.has_queries_in_from:
         return part

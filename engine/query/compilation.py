@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
 from sys import getsizeof
-from typing import Any, Final, NamedTuple, Protocol, TypeVar
+from typing import Any, Final, NamedTuple, Protocol
 from weakref import WeakKeyDictionary
 
 from exdbsql.engine.mvcc.tables.catalog import Catalog
@@ -73,8 +73,6 @@ from exdbsql.schema.model.objects.table import REPLICATED, Table, TableKind
 from exdbsql.schema.model.partitioning.partition_tree import keys_from_rows, keys_to_rows, with_partitions
 from exdbsql.schema.syntax.parse import Placeholders, parse_statement
 from exdbsql.schema.types.sql_types import TEXT
-
-T = TypeVar("T")
 
 Given = ParameterTypes | VariableUses
 """What decides the types of a statement's parameters, besides their context."""
@@ -207,7 +205,7 @@ class _VariantCompiler(NamedTuple):
     pinned: set[int]
     types: list[Any]
 
-    def lazy(self, compiled: Callable[..., T | None], *arguments: Any) -> Lazy[T]:
+    def lazy[T](self, compiled: Callable[..., T | None], *arguments: Any) -> Lazy[T]:
         """A part that is compiled on first use, unless the statement is outdated by then."""
         return Lazy(partial(self.dependencies.while_intact, partial(compiled, *arguments)))
 
@@ -255,7 +253,7 @@ class _VariantCompiler(NamedTuple):
             planned = _plan(
                 source, database, Names(database.dictionary, self.planner.path), self.planner, execution, self.pinned
             )
-        except (ProgrammingError, DataError):  # It may quote a literal of another session's text.
+        except ProgrammingError, DataError:  # It may quote a literal of another session's text.
             return None
         context = planned.context
         is_shared = literal_lists.are_bound(context) and _pinned(source, context) <= self.pinned

@@ -1,15 +1,13 @@
 """Lazy initialization, so that a statement compiles its fast paths only when they are needed."""
 
 from collections.abc import Callable
-from typing import Generic, Self, TypeVar
+from typing import Self
 
 from exdbsql.engine.query.parser.nesting import deeply
 from exdbsql.engine.query.semantics.single_flight import is_in_flight, single_flight
 
-T = TypeVar("T")
 
-
-class Lazy(Generic[T]):
+class Lazy[T]:
     """Caches the result of `make`. The value is None without `make`."""
 
     __slots__ = ("_made", "_make")

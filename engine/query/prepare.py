@@ -314,7 +314,7 @@ class _Plans:
         source = Source(layout.sample_text(values), types, layout, values.copy())
         try:
             sample = deeply(partial(compile_source, source, self.database, self._states, self._planner))
-        except (ProgrammingError, NotSupportedError, DataError):  # The text has the right position.
+        except ProgrammingError, NotSupportedError, DataError:  # The text has the right position.
             return None
         if sample is None:
             self._is_shared[sample_key] = False

@@ -91,7 +91,7 @@ class _ReceivedTable:
 class ReceivedTables:
     """The rows that have arrived for the tables of `dictionary`."""
 
-    def __init__(self, database: "EngineState", dictionary: Dictionary) -> None:
+    def __init__(self, database: EngineState, dictionary: Dictionary) -> None:
         self._database = database
         self._dictionary = dictionary
         self._tables: dict[int, _ReceivedTable] = {}
@@ -157,7 +157,7 @@ class ReceivedTables:
 
 
 def replace_rows(
-    database: "EngineState", store: StoredTable, staged: SpilledWrites, stand_ins: Mapping[Index, Index] | None = None
+    database: EngineState, store: StoredTable, staged: SpilledWrites, stand_ins: Mapping[Index, Index] | None = None
 ) -> None:
     """Move a table to disk and call `replace_all`. The caller has the commit lock, and publishes the next version."""
     database.placement.move_now(store)

@@ -48,7 +48,7 @@ KEYS_PER_ROW: Final = 10
 
 
 def export_replicated(
-    database: "EngineState",
+    database: EngineState,
     max_rows: int = 0,
     max_bytes: int = 0,
     by_column: bool = False,

@@ -52,7 +52,7 @@ class SnapshotImport:
     dictionary: Dictionary
     _tables: ReceivedTables
 
-    def __init__(self, database: "EngineState") -> None:
+    def __init__(self, database: EngineState) -> None:
         self.has_begun = self.is_complete = False
         self.position = 0
         self._database = database
@@ -158,7 +158,7 @@ class SnapshotImport:
             self._tables.publish(_node_local_writes(self._database, pending), self.position, time_us)
 
 
-def _node_local_writes(database: "EngineState", committed: Iterable[PreparedCommit]) -> Changes:
+def _node_local_writes(database: EngineState, committed: Iterable[PreparedCommit]) -> Changes:
     """What these commits have changed of LOCAL and DISTRIBUTED tables; they are not pending any more."""
     by_store: dict[StoredTable, Any] = {}
     for prepared in committed:
@@ -172,7 +172,7 @@ def _node_local_writes(database: "EngineState", committed: Iterable[PreparedComm
     return list(by_store.items())
 
 
-def _install_history(database: "EngineState", memory: list[tuple[int, int, int, list[Key]]]) -> None:
+def _install_history(database: EngineState, memory: list[tuple[int, int, int, list[Key]]]) -> None:
     """Make the certification history of this node that of the snapshot."""
     for store in database.stores():
         store.touched = {}

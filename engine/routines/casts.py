@@ -91,7 +91,7 @@ class Casts:
             self.followed[declared] = declared
         return declared in self.followed
 
-    def at(self, dictionary: Dictionary) -> "Casts":
+    def at(self, dictionary: Dictionary) -> Casts:
         """The conversions for other definitions. They are these, unless a followed type differs."""
         known = self._versions.get(id(dictionary))
         if known is None:

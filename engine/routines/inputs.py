@@ -44,7 +44,7 @@ class Sites(dict[int, Any]):
 
     def __init__(
         self,
-        makers: Sequence[Callable[["Sites"], Any]],
+        makers: Sequence[Callable[[Sites], Any]],
         environment: Environment,
         host: RoutineHost,
         check_command: Callable[[nodes.Dynamic, str], None],

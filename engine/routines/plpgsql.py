@@ -114,7 +114,7 @@ def compile_routine(call: RoutineCall, host: RoutineHost, setting: Setting | Non
     return _linked(call, routine, partial(_routine_frame, call), _options(host, setting), host)
 
 
-def _routine_frame(call: RoutineCall) -> "_Frame":
+def _routine_frame(call: RoutineCall) -> _Frame:
     frame = _Frame(call.routine, call.argument_types, call.result_type)
     frame.heading = frame.heading._replace(collation=call.collation)
     for variable in (*frame.inputs, *frame.initial):
@@ -138,7 +138,7 @@ def compile_trigger(call: TriggerCall, host: RoutineHost, setting: Setting | Non
     return _linked((call, oid), routine, frame, _options(host, setting), host)
 
 
-def _trigger_frame(call: TriggerCall, routine: Routine, oid: int) -> "_Frame":
+def _trigger_frame(call: TriggerCall, routine: Routine, oid: int) -> _Frame:
     trigger = call.trigger
     _, schema, table = split_name(trigger.relation)
     values = {
@@ -162,7 +162,7 @@ def _trigger_frame(call: TriggerCall, routine: Routine, oid: int) -> "_Frame":
 
 
 def _linked(
-    key: Hashable, routine: Routine, frame: Callable[[], "_Frame"], options: _Options, host: RoutineHost
+    key: Hashable, routine: Routine, frame: Callable[[], _Frame], options: _Options, host: RoutineHost
 ) -> Callable[..., Any]:
     """The function for a session. `key` identifies the frame."""
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable
 from functools import cache
 from types import SimpleNamespace
-from typing import Any, Final, NoReturn, TypeVar, cast
+from typing import Any, Final, NoReturn, cast
 
 from exdbsql.engine.mvcc.tables.catalog import Definitions
 from exdbsql.engine.query.binder.system.system_relations import new_source
@@ -34,8 +34,6 @@ from exdbsql.schema.threads.preemption import give_way, preempted
 from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.values import object_names
 from exdbsql.schema.values.date_style import ISO_ONLY
-
-T = TypeVar("T")
 
 MAX_STEPS: Final = 1_000_000
 """The iterations of loops and the calls for one value."""
@@ -124,7 +122,7 @@ class _Host:
     def names(self) -> Names:
         return self._planner.current().visible
 
-    def shared(self, key: Hashable, size_bytes: int, compiled: Callable[[Names], T]) -> T:
+    def shared[T](self, key: Hashable, size_bytes: int, compiled: Callable[[Names], T]) -> T:
         return compiled(self.names())
 
     def prepare(self, sql: str, variables: Variables, **options: Any) -> _Statement:

@@ -5,7 +5,7 @@ at commit, so committed data never violates a constraint.
 """
 
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, Final, TypeAlias
+from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.integrity.foreign_keys import Reference
@@ -18,7 +18,7 @@ from exdbsql.schema.sqlstate import UNDEFINED_OBJECT, WRONG_OBJECT_TYPE
 if TYPE_CHECKING:
     from exdbsql.engine.txn.altering.catalogs import CatalogWithForeignKeys
 
-Deferrable: TypeAlias = ForeignKey | UniqueKey
+type Deferrable = ForeignKey | UniqueKey
 
 
 class Deferral:
@@ -48,19 +48,19 @@ class Deferral:
         """Return the deferred unique keys of a table."""
         return frozenset(key.name for key in store.deferrable_keys if self.is_deferred(key))
 
-    def after(self, names: Sequence[str] | None, *, deferred: bool) -> "Deferral":
+    def after(self, names: Sequence[str] | None, *, deferred: bool) -> Deferral:
         """Return the state after SET CONSTRAINTS. None names all deferrable constraints."""
         if names is None:
             return Deferral({None: deferred}, self.unvalidated)
         return Deferral({**self._said, **dict.fromkeys(names, deferred)}, self.unvalidated)
 
-    def renamed(self, names: Mapping[str, str]) -> "Deferral":
+    def renamed(self, names: Mapping[str, str]) -> Deferral:
         """Return the state after constraints have got new names. A former name stays, as other tables may use it."""
         said = {name: is_deferred for name, is_deferred in self._said.items() if name not in names.values()}
         said.update({new: self._said[old] for old, new in names.items() if old in self._said})
         return Deferral(said, self.unvalidated)
 
-    def after_change(self, old: Table, new: Table) -> "Deferral":
+    def after_change(self, old: Table, new: Table) -> Deferral:
         """Return the state after one action of DDL on a table."""
         before, after = (sum(not key.is_valid for key in table.foreign_keys) for table in (old, new))
         return Deferral(self._said, self.unvalidated | {new.id}) if after > before else self
@@ -78,7 +78,7 @@ def deferrable_constraints(dictionary: Dictionary, table: Table) -> list[Deferra
 
 
 def named_constraints(
-    definitions: "CatalogWithForeignKeys", names: Sequence[str] | None, *, deferred: bool
+    definitions: CatalogWithForeignKeys, names: Sequence[str] | None, *, deferred: bool
 ) -> tuple[list[Reference], list[tuple[StoredTable, UniqueKey]]]:
     """The foreign keys and unique keys of these names; None includes all deferrable ones.
 

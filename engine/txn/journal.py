@@ -21,7 +21,7 @@ Entry = tuple[Any, ...]
 class _Segment(NamedTuple):
     """Spilled entries from position `start` on. `kept` has, by their index, those that undo no write."""
 
-    earlier: "_Segment | None"
+    earlier: _Segment | None
     start: int
     file: RecordFile
     record: int

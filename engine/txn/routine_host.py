@@ -7,7 +7,7 @@ the host, which runs them through the statement pipeline. Generated code finds t
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from itertools import chain
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.tables.catalog import Catalog
@@ -24,8 +24,6 @@ from exdbsql.schema.values.record import Shape
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.transaction import Transaction
-
-T = TypeVar("T")
 
 
 class RoutineCall(NamedTuple):
@@ -85,7 +83,7 @@ class TriggerCall(NamedTuple):
     owner: str = ""
     updated: frozenset[str] = frozenset()
 
-    def bound_in(self, dictionary: Dictionary) -> "TriggerCall":
+    def bound_in(self, dictionary: Dictionary) -> TriggerCall:
         """The call with the function that the trigger names in a dictionary."""
         routine = next((one for one in dictionary.routines.get(self.trigger.function, ()) if not one.inputs), None)
         return self._replace(routine=routine, owner=dictionary.access.acl(routine.key).owner if routine else "")
@@ -166,7 +164,7 @@ class NestedStatement(Protocol):
     def revalidate(self) -> bool:
         """Release former catalogs. Return whether it has a plan that is valid for the session's definitions and path."""
 
-    def run(self, txn: "Transaction", values: tuple[Any, ...]) -> list[Row] | int:
+    def run(self, txn: Transaction, values: tuple[Any, ...]) -> list[Row] | int:
         """Return the rows, or else the number of changed rows."""
 
 
@@ -209,22 +207,22 @@ class RoutineHost(Protocol):
     def trigger(self, call: TriggerCall, transition_tables: Mapping[str, Sequence[Row]]) -> TriggerFunction:
         """The compiled function of a trigger, as in `function`."""
 
-    def in_series(self, txn: "Transaction", work: Callable[["Transaction"], None]) -> None:
+    def in_series(self, txn: Transaction, work: Callable[[Transaction], None]) -> None:
         """Run `work`, which only calls routines. The running statement is suspended once for all of them."""
 
-    def call(self, txn: "Transaction", call: RoutineCall, inputs: Sequence[Any]) -> Any:
+    def call(self, txn: Transaction, call: RoutineCall, inputs: Sequence[Any]) -> Any:
         """Run the procedure of a CALL."""
 
-    def do(self, txn: "Transaction", body: str) -> None:
+    def do(self, txn: Transaction, body: str) -> None:
         """Run the block of a DO."""
 
     def names(self) -> Names:
         """The session's definitions and search path."""
 
-    def transaction(self, txn: "Transaction") -> "Transaction":
+    def transaction(self, txn: Transaction) -> Transaction:
         """The transaction in which a routine goes on after a CALL, DO or SET TRANSACTION, which may have ended `txn`."""
 
-    def shared(self, key: Hashable, size_bytes: int, compiled: Callable[[Names], T]) -> T:
+    def shared[T](self, key: Hashable, size_bytes: int, compiled: Callable[[Names], T]) -> T:
         """Compile code that refers to no session, unless a session with the same role and search path has done so."""
 
     def prepare(
@@ -245,7 +243,7 @@ class RoutineHost(Protocol):
     def caught(self, problem: BaseException) -> Error | None:
         """The error that an exception handler may see, or None if the exception must pass."""
 
-    def loop_rows(self, txn: "Transaction", statement: NestedStatement, values: tuple[Any, ...]) -> Iterable[Row] | int:
+    def loop_rows(self, txn: Transaction, statement: NestedStatement, values: tuple[Any, ...]) -> Iterable[Row] | int:
         """Like `NestedStatement.run`, but a query runs on demand. A result without rows is false."""
 
     def end_loop(self) -> None:
@@ -262,7 +260,7 @@ class RoutineHost(Protocol):
 
     def open_cursor(
         self,
-        txn: "Transaction",
+        txn: Transaction,
         name: str | None,
         statement: NestedStatement,
         values: tuple[Any, ...],
@@ -270,13 +268,13 @@ class RoutineHost(Protocol):
     ) -> str:
         """Open a cursor of the session, and return its name."""
 
-    def fetch(self, txn: "Transaction", name: str, direction: str, count: int | None) -> tuple[RowSource, list[Row]]:
+    def fetch(self, txn: Transaction, name: str, direction: str, count: int | None) -> tuple[RowSource, list[Row]]:
         """Move a cursor "forward", "backward", "absolute" or "relative". A count of None means ALL."""
 
-    def move(self, txn: "Transaction", name: str, direction: str, count: int | None) -> int:
+    def move(self, txn: Transaction, name: str, direction: str, count: int | None) -> int:
         """Like `fetch`, but only count the rows."""
 
-    def current_key(self, txn: "Transaction", name: str, table: str, changes_key: bool) -> tuple[Any, ...]:
+    def current_key(self, txn: Transaction, name: str, table: str, changes_key: bool) -> tuple[Any, ...]:
         """The primary key or the ``ctid`` of the row of a table that a cursor is on."""
 
     def close_cursor(self, name: str) -> None:
@@ -285,11 +283,11 @@ class RoutineHost(Protocol):
     def notice(self, notice: Notice) -> None:
         """Send a message to the client, once even if the statement runs again."""
 
-    def begin_subtransaction(self, txn: "Transaction") -> Any:
+    def begin_subtransaction(self, txn: Transaction) -> Any:
         """Return a mark for `end_subtransaction`."""
 
-    def end_subtransaction(self, txn: "Transaction", mark: Any, *, undo: bool) -> None:
+    def end_subtransaction(self, txn: Transaction, mark: Any, *, undo: bool) -> None:
         """Keep or undo the writes, DDL, settings, notifications and trigger events since the mark."""
 
-    def end_transaction(self, *, commit: bool, chain: bool) -> "Transaction":
+    def end_transaction(self, *, commit: bool, chain: bool) -> Transaction:
         """COMMIT or ROLLBACK in a procedure or DO block. Return the next transaction, or raise 2D000."""

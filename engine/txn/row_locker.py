@@ -33,7 +33,7 @@ class RowLocker(Protocol):
     effects: list[Callable[[], object]]
 
     @property
-    def ordered(self) -> "OrderedSource | None":
+    def ordered(self) -> OrderedSource | None:
         """The session's source of ordered sequence values, or None if it uses the node's blocks."""
 
     @property
@@ -75,11 +75,11 @@ class RowLocker(Protocol):
     def unlock_from(self, position: int) -> None:
         """Release the locks that were taken since a position."""
 
-    def claim(self, transaction: "Transaction", store: StoredTable, keys: Sequence[Key], mode: int) -> bool:
+    def claim(self, transaction: Transaction, store: StoredTable, keys: Sequence[Key], mode: int) -> bool:
         """Lock all the rows without waiting, or return False and lock none."""
 
     def claim_first(
-        self, transaction: "Transaction", store: StoredTable, keys: Sequence[Key], mode: int, most: int, after: int = 0
+        self, transaction: Transaction, store: StoredTable, keys: Sequence[Key], mode: int, most: int, after: int = 0
     ) -> list[bool]:
         """Lock at most `most` of the first available rows, without waiting. Return which rows are now locked.
 
@@ -97,7 +97,7 @@ class RowLocker(Protocol):
     def await_reservations(self, store: StoredTable, keys: Sequence[Key]) -> None:
         """Wait while an exchange or a pending commit is changing one of these node-local rows."""
 
-    def run_ddl(self, transaction: "Transaction", work: Callable[[], object]) -> None:
+    def run_ddl(self, transaction: Transaction, work: Callable[[], object]) -> None:
         """Run long work before a commit. The session can cancel it, and reports the progress of its builds."""
 
     def for_commit(self, *, has_ddl: bool) -> Any:
@@ -112,15 +112,15 @@ class RowLocker(Protocol):
     def counts_updates(self, store: StoredTable) -> bool:
         """Begin the update counts of a table if that is possible. Return whether this node's commits write them."""
 
-    def share(self, transaction: "Transaction", store: StoredTable, keys: Collection[Key]) -> None:
+    def share(self, transaction: Transaction, store: StoredTable, keys: Collection[Key]) -> None:
         """Require that the rows stay unchanged until the commit."""
 
-    def shared_reads(self, transaction: "Transaction") -> ReadSet:
+    def shared_reads(self, transaction: Transaction) -> ReadSet:
         """Return the keys of those rows in their current tables, or raise ConflictError if one has changed."""
 
 
 def written_by_others(
-    snapshots: SnapshotRegistry, transaction: "Transaction", store: StoredTable, keys: Sequence[Key]
+    snapshots: SnapshotRegistry, transaction: Transaction, store: StoredTable, keys: Sequence[Key]
 ) -> set[Key]:
     """The rows that other optimistic transactions on this node, which hold no locks, have changed."""
     found: set[Key] = set()

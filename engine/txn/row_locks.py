@@ -6,7 +6,7 @@ goes on with the newest version. The higher isolation levels fail with 40001.
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import islice
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.table import StoredTable
@@ -19,8 +19,6 @@ from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
 from exdbsql.schema.isolation.lock_modes import KEY_SHARE, PROBE
 from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 from exdbsql.schema.types.codec import is_identical
-
-T = TypeVar("T")
 
 Recheck = Callable[[Any, Key, Row | None], Any]
 """``recheck(item, key, newest row)`` returns the item with that row, or None if it no longer qualifies."""
@@ -133,7 +131,7 @@ def _concerns(store: StoredTable, mode: int, old: Row | None, new: Row | None) -
     return any(one.value_of(old) != one.value_of(new) for one in indexes)
 
 
-def lock_found(
+def lock_found[T](
     txn: Transaction,
     store: StoredTable,
     items: list[T],
@@ -154,7 +152,7 @@ def lock_found(
     return rechecked(items, keys, follow_moves(txn, store, found, changed, mode, snapshot), recheck)
 
 
-def rechecked(
+def rechecked[T](
     items: list[T], keys: Sequence[Key], newest: Mapping[Key, tuple[Key, Row | None]], recheck: Recheck
 ) -> list[T]:
     """The items that qualify with the `newest` versions of their target rows."""
@@ -185,7 +183,7 @@ def follow_moves(
     return newest
 
 
-def in_batches(lock: Callable[[list[T]], list[T]], items: Iterable[T], grows: bool) -> Iterator[T]:
+def in_batches[T](lock: Callable[[list[T]], list[T]], items: Iterable[T], grows: bool) -> Iterator[T]:
     """Lock items shortly before their turn, because a routine can observe the order.
 
     A batch is one item. If it `grows`, it is a fraction of the items so far, which bounds the number of round trips.

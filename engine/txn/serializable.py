@@ -49,7 +49,7 @@ class RecentChanges:
         self._open: dict[SerializableTransaction, None] = {}
         self.lock = new_lock()
 
-    def watch(self, transaction: "SerializableTransaction") -> None:
+    def watch(self, transaction: SerializableTransaction) -> None:
         """List what is committed from now on; call it under the commit lock, before the snapshot is taken."""
         with self.lock:
             self._open.pop(transaction, None)  # One that moves its snapshot becomes the newest.
@@ -57,7 +57,7 @@ class RecentChanges:
             if self.entries is None:
                 self.entries = deque()
 
-    def watch_since(self, transaction: "SerializableTransaction", other: Transaction) -> bool:
+    def watch_since(self, transaction: SerializableTransaction, other: Transaction) -> bool:
         """Move a watched transaction back to the snapshot of `other`. Return False if that one is no longer watched."""
         with self.lock:
             if other not in self._open:
@@ -66,7 +66,7 @@ class RecentChanges:
             self._open = dict.fromkeys(sorted(self._open, key=lambda one: one.snapshot))
             return True
 
-    def leave(self, transaction: "SerializableTransaction") -> None:
+    def leave(self, transaction: SerializableTransaction) -> None:
         """Unregister a transaction and drop the changes that no other one needs."""
         with self.lock:
             self._open.pop(transaction, None)
@@ -106,7 +106,7 @@ class SerializableTransaction(Transaction):
 
     __slots__ = ("_altered", "reads")
 
-    def __init__(self, database: "EngineState", read_only: bool, isolation: str) -> None:
+    def __init__(self, database: EngineState, read_only: bool, isolation: str) -> None:
         self.reads: ReadSet = {}
         self._altered: dict[StoredTable, int] = {}
         """For each table, the index in `catalog.steps` of the last statement that altered it."""
@@ -268,7 +268,7 @@ class SerializableTransaction(Transaction):
         yield from rest
 
 
-def check_reads(database: "EngineState", transaction: SerializableTransaction) -> None:
+def check_reads(database: EngineState, transaction: SerializableTransaction) -> None:
     """What a transaction has read must not have changed since its snapshot; call it under the commit lock.
 
     Raises:

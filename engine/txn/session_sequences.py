@@ -8,7 +8,7 @@ from copy import copy
 from dataclasses import field
 from itertools import islice
 from random import Random
-from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Protocol
 from uuid import UUID
 
 from exdbsql.engine.txn.sequences import Position, SequenceLog, SequenceValues, after_value
@@ -36,7 +36,6 @@ if TYPE_CHECKING:
     from exdbsql.engine.txn.shared.state import EngineState
     from exdbsql.engine.txn.transaction import Transaction
 
-T = TypeVar("T")
 
 _MOST_CONSTANTS: Final = 1024
 
@@ -67,10 +66,10 @@ class SessionSettings(Protocol):
     def set(self, name: str, value: str | None, local: bool) -> None:
         """Change the value; None restores the default."""
 
-    def run_as(self, role: str, work: Callable[[], T], restricted: bool) -> T:
+    def run_as[T](self, role: str, work: Callable[[], T], restricted: bool) -> T:
         """The session's part of `SessionValues.run_as`."""
 
-    def copy(self) -> "SessionSettings":
+    def copy(self) -> SessionSettings:
         """The current values, independent of the session."""
 
 
@@ -128,17 +127,17 @@ class SessionValues:
     is_replica: bool = False
     is_seeded: bool = False
     last: int | None = None
-    locker: "RowLocker | None" = None
+    locker: RowLocker | None = None
     lock_table: Callable[[Any, int, tuple[int, ...]], None] | None = None
-    host: "RoutineHost | None" = None
+    host: RoutineHost | None = None
     settings: SessionSettings | None = None
     work_memory: int | None = None
     ddl_results: list[Any] | None = None
     statement: dict[int, list[Any]] | None = None
-    last_copy: "SessionValues | None" = None
+    last_copy: SessionValues | None = None
     former: dict[int, Iterator[Any]] = field(default_factory=dict)
 
-    def run_as(self, role: str, work: Callable[[], T], *, restricted: bool = False) -> T:
+    def run_as[T](self, role: str, work: Callable[[], T], *, restricted: bool = False) -> T:
         """Call `work` with `role` as the current user. All code that runs on behalf of another role goes through here.
 
         The session has only that role's privileges, and cannot set ``role`` or ``session_authorization``. Calls nest.
@@ -151,13 +150,13 @@ class SessionValues:
         finally:
             self.current_user, self.last_copy = user, None
 
-    def copy(self) -> "SessionValues":
+    def copy(self) -> SessionValues:
         """Return a read-only copy, which is reused until the state changes."""
         if self.last_copy is None:
             self.last_copy = self.again({})
         return self.last_copy
 
-    def again(self, statement: dict[int, list[Any]]) -> "SessionValues":
+    def again(self, statement: dict[int, list[Any]]) -> SessionValues:
         """Return the state for re-executing a statement. It reuses the same values, which the client may know from
         currval.
         """
@@ -265,7 +264,7 @@ class Sequences:
 
     __slots__ = ("_database", "_transaction")
 
-    def __init__(self, database: "EngineState", transaction: "Transaction") -> None:
+    def __init__(self, database: EngineState, transaction: Transaction) -> None:
         self._database = database
         self._transaction = transaction
 
@@ -301,7 +300,7 @@ class Sequences:
         if (ordered := self._ordered) is not None:
             ordered.expect(rows)
 
-    def batches(self, rows: Iterator[T]) -> Iterator[list[T]]:
+    def batches[T](self, rows: Iterator[T]) -> Iterator[list[T]]:
         """Yield the rows in lists of a bounded length, and call `expect` before each."""
         count = 0
         while batch := list(islice(rows, _BATCH_ROWS)):

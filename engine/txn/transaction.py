@@ -11,7 +11,7 @@ One thread at a time may use a transaction; any number of transactions may run o
 from collections.abc import Collection, Iterable, Mapping
 from datetime import UTC, datetime
 from types import MappingProxyType
-from typing import TYPE_CHECKING, Any, Protocol, TypeAlias
+from typing import TYPE_CHECKING, Any, Protocol
 
 from exdbsql.engine.builds.builder import Builds, OnlineBuilder
 from exdbsql.engine.mvcc.base.versions import Key, Row
@@ -54,7 +54,7 @@ if TYPE_CHECKING:
     from exdbsql.engine.txn.statement_start import StatementStart
 
 
-Savepoint: TypeAlias = tuple[
+type Savepoint = tuple[
     Deferral,
     int,
     PrivateCatalog | None,
@@ -157,8 +157,8 @@ class Transaction(Reads):
         changing: the tables whose triggers are firing.
     """
 
-    _database: "EngineState"
-    locker: "RowLocker"
+    _database: EngineState
+    locker: RowLocker
 
     # Most transactions never change these attributes, so creating one does not assign them.
     logged_bytes = 0
@@ -166,7 +166,7 @@ class Transaction(Reads):
     start_times: StartTimes | None = None
     shared: ReadSet | None = None
     builds: Builds | None = None
-    former: "Transaction | None" = None
+    former: Transaction | None = None
     temporary_before: PrivateCatalog | None = None
     arbiters: frozenset[tuple[str, tuple[str, ...]]] = frozenset()
     kept_snapshots: tuple[int, ...] = ()
@@ -183,7 +183,7 @@ class Transaction(Reads):
     first_snapshot = review_offset = 0
     waivers: list[Waiver] | None = None
     needed_tables: set[int] | None = None
-    statement_start: "StatementStart | None" = None
+    statement_start: StatementStart | None = None
     descriptors: dict[int, Any] | None = None
     reinsertions: Reinsertions | None = None
     stream_events: EventState | None = None
@@ -193,7 +193,7 @@ class Transaction(Reads):
 
     def __init__(
         self,
-        database: "EngineState",
+        database: EngineState,
         read_only: bool,
         isolation: str,
         given_values: SessionValues = NO_SESSION_VALUES,
@@ -461,7 +461,7 @@ class Transaction(Reads):
         """The foreign keys that it sees."""
         return self._database.links if self.is_plain else self.definitions.links
 
-    def row_rules(self, store: StoredTable) -> "RowFunctions":
+    def row_rules(self, store: StoredTable) -> RowFunctions:
         """Return a table's row constraints and defaults. They are compiled on first use, and cached in the table."""
         definition, kept = store.definition, store.row_functions
         if definition.is_temporary:  # Only the dictionary follows the DDL of other sessions.

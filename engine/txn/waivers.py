@@ -22,12 +22,12 @@ Waiver = tuple[Reference, list[Value]]
 """A foreign key and its unchecked values."""
 
 
-def is_enforced(transaction: "Transaction", store: StoredTable) -> bool:
+def is_enforced(transaction: Transaction, store: StoredTable) -> bool:
     """Whether a write to the table runs the checks and actions of foreign keys."""
     return store.definition.enforces_references and not transaction.given_values.is_replica
 
 
-def waive(transaction: "Transaction", reference: Reference, values: Iterable[Value]) -> None:
+def waive(transaction: Transaction, reference: Reference, values: Iterable[Value]) -> None:
     """Record values that the running statement has not checked."""
     if unchecked := [value for value in values if not reference.is_null(value)]:
         if transaction.waivers is None:
@@ -37,7 +37,7 @@ def waive(transaction: "Transaction", reference: Reference, values: Iterable[Val
             transaction.journal.append((transaction.waivers.pop,))
 
 
-def waivers_of(transaction: "Transaction", kind: TableKind | None = None) -> Waivers:
+def waivers_of(transaction: Transaction, kind: TableKind | None = None) -> Waivers:
     """The waived values of a transaction, for tables of one kind or of all kinds but DISTRIBUTED."""
     if not transaction.waivers:
         return NO_WAIVERS
@@ -48,7 +48,7 @@ def waivers_of(transaction: "Transaction", kind: TableKind | None = None) -> Wai
     return found
 
 
-def refuse_distributed_orphans(transaction: "Transaction") -> None:
+def refuse_distributed_orphans(transaction: Transaction) -> None:
     """Raise NotSupportedError if a waived value leaves a row of a DISTRIBUTED table without its parent."""
     for reference, values in transaction.waivers or ():
         if reference.child.kind is TableKind.DISTRIBUTED:
@@ -58,7 +58,7 @@ def refuse_distributed_orphans(transaction: "Transaction") -> None:
                     _refuse_orphans(transaction, current, values)
 
 
-def _refuse_orphans(transaction: "Transaction", reference: Reference, values: list[Value]) -> None:
+def _refuse_orphans(transaction: Transaction, reference: Reference, values: list[Value]) -> None:
     missing = {value: None for value in values if reference.parent_key_seen(transaction, value) is None}
     for value, _, _ in reference.children_seen(transaction, missing) if missing else ():
         raise NotSupportedError(

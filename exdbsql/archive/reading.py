@@ -26,7 +26,7 @@ def parse_time(option: str, time: str | datetime) -> int:
     try:
         given = time if isinstance(time, datetime) else datetime.fromisoformat(time.strip().replace(" UTC", "Z"))
         return as_microseconds(given)
-    except (AttributeError, TypeError, ValueError, OverflowError, OSError):
+    except AttributeError, TypeError, ValueError, OverflowError, OSError:
         message = f"{option}: expected a time such as '2026-03-01 14:30:00+01', got {time!r}"
         raise InvalidParameterError(message) from None
 

@@ -112,7 +112,7 @@ class _Builder:
 
     def records(
         self, line: list[Series], target: Target, wanted: set[int], left_out: set[int]
-    ) -> Generator[tuple[int, bytes], None, None]:
+    ) -> Generator[tuple[int, bytes]]:
         in_cluster, timeline = line[0].in_cluster, line[0].timeline
         with self._replayed(line, target, ALL - OWN if in_cluster else ALL) as main:
             if main is not None and in_cluster:

@@ -171,7 +171,7 @@ class Authenticator:
                 _log_failure(peer, user or SUPERUSER, message)
         return OperationalError(message, sqlstate=states.INVALID_AUTHORIZATION, hint=hint)
 
-    def begin(self, peer: Peer, user: str | None) -> "PasswordAttempt":
+    def begin(self, peer: Peer, user: str | None) -> PasswordAttempt:
         """Begin a SCRAM exchange. Raises OperationalError 28000 after too many failures."""
         may_be_trusted = self.trusts(peer) or (peer.is_local and self._account_verifier is not None)
         name = self._meant_role(user) if may_be_trusted else user or SUPERUSER

@@ -63,7 +63,7 @@ def _key(kind: str, text: object, problem: str) -> object:
     age = _age()
     try:
         return getattr(age.x25519, kind).from_str(text)
-    except (age.RecipientError, age.IdentityError, TypeError, ValueError):
+    except age.RecipientError, age.IdentityError, TypeError, ValueError:
         raise InvalidParameterError(problem) from None
 
 

@@ -86,7 +86,7 @@ def info_in(start: bytes) -> BackupInfo | None:
         reader.feed(zlib.decompressobj().decompress(start[_HEADER.size + _FRAME.size :], _INFO_BYTES))
         reader.read_array_header()
         return info_from_bytes(reader.unpack())
-    except (zlib.error, msgpack.UnpackException, KeyError, TypeError, ValueError):
+    except zlib.error, msgpack.UnpackException, KeyError, TypeError, ValueError:
         return None
 
 

@@ -101,7 +101,7 @@ class ArchiveParams:
         archive_store(self)
 
 
-def archive_store(params: ArchiveParams) -> "ObjectStore":
+def archive_store(params: ArchiveParams) -> ObjectStore:
     """Check the location and the keys, without contacting the store."""
     from exdbsql.backup.encryption import Keys
     from exdbsql.backup.stores import open_store

@@ -46,7 +46,7 @@ class _CheckedReplay(Replay):
     A table whose rewrite is left out is *outdated*. Later commits have other keys or columns for it.
     """
 
-    def __init__(self, engine: "MendedEngine") -> None:
+    def __init__(self, engine: MendedEngine) -> None:
         super().__init__(engine)
         self._engine = engine
         self._outdated: set[int] = set()

@@ -77,7 +77,7 @@ class BackupSource:
         self.archive_figures: dict[str, Any] = {}
         self._engine = engine
         self._replication = replication
-        self._streams: dict[object, Generator[Any, None, None]] = {}
+        self._streams: dict[object, Generator[Any]] = {}
 
     def step(self, session: object, step: str) -> Any:
         """Serve a request of :func:`exdbsql.backup.writer.write_backup`.
@@ -148,7 +148,7 @@ class BackupSource:
             snapshot.capture_in_cluster(self._replication, all_nodes=all_nodes, allow_stale=allow_stale)
         return snapshot.manifest(self.schema if isinstance(self.schema, str) else self.schema.to_sql())
 
-    def _stream(self, client_version: int, *, all_nodes: bool, allow_stale: bool) -> Generator[Any, None, None]:
+    def _stream(self, client_version: int, *, all_nodes: bool, allow_stale: bool) -> Generator[Any]:
         with ExitStack() as stack:
             snapshot = _Snapshot(self._engine, stack)
             manifest = self._capture(snapshot, all_nodes=all_nodes, allow_stale=allow_stale)

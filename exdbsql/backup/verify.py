@@ -134,7 +134,7 @@ def _verify_data(folder: Path, result: Verification, replay: bool, progress: Pro
                 result.checked.append(folder)
                 result.warnings += reader.warnings
             return
-        except (Error, OSError):
+        except Error, OSError:
             if not reader.is_superseded:  # by a checkpoint of the running database
                 raise
 

@@ -57,7 +57,7 @@ _BEGUN: Final[Answer] = (Shape("BEGIN"), None, 0, None)
 _SENDABLE: Final = frozenset({tuple, list, dict, type(None)})
 
 
-def connect_remote(target: str) -> "RemoteSession":
+def connect_remote(target: str) -> RemoteSession:
     """A session with the first node of a URL that answers.
 
     Raises:
@@ -187,7 +187,7 @@ class RemoteSession:
         self._ask("autocommit", value)
         self._autocommit = value
 
-    def dictionary(self) -> "Dictionary":
+    def dictionary(self) -> Dictionary:
         """The database's dictionary as it is now."""
         from exdbsql.engine.query import storage_compiler  # noqa: F401
         from exdbsql.engine.query.dictionary import new_dictionary  # loads the binder
@@ -416,7 +416,7 @@ class RemoteSession:
             if meanwhile is not None:
                 meanwhile()
             reply = self._read_reply(request_id)
-        except (KeyboardInterrupt, SystemExit):
+        except KeyboardInterrupt, SystemExit:
             self._end_interrupted(request_id, operation)
             raise
         except InternalError as error:  # from the codec, before anything was sent

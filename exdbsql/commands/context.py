@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol
 
 from exdbsql.schema.model.names.search_path import Names
 from exdbsql.schema.values.object_names import Resolver
@@ -29,8 +29,6 @@ if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary
     from exdbsql.schema.model.objects.table import Table
     from exdbsql.schema.model.statements.ddl_statements import AlterDatabase, CreateDatabase, DropDatabase
-
-T = TypeVar("T")
 
 
 class CommandModes(Protocol):
@@ -276,7 +274,7 @@ class CommandSession(Protocol):
     def perform(self, change: Callable[[Transaction], None], *, replicated: bool = True) -> None:
         """Apply a change as one atomic statement."""
 
-    def run_as_transaction(self, work: Callable[[], T]) -> T:
+    def run_as_transaction[T](self, work: Callable[[], T]) -> T:
         """In autocommit, run the steps of `work` in one transaction, and again after a conflict."""
 
     def enter_statement(self, *, replicated: bool) -> Transaction:

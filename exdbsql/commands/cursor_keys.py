@@ -47,7 +47,7 @@ class KeyedQuery(NamedTuple):
     plan: Any = None
     locks_rows: bool = False
 
-    def key_changes(self, txn: Transaction | None) -> "KeyChanges | None":
+    def key_changes(self, txn: Transaction | None) -> KeyChanges | None:
         """Begin to watch the keys, if the query has any."""
         return KeyChanges(txn, locks_rows=self.locks_rows) if self.keys and txn is not None else None
 

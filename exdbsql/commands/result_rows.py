@@ -69,7 +69,7 @@ class ResultRows:
         self._area, self._scrolls, self._size = area, scrolls, 0
 
     @classmethod
-    def complete(cls, rows: Sequence[Row]) -> "ResultRows":
+    def complete(cls, rows: Sequence[Row]) -> ResultRows:
         """A result that has all its rows, possibly in a file. Without `more`, `kept` is only read."""
         return cls(cast(list[Row], rows))
 

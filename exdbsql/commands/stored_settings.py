@@ -1,7 +1,5 @@
 """Checks the settings that ALTER ROLE and ALTER DATABASE store."""
 
-from typing import TypeVar
-
 from exdbsql.cluster.features import LEVEL_3_DDL
 from exdbsql.commands.configuration.server_settings import server_settings
 from exdbsql.commands.configuration.setting_definitions import find_setting
@@ -12,10 +10,8 @@ from exdbsql.schema.model.statements.access_actions import ConfigureRole
 from exdbsql.schema.model.statements.ddl_statements import AlterDatabase
 from exdbsql.schema.structures.copies import replace
 
-Change = TypeVar("Change", ConfigureRole, AlterDatabase)
 
-
-def with_checked_setting(session: CommandSession, change: Change) -> Change:
+def with_checked_setting[Change: (ConfigureRole, AlterDatabase)](session: CommandSession, change: Change) -> Change:
     """The statement in which FROM CURRENT has its value. It raises the errors of SET."""
     if (name := change.setting) is None:
         return change

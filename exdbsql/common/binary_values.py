@@ -77,7 +77,7 @@ def binary_codec(kind: SqlType, encoding: str = "utf-8") -> Codec:
             return coerce(read(data))
         except OverflowError:
             raise DataError(f"{kind.name} out of range", sqlstate=states.DATETIME_FIELD_OVERFLOW) from None
-        except (struct.error, ValueError):
+        except struct.error, ValueError:
             raise DataError(f"incorrect binary data format for type {kind.name}", sqlstate=INVALID_BINARY) from None
 
     return Codec(encode, decode)

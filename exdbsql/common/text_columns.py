@@ -4,7 +4,7 @@ from collections.abc import Callable, Sequence
 from datetime import UTC, date, datetime
 from itertools import repeat
 from operator import attrgetter, is_, itemgetter
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 from uuid import UUID
 
 from exdbsql.schema.types.sql_types import SqlType
@@ -13,7 +13,6 @@ from exdbsql.schema.values.json_text import SCALAR_WRITERS, write
 from exdbsql.schema.values.jsonb import Jsonb, member_columns
 from exdbsql.schema.values.session_zone import offset_text
 
-_T = TypeVar("_T")
 _PLAIN: Final = frozenset((type(None), bool, int, str, date))
 """Equal values of one of these classes have the same form."""
 _SAMPLE: Final = 16
@@ -21,7 +20,7 @@ _HOURS: Final = [f" {hour:02}" for hour in range(24)]
 _SIXTIETHS: Final = [f":{number:02}" for number in range(60)]
 
 
-def around_nulls(convert: Callable[[Sequence[Any]], Sequence[_T]], values: Sequence[Any], null: _T) -> Sequence[_T]:
+def around_nulls[T](convert: Callable[[Sequence[Any]], Sequence[T]], values: Sequence[Any], null: T) -> Sequence[T]:
     """Convert the values that are not NULL in one call, and put `null` elsewhere. Repeated values convert once."""
     is_plain = type(values[0]) in _PLAIN and _PLAIN.issuperset(map(type, sample := values[:_SAMPLE]))
     if is_plain and 2 * len(set(sample)) < _SAMPLE < len(values) and _PLAIN.issuperset(map(type, values)):

@@ -41,7 +41,7 @@ def require_name(ssl_params: dict[str, Any], host: str) -> None:
     path = Path(ssl_params["cert_file_pem"])
     try:
         names = [name.lower() for name in names_of(path.read_text(encoding="utf-8"))]
-    except (OSError, ValueError):  # Loading the certificate reports a faulty file.
+    except OSError, ValueError:  # Loading the certificate reports a faulty file.
         return
     if host not in names and f"*.{host.partition('.')[2]}" not in names:
         raise invalid(

@@ -54,7 +54,7 @@ class Authority:
     key: str
 
     @classmethod
-    def create(cls) -> "Authority":
+    def create(cls) -> Authority:
         """A new self-signed authority."""
         pem = new_key()
         key, name = _load_key(pem), _name(f"exdbsql CA {secrets.token_hex(4)}")
@@ -124,7 +124,7 @@ def _sign(builder: x509.CertificateBuilder, issuer: x509.Name, key: ec.EllipticC
 def _load_key(pem: str) -> ec.EllipticCurvePrivateKey:
     try:
         key = serialization.load_pem_private_key(pem.encode(), password=None)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         key = None
     if not isinstance(key, ec.EllipticCurvePrivateKey):
         raise ValueError("a key file does not contain an unencrypted elliptic-curve key")  # noqa: TRY004

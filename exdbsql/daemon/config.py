@@ -156,7 +156,7 @@ class SqlSection(_Section):
     max_frame_size: int = Field(default=64 * 1024 * 1024, ge=64 * 1024, le=1024 * 1024 * 1024)
 
     @model_validator(mode="after")
-    def _only_loopback(self) -> "SqlSection":
+    def _only_loopback(self) -> SqlSection:
         is_intended = self.allow_remote or self.auth or self.admin_password or self.admin_password_file
         if not is_intended and not parse_address(self.listen, lowest_port=0).is_loopback:
             raise ValueError(
@@ -166,7 +166,7 @@ class SqlSection(_Section):
         return self
 
     @model_validator(mode="after")
-    def _complete_tls(self) -> "SqlSection":
+    def _complete_tls(self) -> SqlSection:
         if bool(self.ssl_cert_file) != bool(self.ssl_key_file):
             raise ValueError("ssl_cert_file and ssl_key_file must be set together")
         if self.require_ssl and not self.ssl_cert_file:
@@ -260,7 +260,7 @@ class ExchangeSection(_TablesSection):
     all_databases: bool = False
 
     @model_validator(mode="after")
-    def _chooses_tables_once(self) -> "ExchangeSection":
+    def _chooses_tables_once(self) -> ExchangeSection:
         if self.tables and self.role:
             raise ValueError("role chooses the tables; omit either role or tables")
         if self.all_databases and (self.database or self.tables or isinstance(self.where, dict)):
@@ -337,7 +337,7 @@ class ClusterSection(_Section):
     founding: Literal["all", "quorum"] | None = None
 
     @model_validator(mode="after")
-    def _own_entry(self) -> "ClusterSection":
+    def _own_entry(self) -> ClusterSection:
         if self.nodeId >= len(self.nodes):
             raise ValueError(f"nodeId is {self.nodeId}, but nodes has {len(self.nodes)} entries (ids from 0)")
         if not self.nodes[self.nodeId].addr:
@@ -354,7 +354,7 @@ class ClusterSection(_Section):
         return nwparams
 
     @model_validator(mode="after")
-    def _as_parameters(self) -> "ClusterSection":
+    def _as_parameters(self) -> ClusterSection:
         """Apply the cluster's own checks. The secret's file is read later, so a placeholder stands for it."""
         secret = "-" * MIN_SECRET_LENGTH if self.secret is None and self.secret_file else self.secret
         section = self.model_copy(update=dict.fromkeys(_SECRET_FILES) | {"secret": secret})
@@ -446,7 +446,7 @@ class NodeConfig(_Section):
         return value
 
     @model_validator(mode="after")
-    def _possible_exchanges(self) -> "NodeConfig":
+    def _possible_exchanges(self) -> NodeConfig:
         names: set[str] = set()
         for name, _, section in self.exchanges():
             if self.cluster is None:

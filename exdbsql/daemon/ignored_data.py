@@ -133,5 +133,5 @@ def _has_joined(folder: Path, node_id: int) -> bool:
         records = LogReader(data).checkpoint()
         head, following = next(records, GAP), next(records, GAP)
         return GAP in (head, following) or bool(unpack(head)[3]) or unpack(following)[0] == "state"
-    except (Error, LookupError):  # damaged files may have held anything
+    except Error, LookupError:  # damaged files may have held anything
         return True

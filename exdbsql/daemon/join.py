@@ -43,7 +43,7 @@ class JoinOptions:
     certs: Path | None = None
     no_tls: bool = False
 
-    def with_variables(self, environment: Mapping[str, str]) -> "JoinOptions":
+    def with_variables(self, environment: Mapping[str, str]) -> JoinOptions:
         """These options, with the missing ones from their variables. Raises InterfaceError."""
         texts = {field: environment.get(name, "").strip() for field, name in JOIN_VARIABLES.items()}
         if (no_tls := texts["no_tls"].lower()) not in ("", "true", "false"):

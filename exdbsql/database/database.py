@@ -309,7 +309,7 @@ class Database:
             elif sent is not None and self.replication.is_ready and not transaction.has_writes:
                 try:
                     self.replication.commit(transaction, sent)
-                except (NoQuorumError, CommitOutcomeUnknownError):  # the node was cut off during the commit
+                except NoQuorumError, CommitOutcomeUnknownError:  # the node was cut off during the commit
                     self.broker.deliver(sent)
             else:
                 self.replication.commit(transaction, sent)

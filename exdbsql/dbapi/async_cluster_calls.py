@@ -11,7 +11,7 @@ import threading
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Coroutine, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from exdbsql.backup.information import BackupInfo, Place, Progress, canceled
 from exdbsql.cluster.information import ClusterInfo, ExchangeNodes, ExchangeReport, NodeInfo
@@ -23,15 +23,13 @@ from exdbsql.schema.threads.supervisor import PROCESS
 if TYPE_CHECKING:
     from exdbsql.session.session import Session
 
-T = TypeVar("T")
-
 
 class AsyncClusterCalls(ABC):
     """Asynchronous versions of the cluster methods of :class:`Connection`."""
 
     _connection: Connection
     _loop: asyncio.AbstractEventLoop
-    _here: "Session | None"
+    _here: Session | None
     _call_lock: asyncio.Lock
     _left: asyncio.Task[Any] | None = None
     """What was last left to itself, because the task that waited for it was cancelled."""
@@ -153,13 +151,13 @@ class AsyncClusterCalls(ABC):
     def _check_loop(self) -> None:
         """Raise InterfaceError where this is not the connection's loop."""
 
-    async def _call(self, work: Callable[[], T]) -> T:
+    async def _call[T](self, work: Callable[[], T]) -> T:
         self._check_loop()
         if self._here is not None:
             return await self._run_beside(work)
         return await self._run_locked(self._run_beside(work))
 
-    async def _run_locked(self, work: Coroutine[Any, Any, T]) -> T:
+    async def _run_locked[T](self, work: Coroutine[Any, Any, T]) -> T:
         """Have `work` done under the connection's lock, which lasts until it ends, also where the task that asked for it is cancelled before."""
         try:
             await self._call_lock.acquire()
@@ -184,7 +182,7 @@ class AsyncClusterCalls(ABC):
         """Whether something over the network holds the lock that nobody waits for any more, and that may never end."""
         return self._here is None and self._left is not None and not self._left.done()
 
-    async def _run_beside(self, work: Callable[[], T]) -> T:
+    async def _run_beside[T](self, work: Callable[[], T]) -> T:
         """In a thread of its own."""
         self._connection._check_open()
         loop = self._loop

@@ -21,7 +21,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextvars import ContextVar
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Final, NoReturn, Self, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Final, NoReturn, Self, cast
 
 from exdbsql.client.remote_session import RemoteSession
 from exdbsql.cluster.threads import fibers
@@ -39,7 +39,6 @@ from exdbsql.schema.errors import InterfaceError, OperationalError
 if TYPE_CHECKING:
     from exdbsql.session.session import Session
 
-T = TypeVar("T")
 
 _THREAD_NAME: Final = "exdbsql-async"
 _SHARE: Final = 128
@@ -93,7 +92,7 @@ class AsyncConnection(AsyncClusterCalls):
             and session.forecast.answers_at_once(sql, parameters)
         )
 
-    async def run(self, work: Callable[[], T], *, statement: tuple[str, Parameters] | None = None) -> T:
+    async def run[T](self, work: Callable[[], T], *, statement: tuple[str, Parameters] | None = None) -> T:
         """Run `work` for a cursor under the connection's lock. `statement` is its SQL and parameters, if any."""
         self._check_loop()
         if self._share <= 0:
@@ -113,12 +112,12 @@ class AsyncConnection(AsyncClusterCalls):
                 hint="connect within each loop: database.connect_async()",
             )
 
-    async def _in_fiber(self, work: Callable[[], T]) -> T:
+    async def _in_fiber[T](self, work: Callable[[], T]) -> T:
         self._connection._check_open()
         assert self._fibers is not None
         return await self._fibers.run(work)
 
-    async def _in_thread(self, work: Callable[[], T]) -> T:
+    async def _in_thread[T](self, work: Callable[[], T]) -> T:
         """In the thread of this connection. A cancellation stops the statement there, and waits for its end."""
         self._connection._check_open()
         if self._threads is None:
@@ -189,7 +188,7 @@ class AsyncConnection(AsyncClusterCalls):
             else:
                 await self._in_thread(work)
 
-    async def run_transaction(
+    async def run_transaction[T](
         self,
         work: Callable[[Self], Awaitable[T]],
         *,

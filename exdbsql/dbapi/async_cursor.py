@@ -1,9 +1,11 @@
 """The cursor of an :class:`~exdbsql.dbapi.async_connection.AsyncConnection`."""
 
+from __future__ import annotations  # `inspect.signature` would fail on the names that only mypy imports
+
 from asyncio import CancelledError
 from collections.abc import AsyncIterator, Callable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, Self, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Self
 
 from exdbsql.common.result import Parameters
 from exdbsql.dbapi.cursor import Cursor
@@ -11,7 +13,6 @@ from exdbsql.dbapi.cursor import Cursor
 if TYPE_CHECKING:
     from exdbsql.dbapi.async_connection import AsyncConnection
 
-T = TypeVar("T")
 
 _PAGE_ROWS: Final = 1000
 """Rows that an iteration fetches at once."""
@@ -25,7 +26,7 @@ class AsyncCursor:
         connection: the connection that made it.
     """
 
-    def __init__(self, connection: "AsyncConnection", cursor: Cursor) -> None:
+    def __init__(self, connection: AsyncConnection, cursor: Cursor) -> None:
         self.connection = connection
         self._cursor = cursor
 
@@ -80,7 +81,7 @@ class AsyncCursor:
         await self.connection.run(partial(self._cursor.insert_arrow, table, data, schema=schema))
         return self
 
-    async def _fetch(self, fetch: Callable[[], T]) -> T:
+    async def _fetch[T](self, fetch: Callable[[], T]) -> T:
         """Under the connection's lock. A task that is cancelled meanwhile does not get what comes, so the result is given up."""
         has_begun = False
 

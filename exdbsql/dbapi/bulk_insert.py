@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from exdbsql.dbapi.cursor import Cursor
 
 
-def stored_columns(connection: "Connection", table: str) -> list[str]:
+def stored_columns(connection: Connection, table: str) -> list[str]:
     """The columns that COPY of a table means. `table` is SQL text."""
     query = (
         "SELECT attname FROM pg_catalog.pg_attribute"
@@ -28,7 +28,7 @@ def match_columns(names: Sequence[str], columns: Sequence[str]) -> list[str]:
 
 
 def copy_batches(
-    cursor: "Cursor",
+    cursor: Cursor,
     table: str,
     pairs: Sequence[tuple[str, str]],
     batches: Iterable[Any],

@@ -14,7 +14,7 @@ import sys
 from collections import deque
 from collections.abc import Callable, Sequence
 from types import TracebackType
-from typing import Any, NoReturn, Self, TypeVar
+from typing import Any, NoReturn, Self
 
 from exdbsql.backup.information import BackupInfo, Place, Progress, canceled
 from exdbsql.cluster.information import ClusterInfo, ExchangeNodes, ExchangeReport, NodeInfo
@@ -32,8 +32,6 @@ from exdbsql.dbapi.row_factories import RowFactory, tuple_row
 from exdbsql.dbapi.typed_results import ValueLoader, to_python
 from exdbsql.schema import errors
 from exdbsql.schema.errors import InterfaceError, NotSupportedError, OperationalError
-
-T = TypeVar("T")
 
 
 class Connection:
@@ -268,7 +266,7 @@ class Connection:
             step, path, report, recipients, all_nodes=all_nodes, allow_stale=allow_stale, replace=replace
         )
 
-    def run_transaction(
+    def run_transaction[T](
         self,
         work: Callable[[Self], T],
         *,

@@ -4,6 +4,8 @@ An embedded statement can take about a microsecond, so `execute` makes one call 
 description, row count and iterator are computed on demand. Rows are the engine's tuples, unless they have typed values.
 """
 
+from __future__ import annotations  # `inspect.signature` would fail on the names that only mypy imports
+
 import io
 from collections.abc import Iterator, Sequence
 from itertools import chain
@@ -50,7 +52,7 @@ class Cursor:
 
     __slots__ = ("__dict__", "__weakref__", "_answer", "_iterator", "_run", "connection")
 
-    def __init__(self, connection: "Connection") -> None:
+    def __init__(self, connection: Connection) -> None:
         self.connection = connection
         self._run = connection._session.run
         self._answer: Answer | tuple[None, None, int, None] = _NOTHING

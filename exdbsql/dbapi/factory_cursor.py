@@ -18,7 +18,7 @@ class FactoryCursor(Cursor):
 
     __slots__ = ("_make", "row_factory")
 
-    def __init__(self, connection: "Connection", row_factory: RowFactory) -> None:
+    def __init__(self, connection: Connection, row_factory: RowFactory) -> None:
         super().__init__(connection)
         self.row_factory = row_factory
         self._make: RowMaker = row_factory(())

@@ -39,7 +39,7 @@ class Notifies:
         self._remaining -= 1
         return self._unread.popleft()
 
-    def __iter__(self) -> "Notifies":
+    def __iter__(self) -> Notifies:
         return self
 
     def __next__(self) -> Notification:

@@ -15,7 +15,7 @@ partitioned node or one with a full disk may still accept clients.
 import random
 from collections.abc import Callable, Iterator
 from contextlib import suppress
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from exdbsql.cluster.threads import fibers
 from exdbsql.common.interface import DISCONNECTED
@@ -30,8 +30,6 @@ from exdbsql.schema.errors import (
 )
 from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED, REPEATABLE_READ, SERIALIZABLE
 from exdbsql.schema.sqlstate import ACTIVE_SQL_TRANSACTION, SERIALIZATION_FAILURE
-
-T = TypeVar("T")
 
 
 class Transactional(Protocol):
@@ -80,7 +78,7 @@ def check_arguments(
             raise InterfaceError(f"run_transaction: {name} must be a number of seconds, got {value!r}")
 
 
-def run_transaction(
+def run_transaction[T](
     con: Transactional, work: Callable[[], T], isolation: str | None, waits: Iterator[float], resume: Callable[[], bool]
 ) -> T:
     """Run `work` in a transaction and commit it, again after each of `waits` where an error is retryable.
@@ -135,7 +133,7 @@ def _go_on(
     return False
 
 
-def _once(
+def _once[T](
     con: Transactional,
     work: Callable[[], T],
     isolation: str | None,

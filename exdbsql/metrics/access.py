@@ -43,7 +43,7 @@ class AccessRules:
             host = _canonical(parse_address(header, default_port=80).host)
             if host not in self._hosts:
                 ipaddress.ip_address(host)
-        except (InterfaceError, ValueError):
+        except InterfaceError, ValueError:
             return False
         return True
 

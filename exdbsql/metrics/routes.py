@@ -7,7 +7,7 @@ from dataclasses import asdict, replace
 from functools import partial
 from http import HTTPStatus
 from importlib.resources import files
-from typing import Final, TypeVar
+from typing import Final
 
 from aiohttp import web
 
@@ -23,8 +23,6 @@ from exdbsql.monitoring.status import database_status
 from exdbsql.monitoring.status_types import Status
 from exdbsql.schema.model.objects.access import SUPERUSER
 from exdbsql.schema.threads.workers import Workers
-
-T = TypeVar("T")
 
 PAGE_FILES: Final = {
     "/": ("index.html", "text/html"),
@@ -125,7 +123,7 @@ class Routes:
         return status
 
 
-async def _run_in(workers: Workers, function: Callable[[], T]) -> T:
+async def _run_in[T](workers: Workers, function: Callable[[], T]) -> T:
     """Unlike asyncio's executor, the workers keep running after an application's main thread has ended."""
     result: Future[T] = Future()
 

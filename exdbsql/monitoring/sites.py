@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 def report_to_hub(
-    engine: Engine, node: "ClusterNode", exchanges: Iterable[ExchangeStatus], certificates: Iterable[CertificateStatus]
+    engine: Engine, node: ClusterNode, exchanges: Iterable[ExchangeStatus], certificates: Iterable[CertificateStatus]
 ) -> None:
     """Tell each connected node about the schedules that name it, once one of them has run."""
     held, connected = _quarantined(engine).total(), {one.node_id for one in node.active_nodes()}
@@ -30,7 +30,7 @@ def report_to_hub(
 
 def site_statuses(
     engine: Engine,
-    node: "ClusterNode",
+    node: ClusterNode,
     cluster: ClusterStatus,
     exchanges: Iterable[ExchangeStatus],
     saved: Mapping[int, int],
@@ -86,7 +86,7 @@ def _quarantined(engine: Engine) -> Counter[int]:
     return sum((dots.conflicts.quarantine.counts() for dots in tables), Counter())
 
 
-def _backlog(engine: Engine, node: "ClusterNode", peer: int) -> int:
+def _backlog(engine: Engine, node: ClusterNode, peer: int) -> int:
     total = 0
     for store in list(engine.tables.values()):
         if (dots := store.distributed) is not None:

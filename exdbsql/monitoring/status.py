@@ -212,7 +212,7 @@ def estimated_bytes(store: StoredTable) -> int:
         return 0
     try:
         row_bytes = sum(map(row_size_function(store.definition), sample)) / len(sample)
-    except (IndexError, TypeError, AttributeError):  # ALTER TABLE is changing the columns
+    except IndexError, TypeError, AttributeError:  # ALTER TABLE is changing the columns
         return 0
     indexes_bytes = sum(index.size() for index in list(store.indexes.values()))
     return round(store.count() * (row_bytes - KEY_ENTRY_BYTES * len(store.definition.uniques))) + indexes_bytes

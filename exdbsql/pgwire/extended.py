@@ -108,7 +108,7 @@ class ExtendedProtocol:
                 values = statement.decode(rest, output.encoding)
             else:
                 values = output.date_style.run(statement.decode, rest, output.encoding)
-        except (Error, struct.error):
+        except Error, struct.error:
             frontend.bind_layout(rest)  # a malformed message takes precedence
             raise
         portal = Portal(statement, values, statement.result_formats, len(body) <= FEW_BYTES)

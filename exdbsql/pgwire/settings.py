@@ -20,7 +20,7 @@ _REPORTED: Final = (
 )
 
 
-def apply_startup(session: "Session", parameters: Mapping[str, str]) -> None:
+def apply_startup(session: Session, parameters: Mapping[str, str]) -> None:
     """Set the session's defaults.
 
     The client's values override those of the role and the database, which override the protocol's.
@@ -37,7 +37,7 @@ def apply_startup(session: "Session", parameters: Mapping[str, str]) -> None:
     session.autocommit = True
 
 
-def reported(session: "Session") -> dict[str, str]:
+def reported(session: Session) -> dict[str, str]:
     """The values that a client must be told when they change."""
     settings = session.settings
     return {name: settings.get(name.lower()) for name in _REPORTED}

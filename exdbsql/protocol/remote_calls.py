@@ -5,7 +5,7 @@ The cluster's dataclasses are sent as plain lists.
 
 from collections.abc import Callable, Sequence
 from dataclasses import astuple
-from typing import Any, TypeVar
+from typing import Any
 
 from exdbsql.cluster.information import CONNECTED, ClusterInfo, ExchangeNodes, ExchangeReport, NodeInfo
 from exdbsql.cluster.parameters import ClusterParams, ClusterWindow
@@ -210,10 +210,7 @@ class RemoteCalls:
             raise NotSupportedError(f"this version of the server cannot {action}", hint=hint) from error
 
 
-_T = TypeVar("_T")
-
-
-def _made(make: Callable[..., _T], values: list[Any]) -> _T:
+def _made[T](make: Callable[..., T], values: list[Any]) -> T:
     try:
         return make(*values)
     except (TypeError, ValueError) as error:

@@ -34,7 +34,7 @@ from exdbsql.schema.model.objects.table import TableKind
 _TOKEN: Final = bytes(commit_ids.NAME_BYTES)
 
 
-def cluster_seed(seed: Seed | None, dictionary: Dictionary, base: Dictionary) -> "ClusterSeed | None":
+def cluster_seed(seed: Seed | None, dictionary: Dictionary, base: Dictionary) -> ClusterSeed | None:
     """The seed data that turns `base`, the canonical form of `dictionary`, into the result of a start-up schema."""
     seed, whole = seed or Seed({}, {}), _with_ids_of(base, dictionary)
     is_needed = seed.tables or seed.sequences or delta_between(base, whole).writes

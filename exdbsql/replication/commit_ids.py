@@ -241,7 +241,7 @@ class CommitRegistry:
         head = codec.pack([len(latest), len(closed), self._forgotten])
         return itertools.chain([head], map(codec.pack, latest + closed))
 
-    def after(self, chunks: Iterator[bytes]) -> "CommitRegistry":
+    def after(self, chunks: Iterator[bytes]) -> CommitRegistry:
         """Return the registry after restoring these snapshot chunks. Raises ProtocolError."""
         made = CommitRegistry(self._kept)
         made._names = dict(self._names)

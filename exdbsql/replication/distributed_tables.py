@@ -5,7 +5,7 @@ The engine writes log records. This module decides when a durable node syncs the
 
 from collections.abc import Callable, Mapping
 from contextlib import closing, suppress
-from typing import Final, TypeVar, cast
+from typing import Final, cast
 
 from exdbsql.cluster.state_machine import Vector
 from exdbsql.engine.distributed.eviction import Counts, Receipts
@@ -14,8 +14,6 @@ from exdbsql.schema.distribution.shipment import Condition
 from exdbsql.schema.errors import ClusterError, OperationalError
 from exdbsql.schema.sqlstate import OBJECT_NOT_IN_PREREQUISITE_STATE
 from exdbsql.schema.threads.steps import Steps
-
-T = TypeVar("T")
 
 SYNC_ROWS: Final = 30_000
 """The log is synced after this many staged rows, so that no commit's sync has to write much more."""
@@ -120,7 +118,7 @@ class EngineTables:
         return self._exchange.tombstones(table) > 0
 
 
-def _syncing(steps: Steps[T], sync: Callable[[], None]) -> Steps[T]:
+def _syncing[T](steps: Steps[T], sync: Callable[[], None]) -> Steps[T]:
     unsynced = 0
     while True:
         try:

@@ -38,7 +38,7 @@ class IncomingState:
         self._job, self._size, self._logged_at = engine.jobs.job(SNAPSHOT), 0, monotonic()
 
     @classmethod
-    def of(cls, engine: Engine, chunks: Iterator[bytes], *, is_local: bool = False) -> "IncomingState":
+    def of(cls, engine: Engine, chunks: Iterator[bytes], *, is_local: bool = False) -> IncomingState:
         """Read all chunks of a snapshot, or return the state that they refer to."""
         state = cls(engine, is_local=is_local)
         for chunk in chunks:

@@ -37,7 +37,7 @@ class SiteCommands(Confinement):
         try:
             kind, *wires = msgpack.unpackb(command)
             requests = {one.sequence_id: one for one in map(read_request, wires) if one.cluster == cluster}
-        except (ValueError, TypeError, ProtocolError):
+        except ValueError, TypeError, ProtocolError:
             return None
         return (
             codec.pack([RANGES, *(self._bounded(one).to_wire() for one in requests.values())])

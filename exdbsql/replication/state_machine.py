@@ -594,7 +594,7 @@ def _table_ids(write_set: bytes) -> list[int] | None:
             ids.append(int(stream.unpack()))
             for _ in range(fields - 1):
                 stream.skip()
-    except (TypeError, ValueError, OverflowError, msgpack.UnpackException):
+    except TypeError, ValueError, OverflowError, msgpack.UnpackException:
         return None
     return ids
 

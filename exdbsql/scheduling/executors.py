@@ -10,7 +10,7 @@ The switch to a pool thread and back costs more than a small statement. These th
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from exdbsql.cluster.threads import fibers
 from exdbsql.cluster.threads.request_queue import Call
@@ -27,8 +27,6 @@ from exdbsql.schema.threads.time_slices import QUICK_S, SlicedRequest, TimeSlice
 from exdbsql.schema.threads.workers import Workers
 from exdbsql.session.forecast import Overrun
 from exdbsql.session.session import Session
-
-T = TypeVar("T")
 
 SHARE: Final = 16
 """The number of pipelined statements that one client may start before the loop serves the others."""
@@ -143,7 +141,7 @@ class Executor:
         self._utilities: dict[str, bool] = {}
         """Recent utility statements that may run in the loop, and whether each ends a transaction's work."""
 
-    def run(
+    def run[T](
         self, sql: str, parameters: Parameters, is_small: bool, finish: Callable[[Answer, Any], T], argument: object
     ) -> T:
         """Run a statement, and call ``finish(answer, argument)`` in the same thread.
@@ -219,7 +217,7 @@ class Executor:
             self.session.block.fail()
             raise StatementCancelled.error()
 
-    def offload_statement(self, work: Callable[[], T], *, may_wait: bool = False) -> T:
+    def offload_statement[T](self, work: Callable[[], T], *, may_wait: bool = False) -> T:
         """Like `offload`, but the work does not begin if its request is cancelled while it waits for a thread."""
 
         def begin() -> T:
@@ -228,7 +226,7 @@ class Executor:
 
         return self.offload(begin, may_wait=may_wait)
 
-    def offload(self, work: Callable[[], T], *, may_wait: bool = False) -> T:
+    def offload[T](self, work: Callable[[], T], *, may_wait: bool = False) -> T:
         """Call `work` in the bounded pool. Work that `may_wait` for other nodes gets a thread outside that bound."""
         if self.is_in_pool:
             return work()
@@ -247,7 +245,7 @@ class Executor:
             self.is_in_pool = False
 
 
-def _run_and_finish(
+def _run_and_finish[T](
     run: Callable[..., Answer], arguments: tuple[Any, ...], finish: Callable[[Answer, Any], T], argument: object
 ) -> T:
     return finish(run(*arguments), argument)

@@ -20,7 +20,7 @@ from collections import deque
 from collections.abc import Callable
 from functools import partial
 from time import monotonic
-from typing import Any, Final, Generic, Protocol, TypeVar
+from typing import Any, Final, Protocol
 
 from exdbsql.auth.tls_transport import TlsTransport
 from exdbsql.cluster.threads.event_loop import EventLoop
@@ -37,9 +37,6 @@ from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, OperationalError
 from exdbsql.session.session import Client, Session
 
-Input = TypeVar("Input")
-Input_contra = TypeVar("Input_contra", contravariant=True)
-
 QUEUE_LIMIT: Final = 64
 GOODBYE_S: Final = 0.1
 TERMINATE_S: Final = 2.0
@@ -50,7 +47,7 @@ log = logging.getLogger("exdbsql.service")
 _IDLE_SETTING: Final = "idle_in_transaction_session_timeout"
 
 
-class Handler(Protocol[Input_contra]):
+class Handler[Input](Protocol):
     """Executes the requests of one protocol in a session.
 
     Attributes:
@@ -60,10 +57,10 @@ class Handler(Protocol[Input_contra]):
     session: Session
     has_ended: bool
 
-    def reply(self, received: Input_contra, /) -> bytes:
+    def reply(self, received: Input, /) -> bytes:
         """Execute the input and return its reply. This runs in a fiber of the event loop."""
 
-    def outlives_client(self, received: Input_contra, /) -> bool:
+    def outlives_client(self, received: Input, /) -> bool:
         """Whether a dispatched request runs even if the client is lost, which may then ask for its outcome."""
 
     def close(self) -> None:
@@ -86,7 +83,7 @@ class BaseService:
         self.selector.post(partial(callback, *arguments))
 
 
-class ScheduledConnection(asyncio.Protocol, ABC, Generic[Input]):
+class ScheduledConnection[Input](asyncio.Protocol, ABC):
     """A client connection of any protocol. Methods run in the event loop's thread unless they state otherwise."""
 
     _transport: asyncio.Transport

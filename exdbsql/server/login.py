@@ -53,7 +53,7 @@ class Login(asyncio.Protocol):
     peer: Peer
     _timer: asyncio.TimerHandle
 
-    def __init__(self, service: "SqlService") -> None:
+    def __init__(self, service: SqlService) -> None:
         self.service = service
         self.buffer = bytearray()
         self._authenticator = service.authenticator
@@ -118,7 +118,7 @@ class Login(asyncio.Protocol):
         self.service.logins.discard(self)
         self._authenticator.pending.discard(self)
 
-    def _log_in(self) -> Generator[None, None, None]:
+    def _log_in(self) -> Generator[None]:
         """Each ``yield`` waits for more data or a poll. A length that neither protocol allows is refused at once."""
         while len(self.buffer) < frontend.DETECTION_BYTES and not any(self.buffer[:2]):
             yield
@@ -154,7 +154,7 @@ class Login(asyncio.Protocol):
         )
         return self._authenticator.trusted_role(self.peer, user, has_password=has_password)
 
-    def _wait_for_roles(self, user: str | None) -> Generator[None, None, None]:
+    def _wait_for_roles(self, user: str | None) -> Generator[None]:
         """Wait until the node's roles are recent enough for `user`. Raises OperationalError 57P03 otherwise."""
         database, now = self.service.database, asyncio.get_running_loop().time
         wait_s = ROLES_WAIT_SHARE * self._authenticator.policy.timeout_s
@@ -166,7 +166,7 @@ class Login(asyncio.Protocol):
         if login_roles.needs_refresh(database, user):
             yield from self._refresh_roles(min(wait_s, login_roles.REFRESH_TIMEOUT_S))
 
-    def _refresh_roles(self, timeout_s: float) -> Generator[None, None, None]:
+    def _refresh_roles(self, timeout_s: float) -> Generator[None]:
         """Ask the cluster in a thread of the pool, and wait for at most `timeout_s`."""
         now = asyncio.get_running_loop().time
         deadline = now() + timeout_s
@@ -187,7 +187,7 @@ class Login(asyncio.Protocol):
             yield from self._pause()
         is_waiting = False
 
-    def _pause(self) -> Generator[None, None, None]:
+    def _pause(self) -> Generator[None]:
         if len(self.buffer) > messages.HANDSHAKE_LIMIT:
             raise ProtocolError("received too much data before the end of the login")
         self._poll = asyncio.get_running_loop().call_later(ROLES_POLL_S, self._resume)
@@ -228,7 +228,7 @@ class Login(asyncio.Protocol):
             yield
         return message
 
-    def _log_in_natively(self) -> Generator[None, None, None]:
+    def _log_in_natively(self) -> Generator[None]:
         hello = login_messages.check_hello((yield from self._receive()))
         if hello.get("tls") and self.start_tls(messages.encode(login_messages.START_TLS)):
             hello = login_messages.check_hello((yield from self._receive()))
@@ -257,7 +257,7 @@ class Login(asyncio.Protocol):
 # --- PostgreSQL's protocol --------------------------------------------------------------------------------------------
 
 
-def _log_in_postgresql(login: Login) -> Generator[None, None, None]:
+def _log_in_postgresql(login: Login) -> Generator[None]:
     """Run the connection phase of PostgreSQL's protocol: TLS, the startup packet and SCRAM, or a CancelRequest.
 
     Each ``yield`` waits for more data, or for the cluster's roles.

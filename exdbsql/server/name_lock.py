@@ -72,5 +72,5 @@ def holder_of(path: Path) -> str:
     """Describe the lock's holder for an error message."""
     try:
         return f"process {int(path.read_text())}"
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return "another process"

@@ -6,11 +6,9 @@ of the other nodes. A standalone database counts as node 0.
 
 import itertools
 import secrets
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from exdbsql.schema.errors import OperationalError
-
-T = TypeVar("T")
 
 _LOW_NODES: Final = 1000
 _LOW_SIZE: Final = 1_000_000
@@ -23,7 +21,7 @@ def node_of(pid: int) -> int:
     return pid // _LOW_SIZE if pid < _HIGH_START else _LOW_NODES + (pid - _HIGH_START) // _HIGH_SIZE
 
 
-class Pids(Generic[T]):
+class Pids[T]:
     """The pids of one node. They begin at a random number, so a restarted node is unlikely to repeat recent ones.
 
     Attributes:

@@ -13,7 +13,7 @@ from contextlib import suppress
 from decimal import getcontext
 from functools import partial
 from time import perf_counter
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from exdbsql.cluster.threads.callbacks import inside as in_callbacks
 from exdbsql.commands.planning.statement_cache import DefinitionsChanged, PlannedStatement
@@ -43,8 +43,6 @@ from exdbsql.session.transactions.read_committed import Call, follow, kept_rows,
 from exdbsql.session.transactions.statement_restart import run_restartable, with_late_locks
 from exdbsql.session.transactions.transaction_block import TransactionBlock
 from exdbsql.session.utilities import Utilities, match_savepoint
-
-T = TypeVar("T")
 
 _LOCKED_ATTEMPTS: Final = 3
 """A waiting autocommit statement keeps its locks after so many conflicts. After more, it asks for priority instead."""
@@ -481,7 +479,7 @@ class Pipeline:
             if transaction.is_open:
                 try:
                     transaction.rollback()
-                except (KeyboardInterrupt, SystemExit):  # before it began: a snapshot must not stay open
+                except KeyboardInterrupt, SystemExit:  # before it began: a snapshot must not stay open
                     transaction.rollback()
                     raise
             if settings.before is not None:
@@ -567,7 +565,7 @@ class Pipeline:
         self._plans.follow_ddl()
         return block.enter()  # a replay replaces the transaction
 
-    def run_as_transaction(self, work: Callable[[], T]) -> T:
+    def run_as_transaction[T](self, work: Callable[[], T]) -> T:
         """In autocommit, run the steps of `work` in one transaction, and again after a conflict."""
 
         def attempt(conflict: ConflictError | None = None, _: int = 0) -> T:

@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 from functools import partial
 from math import inf
 from time import monotonic, perf_counter, sleep
-from typing import Any, NamedTuple, Protocol, TypeVar
+from typing import Any, NamedTuple, Protocol
 
 from exdbsql.commands.cluster_calls import NodeCalls
 from exdbsql.commands.configuration.setting_definitions import kilobytes, milliseconds
@@ -64,8 +64,6 @@ from exdbsql.session.transactions.shared_snapshots import SessionSnapshots
 from exdbsql.session.transactions.transaction_block import TransactionBlock
 from exdbsql.session.utilities import Utilities
 
-T = TypeVar("T")
-
 
 class Client(NamedTuple):
     """A remote client: its socket address, and thread-safe functions that end its connection and its request."""
@@ -82,22 +80,22 @@ class Client(NamedTuple):
 class SessionRegistry(SessionOwner, Protocol):
     """A database with its open sessions. The parts of a session see only the `SessionOwner`."""
 
-    pids: Pids["Session"]
-    slot_users: dict["Session", Any]
+    pids: Pids[Session]
+    slot_users: dict[Session, Any]
 
-    def slots_of(self, session: "Session") -> Any:
+    def slots_of(self, session: Session) -> Any:
         """The session's :class:`~exdbsql.streaming.slots.SessionSlots`, which `slot_users` then has."""
 
-    def sessions(self) -> list["Session"]:
+    def sessions(self) -> list[Session]:
         """The open sessions."""
 
-    def sessions_in(self, database: str) -> list["Session"]:
+    def sessions_in(self, database: str) -> list[Session]:
         """This node's open sessions in a database."""
 
-    def open_session(self, database: str | None = None) -> "Session":
+    def open_session(self, database: str | None = None) -> Session:
         """Open a session in a database."""
 
-    def forget(self, session: "Session") -> None:
+    def forget(self, session: Session) -> None:
         """Unregister a closed session."""
 
 
@@ -500,7 +498,7 @@ class Session:
         """Add a finished COPY FROM STDIN to the statistics."""
         self.timer.finish_copy(self.last_query, rows)
 
-    def _begin_copy(self, kind: Callable[["Session", Copy], T], sql: str) -> T:
+    def _begin_copy[T](self, kind: Callable[[Session, Copy], T], sql: str) -> T:
         self.pipeline.last_query, self.timer.started = sql, perf_counter()
         if self.consistency.catches_up:
             self.consistency.before_statement(sql)

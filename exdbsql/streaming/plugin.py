@@ -2,7 +2,7 @@
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
-from typing import Any, Generic, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from exdbsql.engine.query.catalog.source import CatalogSource
 from exdbsql.engine.query.functions.output_forms import with_names_of_oids
@@ -12,8 +12,6 @@ from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.types.sql_types import BOOLEAN, SqlType
 from exdbsql.session.session import Session
 from exdbsql.streaming.changes import Change, Constraints
-
-T = TypeVar("T", bound=Constraints)
 
 
 class Header(NamedTuple):
@@ -62,7 +60,7 @@ class Options(dict[str, str | None]):
             raise invalid_argument(f'option "{name}" is unknown or not supported')
 
 
-class Plugin(ABC, Generic[T]):
+class Plugin[T: Constraints](ABC):
     """An output format. Its constructor takes the options that it knows."""
 
     is_binary = False

@@ -55,7 +55,7 @@ class SessionSlots:
         progress: in a replication connection, its columns of ``pg_stat_replication``.
     """
 
-    def __init__(self, session: Session, users: Mapping[Session, "SessionSlots"]) -> None:
+    def __init__(self, session: Session, users: Mapping[Session, SessionSlots]) -> None:
         self.session, self._users, self._engine = session, users, session.engine
         self._locks, self._database = session.coordination, session.database
         self.keeper = self._database.system_keeper.slots

@@ -91,7 +91,7 @@ class _Texts:
     def __init__(self, known: Dictionary, rewrite: Rewrite) -> None:
         self._known, self._rewrite = known, rewrite
 
-    def beside(self, draft: Table) -> "_Texts":
+    def beside(self, draft: Table) -> _Texts:
         return _Texts(replace(self._known, tables=self._known.tables.set(draft.name, draft)), self._rewrite)
 
     def text(self, text: str | None, place: str, owner: Any, member: str = "") -> str | None:

@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from exdbsql.schema.changes.partitions.steps import Steps
 
 
-def partition_steps(dictionary: Dictionary, statement: ddl.DdlStatement) -> "Steps | None":
+def partition_steps(dictionary: Dictionary, statement: ddl.DdlStatement) -> Steps | None:
     """The applied steps of a statement on a partition tree. None for any other statement, and for a step."""
     if statement.is_step or not _names_tree(dictionary, statement):
         return None

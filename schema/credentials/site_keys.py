@@ -25,7 +25,7 @@ def load_key(text: str) -> ec.EllipticCurvePublicKey:
     """The inverse of `key_text`. Raises DataError unless the text is a P-256 public key."""
     try:
         key = serialization.load_der_public_key(base64.b64decode("".join(text.split()), validate=True))
-    except (ValueError, UnsupportedAlgorithm):
+    except ValueError, UnsupportedAlgorithm:
         key = None
     if not (isinstance(key, ec.EllipticCurvePublicKey) and isinstance(key.curve, ec.SECP256R1)):
         raise invalid_argument(
@@ -44,5 +44,5 @@ def site_of(certificate: bytes) -> tuple[int, str] | None:
         names = parsed.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
         (uri,) = (one for one in names.get_values_for_type(x509.UniformResourceIdentifier) if one.startswith(SITE_URI))
         return int(uri.removeprefix(SITE_URI)), key_text(parsed.public_key())
-    except (ValueError, x509.ExtensionNotFound, UnsupportedAlgorithm):
+    except ValueError, x509.ExtensionNotFound, UnsupportedAlgorithm:
         return -1, ""

@@ -96,9 +96,7 @@ def _read_action(reader: UtilityReader, table: str) -> actions.AlterAction:
     raise reader.unsupported(f"ALTER TABLE ... {' '.join(words).upper()}", at=token)
 
 
-def _read_drop(
-    reader: UtilityReader, action: type[actions.DropColumn] | type[actions.DropConstraint]
-) -> actions.AlterAction:
+def _read_drop(reader: UtilityReader, action: type[actions.DropColumn | actions.DropConstraint]) -> actions.AlterAction:
     if_exists = read_if_exists(reader)
     return action(reader.name("a name"), if_exists, read_cascade(reader))
 

@@ -1,14 +1,11 @@
 """Parses the names, column lists and short clauses that many statements share."""
 
 from collections.abc import Callable
-from typing import TypeVar
 
 from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.lexer.tokens import TokenKind
 from exdbsql.schema.syntax.reader import NUMBER
 from exdbsql.schema.types.utility_reader import UtilityReader
-
-T = TypeVar("T")
 
 
 def read_relation_name(reader: UtilityReader) -> str:
@@ -45,7 +42,7 @@ def read_constant(reader: UtilityReader, what: str) -> str:
     return (value.lstrip("0") or "0") if is_number and value.isdecimal() else value
 
 
-def read_dropped(reader: UtilityReader, read_name: Callable[[UtilityReader], T]) -> tuple[tuple[T, ...], bool, bool]:
+def read_dropped[T](reader: UtilityReader, read_name: Callable[[UtilityReader], T]) -> tuple[tuple[T, ...], bool, bool]:
     """Consume ``[IF EXISTS] name, ... [CASCADE | RESTRICT]``. Return the names, `if_exists` and `cascade`."""
     if_exists = read_if_exists(reader)
     return tuple(reader.list_of(read_name)), if_exists, read_cascade(reader)

@@ -20,7 +20,7 @@ def named_routine(constant: Reference, names: Names) -> Routine | None:
         return find_routine(
             names.dictionary, read_routine_name(ResolvingReader(text, tokenize(text), names), "routine")
         )
-    except (DataError, NotSupportedError, ProgrammingError):
+    except DataError, NotSupportedError, ProgrammingError:
         return None
 
 

@@ -5,17 +5,17 @@ from collections.abc import Callable, Collection, Container, Iterable, Mapping
 from dataclasses import field
 from itertools import pairwise
 from operator import and_, gt, or_
-from typing import Final, TypeAlias
+from typing import Final
 
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
-Provenance: TypeAlias = int | bytes
+type Provenance = int | bytes
 """See R10 in docs/internals/consensus.md. Bytes are a row state: counter totals or column times."""
 
-Dot: TypeAlias = tuple[int, int] | tuple[int, int, Provenance]
+type Dot = tuple[int, int] | tuple[int, int, Provenance]
 """Origin and counter. The dot of a row may add its provenance, which a set ignores."""
 
-Edges: TypeAlias = tuple[int, ...]
+type Edges = tuple[int, ...]
 """Ascending bounds of ranges: (0, 4, 6, 9) stands for the counters 1 to 4 and 7 to 9."""
 
 
@@ -26,12 +26,12 @@ class DotSet:
     edges: Mapping[int, Edges] = field(default_factory=dict)
 
     @staticmethod
-    def up_to(vector: Mapping[int, int]) -> "DotSet":
+    def up_to(vector: Mapping[int, int]) -> DotSet:
         """Return the dots that a version vector covers."""
         return DotSet({origin: (0, counter) for origin, counter in vector.items() if counter})
 
     @staticmethod
-    def of(dots: Iterable[Dot]) -> "DotSet":
+    def of(dots: Iterable[Dot]) -> DotSet:
         """Return the set of these dots."""
         edges: dict[int, set[int]] = {}
         for origin, counter in {dot[:2] for dot in dots}:  # the common edge of two neighbours cancels out
@@ -49,16 +49,16 @@ class DotSet:
     def __contains__(self, dot: Dot) -> bool:
         return bisect_left(self.edges.get(dot[0], ()), dot[1]) % 2 == 1
 
-    def __or__(self, other: "DotSet") -> "DotSet":
+    def __or__(self, other: DotSet) -> DotSet:
         return self._combine(other, or_) if self and other else self or other
 
-    def __and__(self, other: "DotSet") -> "DotSet":
+    def __and__(self, other: DotSet) -> DotSet:
         return self._combine(other, and_) if self and other else NO_DOTS
 
-    def __sub__(self, other: "DotSet") -> "DotSet":
+    def __sub__(self, other: DotSet) -> DotSet:
         return self._combine(other, gt) if self and other else self
 
-    def __le__(self, other: "DotSet") -> bool:
+    def __le__(self, other: DotSet) -> bool:
         return not self - other
 
     @property
@@ -78,19 +78,19 @@ class DotSet:
         edges = self.edges.get(origin, ())
         return bisect_left(edges, first) == bisect_left(edges, last) and (origin, first) in self
 
-    def of_origins(self, origins: Container[int]) -> "DotSet":
+    def of_origins(self, origins: Container[int]) -> DotSet:
         """Return the dots of some origins."""
         return DotSet({origin: edges for origin, edges in self.edges.items() if origin in origins})
 
-    def limited(self, count: int) -> "DotSet":
+    def limited(self, count: int) -> DotSet:
         """Return a subset with at most `count` ranges for each origin: the first one and the last ones."""
         return DotSet({origin: edges[:2] + edges[2:][2 - 2 * count :] for origin, edges in self.edges.items()})
 
-    def widened(self, count: int) -> "DotSet":
+    def widened(self, count: int) -> DotSet:
         """Return a superset with at most `count` ranges for each origin. The first ones are joined."""
         return DotSet({origin: edges[:1] + edges[1:][1 - 2 * count :] for origin, edges in self.edges.items()})
 
-    def _combine(self, other: "DotSet", includes: Callable[[bool, bool], bool]) -> "DotSet":
+    def _combine(self, other: DotSet, includes: Callable[[bool, bool], bool]) -> DotSet:
         """Visit only the origins in which the sets differ. An old table has thousands of others."""
         left, right = self.edges, other.edges
         found = dict(left) if includes(True, True) else {}

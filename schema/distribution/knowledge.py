@@ -113,7 +113,7 @@ class Knowledge(Mapping[int, int]):
     limits: Mapping[int, int] = field(default_factory=dict)
 
     @staticmethod
-    def of(vector: Mapping[int, int]) -> "Knowledge":
+    def of(vector: Mapping[int, int]) -> Knowledge:
         """Return the knowledge that a version vector stands for."""
         return vector if type(vector) is Knowledge else Knowledge(vector)
 
@@ -195,7 +195,7 @@ class Knowledge(Mapping[int, int]):
             return reduce(sub, (due for text, due in self.due.items() if not text.startswith(RELAYED)), self.received)
         return (self.received | self.filtered.get(row_filter, DotSet())) - self.due.get(row_filter, DotSet())
 
-    def with_bookmark(self, epoch: bytes) -> "Knowledge":
+    def with_bookmark(self, epoch: bytes) -> Knowledge:
         """Return the knowledge that holds for the stored rows and tombstones of the node with this epoch."""
         for bookmark in self.bookmarks.values():
             if bookmark.epoch == epoch:
@@ -210,7 +210,7 @@ class Knowledge(Mapping[int, int]):
         bound = known.bound
         return bound, DotSet.up_to(bound) - known
 
-    def passed_on(self, row_filter: str | None, dots: DotSet | None = None) -> "Knowledge":
+    def passed_on(self, row_filter: str | None, dots: DotSet | None = None) -> Knowledge:
         """Return what a receiver gains from a shipment of this node: `dots`, or by default all that are held."""
         if row_filter is None and dots is None and not self.is_partial:
             return self
@@ -221,23 +221,23 @@ class Knowledge(Mapping[int, int]):
             self.bound, everything, {row_filter: dots}, bookmarks=self.bookmarks if is_site_filter(row_filter) else {}
         )
 
-    def without(self, dots: DotSet) -> "Knowledge":
+    def without(self, dots: DotSet) -> Knowledge:
         """Return the knowledge that lacks some dots under `bound`. A bookmark would include them."""
         filtered = {text: some - dots for text, some in self.filtered.items()}
         return replace(self, gaps=self.gaps | dots, filtered=filtered, bookmarks={})
 
-    def with_relayed_due(self, row_filter: str | None) -> "Knowledge":
+    def with_relayed_due(self, row_filter: str | None) -> Knowledge:
         """Return the knowledge for a sender that `is_whole`, and so must repeat the `RELAYED` changes."""
         if row_filter is None or (relayed := self.due.get(RELAYED + row_filter)) is None:
             return self
         return replace(self, due={**self.due, row_filter: self.due.get(row_filter, NO_DOTS) | relayed})
 
-    def without_due(self, repeated: Mapping[str, DotSet]) -> "Knowledge":
+    def without_due(self, repeated: Mapping[str, DotSet]) -> Knowledge:
         """Return the knowledge after some filters have brought these dots again."""
         due = {text: left for text, dots in self.due.items() if (left := dots - repeated.get(text, DotSet()))}
         return replace(self, due=due) if repeated else self
 
-    def __or__(self, other: "Knowledge") -> "Knowledge":
+    def __or__(self, other: Knowledge) -> Knowledge:
         bound, evicted = merged(self.bound, other.bound), merged(self.evicted, other.evicted)
         limits = {origin: max(at, other.bound.get(origin, 0)) for origin, at in self.limits.items()}
         if not (self.gaps or other.gaps or self.due or other.due):
@@ -263,7 +263,7 @@ class Knowledge(Mapping[int, int]):
         return msgpack.packb([bound, gaps, filtered, evicted, due, *bookmarks])
 
     @staticmethod
-    def from_wire(wire: Any) -> "Knowledge":
+    def from_wire(wire: Any) -> Knowledge:
         """Decode the result of `to_wire`. Raises ValueError or TypeError if it is malformed."""
         if not isinstance(wire, bytes):
             return Knowledge(_vector(wire))

@@ -4,16 +4,16 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import field
 from enum import IntEnum
 from itertools import compress
-from typing import Any, Final, NamedTuple, Protocol, TypeAlias
+from typing import Any, Final, NamedTuple, Protocol
 
 from exdbsql.schema.distribution.dot_set import Dot, Provenance
 from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
-Change: TypeAlias = tuple[Any, Any, int, int] | tuple[Any, Any, int, int, Provenance]
+type Change = tuple[Any, Any, int, int] | tuple[Any, Any, int, int, Provenance]
 """The key, the row or None for a tombstone, and the fields of the dot."""
 
-Condition: TypeAlias = Callable[[Any], bool]
+type Condition = Callable[[Any], bool]
 """Whether a row is to be evicted."""
 
 EXCLUDED: Final = False
@@ -57,7 +57,7 @@ class RowChoice:
     cascades: bool = False
 
     @staticmethod
-    def of(condition: Condition | None) -> "RowChoice":
+    def of(condition: Condition | None) -> RowChoice:
         """None chooses all rows."""
         return condition if isinstance(condition, RowChoice) else RowChoice(condition or (lambda _: True))
 
@@ -82,7 +82,7 @@ class ChangeColumns(Sequence[Change]):
         dots = zip(self.origins, self.counters, self.provenances, strict=True)
         return list(dots) if all(self.provenances) else [dot if dot[2] else dot[:2] for dot in dots]
 
-    def only(self, wanted: Sequence[object]) -> "ChangeColumns":
+    def only(self, wanted: Sequence[object]) -> ChangeColumns:
         """Return the changes whose flag is set."""
         columns: Any = self.keys, self.rows, self.origins, self.counters, self.provenances
         return self if all(wanted) else ChangeColumns(*(list(compress(column, wanted)) for column in columns))

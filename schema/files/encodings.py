@@ -23,7 +23,7 @@ def python_encoding(name: str) -> str | None:
     try:
         found = codecs.lookup(_ALIASES.get(name.lower()) or re.sub(r"(?i)^win-?(?=\d)", "cp", name))
         "".encode(found.name)  # refuses codecs that do not encode text
-    except (LookupError, ValueError):
+    except LookupError, ValueError:
         return None
     return found.name
 

@@ -8,12 +8,9 @@ import weakref
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import cache, partial, wraps
-from typing import Final, ParamSpec, Protocol, TypeVar, cast
+from typing import Final, Protocol, cast
 
 from exdbsql.schema.files.shortages import awaiting_descriptors, require_descriptors
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 
 class Committer(Protocol):
@@ -32,7 +29,7 @@ def wait_in_commits_of(committer: Committer) -> None:
     _committers.add(weakref.ref(committer, _committers.discard))
 
 
-def cached_load(load: Callable[P, T]) -> Callable[P, T]:
+def cached_load[**P, T](load: Callable[P, T]) -> Callable[P, T]:
     """Like `functools.cache`, for a function that opens files."""
 
     @wraps(load)

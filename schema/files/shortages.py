@@ -5,12 +5,10 @@ import sys
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from time import monotonic, sleep
-from typing import Final, TypeVar
+from typing import Final
 
 from exdbsql.schema.files.faults import Fault, classify
 from exdbsql.schema.sqlstate import DISK_FULL, INSUFFICIENT_RESOURCES
-
-T = TypeVar("T")
 
 SHORTAGES: Final = frozenset({DISK_FULL, INSUFFICIENT_RESOURCES})
 """An operation that fails with one of these SQLSTATEs may be repeated. A failed sync of the log has another one."""
@@ -19,7 +17,7 @@ RETRY_S: Final = 0.1
 DESCRIPTOR_WAIT_S: Final = 60.0
 
 
-def awaiting_descriptors(
+def awaiting_descriptors[T](
     work: Callable[[], T], can_stall: Callable[[], bool], must_wait: Callable[[], bool] = lambda: True
 ) -> T:
     """Repeat work that lacks a file descriptor while it `must_wait`, for `DESCRIPTOR_WAIT_S` or while `can_stall`."""

@@ -4,10 +4,8 @@ import re
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 from functools import lru_cache, wraps
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, cast
 from weakref import WeakValueDictionary
-
-F = TypeVar("F", bound=Callable[..., Any])
 
 SHORT_KEY: Final = 256
 """The number of entries is a sufficient bound for keys of up to so many characters."""
@@ -74,7 +72,7 @@ class _TextCache(Evictable):
         re.purge()  # `re` keeps the patterns that the function has compiled
 
 
-def text_cache(entries: int, length: Callable[..., int] = key_length) -> Callable[[F], F]:
+def text_cache[F: Callable[..., Any]](entries: int, length: Callable[..., int] = key_length) -> Callable[[F], F]:
     """Like `lru_cache`, but the cache starts anew when its long keys exceed `LONG_KEYS`. A hit costs the same.
 
     The newest entry stays whatever its length is, so a query compiles a long pattern once and not for each row.

@@ -67,7 +67,7 @@ class _Finalizer:
         try:
             if containers := _large_containers(self._contents):
                 _enqueue(containers)
-        except (TypeError, AttributeError):  # the interpreter is exiting, or `__init__` was interrupted
+        except TypeError, AttributeError:  # the interpreter is exiting, or `__init__` was interrupted
             pass
 
 

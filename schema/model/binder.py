@@ -1,7 +1,7 @@
 """The interface of a dictionary's binder. :mod:`exdbsql.engine.query.bound` implements it."""
 
 from collections.abc import Callable, Sequence
-from typing import Any, Generic, NamedTuple, Protocol, TypeVar
+from typing import Any, NamedTuple, Protocol
 
 from exdbsql.schema.errors import Error
 from exdbsql.schema.extensions.manifests import Manifest
@@ -12,8 +12,6 @@ from exdbsql.schema.model.objects.built_ins import BuiltIn
 from exdbsql.schema.model.objects.routines import Routine
 from exdbsql.schema.model.objects.table import Check, Table, View
 from exdbsql.schema.types.sql_types import SqlType
-
-D = TypeVar("D")
 
 
 class Definition(Protocol):
@@ -41,7 +39,7 @@ class Definition(Protocol):
         """Whether the names in another spelling of its tree mean the same after the changes."""
 
 
-class Binder(NamedTuple, Generic[D]):
+class Binder[D](NamedTuple):
     """The functions of the binder, which document them. `D` is the dictionary."""
 
     bind: Callable[[StoredText, D], Definition]

@@ -1,13 +1,10 @@
 """Finds the tables and sequences that differ between two dictionaries, at the cost of their difference."""
 
 from collections.abc import Iterable
-from typing import TypeVar
 
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.objects.table import Sequence, Table
 from exdbsql.schema.structures.persistent_map import PersistentMap
-
-Numbered = TypeVar("Numbered", Table, Sequence)
 
 
 def changed_tables(before: Dictionary, after: Dictionary) -> list[tuple[Table | None, Table | None]]:
@@ -32,7 +29,7 @@ def changed_sequences(before: Dictionary, after: Dictionary) -> list[tuple[Seque
     return [(old, new) for old, new in pairs if old != new]
 
 
-def _paired(
+def _paired[Numbered: (Table, Sequence)](
     before: PersistentMap[str, Numbered], after: PersistentMap[str, Numbered], names: Iterable[str]
 ) -> list[tuple[Numbered | None, Numbered | None]]:
     names = list(names)

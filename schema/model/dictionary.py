@@ -144,7 +144,7 @@ class Dictionary(ABC):
     _structure: Lookup = field(default=Lookup(structural_terms), compare=False, repr=False)
     _references: Lookup = field(default=Lookup(textual_terms), compare=False, repr=False)
     _current: set[str] = field(default_factory=set, init=False, compare=False, repr=False)
-    _preview: "tuple[DdlStatement, Dictionary] | None" = field(default=None, init=False, compare=False, repr=False)
+    _preview: tuple[DdlStatement, Dictionary] | None = field(default=None, init=False, compare=False, repr=False)
 
     def __post_init__(self) -> None:
         for part in (*_MAPS, *CODE_PARTS, "extensions", *OPTIONAL_PARTS):
@@ -181,7 +181,7 @@ class Dictionary(ABC):
         object.__setattr__(self, lookup, getattr(self, lookup).following(parts_of(self), known))
         self._current.add(lookup)
 
-    def indexed(self, references: Mapping[Entry, tuple[Term, ...]] = EMPTY_MAP) -> "Dictionary":
+    def indexed(self, references: Mapping[Entry, tuple[Term, ...]] = EMPTY_MAP) -> Dictionary:
         """This dictionary, with current lookups for its copies to inherit. The given `references` are not parsed."""
         if len(self._current) < 2:
             self._update("_structure", EMPTY_MAP)
@@ -199,12 +199,12 @@ class Dictionary(ABC):
 
     @property
     @abstractmethod
-    def binder(self) -> "Binder[Dictionary]":
+    def binder(self) -> Binder[Dictionary]:
         """The functions that find the meaning of the SQL text in definitions."""
 
     @property
     @abstractmethod
-    def new(self) -> "type[Dictionary]":
+    def new(self) -> type[Dictionary]:
         """The constructor, for the layers below the concrete class. ``new()`` is empty."""
 
     @abstractmethod
@@ -214,7 +214,7 @@ class Dictionary(ABC):
         Raises ProgrammingError: 42P07, 42P01, 42704, 42701, 42703, 42710, 42P16, 54011, 2BP01.
         """
 
-    def preview(self, stmt: DdlStatement) -> "Dictionary":
+    def preview(self, stmt: DdlStatement) -> Dictionary:
         """Like `with_ddl`, for a statement that is about to run. Its `with_ddl` then reuses the result."""
         made = self.with_ddl(stmt)
         if made is not self and active_overrides() is None:
@@ -311,7 +311,7 @@ class Dictionary(ABC):
         """The hexadecimal SHA-256 of the canonical DDL. It does not depend on IDs or the version."""
         return hashlib.sha256(self.to_sql().encode("utf-8", "surrogatepass")).hexdigest()
 
-    def difference(self, other: "Dictionary", sides: Sides = SIDES, *, all_clauses: bool = False) -> list[str]:
+    def difference(self, other: Dictionary, sides: Sides = SIDES, *, all_clauses: bool = False) -> list[str]:
         """One line for each difference from `other`. The list is empty if the digests are equal.
 
         `sides` names the two dictionaries in those lines. The clauses of `without_skipped_clauses` are compared only
@@ -343,7 +343,7 @@ class Dictionary(ABC):
         """The names of a table's constraints, including its EXCLUDE constraints."""
         return (*table.constraint_names, *self.exclusions_of(table.name))
 
-    def relation_names(self) -> "RelationNames":
+    def relation_names(self) -> RelationNames:
         """The names of all tables, indexes, keys, sequences and views. They share one namespace."""
         return RelationNames(self)
 

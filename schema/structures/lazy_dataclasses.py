@@ -12,16 +12,14 @@ from collections.abc import Callable
 from copy import copy
 from dataclasses import MISSING, FrozenInstanceError, dataclass, field, fields
 from functools import cache
-from typing import Any, Final, NoReturn, TypeVar, dataclass_transform
-
-T = TypeVar("T")
+from typing import Any, Final, NoReturn, dataclass_transform
 
 _NO_METHODS: Final = {"init": False, "repr": False, "eq": False}
 _OMITTED: Final = object()
 
 
 @dataclass_transform(field_specifiers=(field,))
-def lazy_dataclass(
+def lazy_dataclass[T](
     *, frozen: bool = False, eq: bool = True, repr: bool = True, unsafe_hash: bool = False, kw_only: bool = False
 ) -> Callable[[type[T]], type[T]]:
     """Like ``dataclass(slots=True, ...)``, without support for `InitVar`.

@@ -9,11 +9,7 @@ Iteration follows the order of insertion, as in a dict, so it does not depend on
 from collections.abc import ItemsView, Iterable, Iterator, Mapping, ValuesView
 from itertools import compress
 from operator import is_not
-from typing import Any, Final, TypeVar, overload
-
-K = TypeVar("K")
-V = TypeVar("V")
-T = TypeVar("T")
+from typing import Any, Final, overload
 
 _Leaf = dict[Any, tuple[int, Any]]
 """The position in the order of insertion and the value, by key."""
@@ -24,7 +20,7 @@ _SLOTS: Final = range(32)
 _ABSENT: Final[Any] = object()
 
 
-class PersistentMap(Mapping[K, V]):
+class PersistentMap[K, V](Mapping[K, V]):
     """An immutable mapping. A change costs about the same at any size; the first iteration sorts the entries."""
 
     __slots__ = ("_compared", "_flat", "_identity", "_next", "_root", "_size")
@@ -54,7 +50,7 @@ class PersistentMap(Mapping[K, V]):
     @overload
     def get(self, key: K, /, default: V) -> V: ...
     @overload
-    def get(self, key: K, /, default: T) -> V | T: ...
+    def get[T](self, key: K, /, default: T) -> V | T: ...
     def get(self, key: K, /, default: Any = None) -> Any:
         """The value of `key`, or `default`."""
         if self._flat is not None:
@@ -116,19 +112,19 @@ class PersistentMap(Mapping[K, V]):
             self._flat = {key: value for _, key, value in entries}
         return self._flat
 
-    def set(self, key: K, value: V) -> "PersistentMap[K, V]":
+    def set(self, key: K, value: V) -> PersistentMap[K, V]:
         """A map with `value` under `key`."""
         return self.edited(((key, value),), ())
 
-    def updated(self, items: Mapping[K, V] | Iterable[tuple[K, V]]) -> "PersistentMap[K, V]":
+    def updated(self, items: Mapping[K, V] | Iterable[tuple[K, V]]) -> PersistentMap[K, V]:
         """A map with the entries of `items` added or replaced."""
         return self.edited(items.items() if isinstance(items, Mapping) else items, ())
 
-    def without(self, keys: Iterable[K]) -> "PersistentMap[K, V]":
+    def without(self, keys: Iterable[K]) -> PersistentMap[K, V]:
         """A map without `keys`, which need not be present."""
         return self.edited((), keys)
 
-    def edited(self, items: Iterable[tuple[K, V]], removed: Iterable[K]) -> "PersistentMap[K, V]":
+    def edited(self, items: Iterable[tuple[K, V]], removed: Iterable[K]) -> PersistentMap[K, V]:
         """A map without `removed`, and then with `items`. It is `self` if both are empty."""
         edits = [(key, _ABSENT) for key in removed if key in self]
         edits += items
@@ -144,7 +140,7 @@ class PersistentMap(Mapping[K, V]):
                 flat[key] = value
         return PersistentMap(flat)
 
-    def _with_paths_copied(self, shared: _Root, edits: list[tuple[K, Any]]) -> "PersistentMap[K, V]":
+    def _with_paths_copied(self, shared: _Root, edits: list[tuple[K, Any]]) -> PersistentMap[K, V]:
         root, size, position = shared.copy(), self._size, self._next
         for key, value in edits:
             code = hash(key)
@@ -167,7 +163,7 @@ class PersistentMap(Mapping[K, V]):
         made._identity, made._compared = object(), None
         return made
 
-    def changed_keys(self, other: "PersistentMap[K, V]") -> list[K]:
+    def changed_keys(self, other: PersistentMap[K, V]) -> list[K]:
         """The keys that `other` has lost, and then those that it has gained or given another object as value.
 
         Both groups are in their order of insertion. `other` keeps the last answer, which many steps of DDL need.
@@ -179,7 +175,7 @@ class PersistentMap(Mapping[K, V]):
             compared = other._compared = self._identity, self._compare(other)
         return compared[1].copy()
 
-    def _compare(self, other: "PersistentMap[K, V]") -> list[K]:
+    def _compare(self, other: PersistentMap[K, V]) -> list[K]:
         if not self._root or not other._root:
             old, new = self._ordered(), other._ordered()
             lost = [key for key in old if key not in new]
@@ -200,6 +196,6 @@ class PersistentMap(Mapping[K, V]):
 EMPTY_MAP: Final[PersistentMap[Any, Any]] = PersistentMap()
 
 
-def persistent(items: Mapping[K, V]) -> PersistentMap[K, V]:
+def persistent[K, V](items: Mapping[K, V]) -> PersistentMap[K, V]:
     """`items` itself if it is persistent, and otherwise a copy."""
     return items if type(items) is PersistentMap else PersistentMap(items)

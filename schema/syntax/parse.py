@@ -5,7 +5,7 @@ is nested too deeply. Without `is_new`, a text is read as a stored one (:mod:`ex
 """
 
 from collections.abc import Callable
-from typing import Final, TypeVar
+from typing import Final
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import OperationalError
@@ -22,7 +22,6 @@ from exdbsql.schema.versioning.overrides import has_current_rules, overridable
 
 __all__ = ["ParsedStatement", "Placeholders", "is_utility", "parse_expression", "parse_query", "parse_statement"]
 
-T = TypeVar("T")
 
 _MAX_TEXT_LENGTH: Final = 16 * 1024 * 1024
 _BEGINNINGS: Final = frozenset({"select", "with", "values", "table", "(", "insert", "update", "delete", "merge"})
@@ -101,7 +100,7 @@ def _check_depth(keys: list[str]) -> None:
 
 
 @overridable
-def read_whole(reader: Reader, read: Callable[[Reader], T]) -> T:
+def read_whole[T](reader: Reader, read: Callable[[Reader], T]) -> T:
     tree = read(reader)
     if reader.key == ";":
         raise syntax_error(reader.text, reader.start, "more than one statement", "execute each statement separately")

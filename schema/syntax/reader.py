@@ -3,7 +3,7 @@
 import re
 from collections.abc import Callable
 from dataclasses import field
-from typing import Final, Literal, NamedTuple, Self, TypeVar
+from typing import Final, Literal, NamedTuple, Self
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
@@ -12,7 +12,6 @@ from exdbsql.schema.lexer.tokens import Token, TokenKind, scan, tokenize
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax.misspellings import keyword_hint
 
-T = TypeVar("T")
 Style = Literal["qmark", "named", "numeric"]
 
 STRING: Final = "<string>"
@@ -223,7 +222,7 @@ class Reader:
             parts.append(self.label())
         return tuple(parts)
 
-    def list_of(self, read: Callable[[Self], T]) -> list[T]:
+    def list_of[T](self, read: Callable[[Self], T]) -> list[T]:
         """Consume one or more items that commas separate."""
         items = [read(self)]
         while self.key == ",":
@@ -231,7 +230,7 @@ class Reader:
             items.append(read(self))
         return items
 
-    def in_parentheses(self, read: Callable[[Self], T]) -> list[T]:
+    def in_parentheses[T](self, read: Callable[[Self], T]) -> list[T]:
         """Consume a list in parentheses."""
         self.expect("(")
         items = self.list_of(read)

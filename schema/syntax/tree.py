@@ -2,13 +2,10 @@
 
 from collections.abc import Callable, Iterator
 from dataclasses import fields
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.nodes import Node
-
-N = TypeVar("N", bound=Node)
-
 
 _POSITIONS: Final = ("start", "end", "value_end", "is_parenthesized")
 _SKIPPED: Final = (*_POSITIONS, "loose")
@@ -41,7 +38,7 @@ def walk(root: Node, enter: Callable[[Node], bool] | None = None) -> Iterator[No
             todo += reversed(children(node))
 
 
-def find_all(root: Node, kind: type[N]) -> Iterator[N]:
+def find_all[N: Node](root: Node, kind: type[N]) -> Iterator[N]:
     """The nodes of one class in a tree."""
     return (node for node in walk(root) if isinstance(node, kind))
 

@@ -11,13 +11,11 @@ from collections.abc import Callable
 from contextvars import ContextVar
 from math import inf
 from time import perf_counter
-from typing import Any, ClassVar, Final, TypeVar
+from typing import Any, ClassVar, Final
 
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.sqlstate import QUERY_CANCELED
 from exdbsql.schema.threads.preemption import add_check, blocking, remove_check, unpatched
-
-T = TypeVar("T")
 
 ENDED: Final = -1
 """The value of `Cancellation.thread` after the session has ended."""
@@ -25,7 +23,7 @@ ENDED: Final = -1
 BUSY: Final = -2
 """The value of `Cancellation.thread` during work that cannot be cancelled."""
 
-executing: Final[ContextVar["Cancellation | None"]] = ContextVar("executing", default=None)
+executing: Final[ContextVar[Cancellation | None]] = ContextVar("executing", default=None)
 _thread_id: Final[Callable[[], int]] = unpatched("_thread", "get_ident")
 
 
@@ -124,7 +122,7 @@ class Cancellation:
 
     # For the executing thread
 
-    def statement(self, work: Callable[..., T], *arguments: Any) -> T:
+    def statement[T](self, work: Callable[..., T], *arguments: Any) -> T:
         """Call `work` as one statement, or as a part of the current one."""
         if self.started:
             return work(*arguments)
@@ -148,7 +146,7 @@ class Cancellation:
             remove_check(self._at_yield_point)
             raise self._request[1]
 
-    def shielded(self, work: Callable[..., T], *arguments: Any) -> T:
+    def shielded[T](self, work: Callable[..., T], *arguments: Any) -> T:
         """Call `work`, whose yield points must not raise."""
         thread = self.thread
         if thread <= 0:
@@ -161,7 +159,7 @@ class Cancellation:
             if self._request[0] == self.started:
                 add_check(self._at_yield_point)
 
-    def wait(self, poll: Callable[..., T], *arguments: Any) -> T:
+    def wait[T](self, poll: Callable[..., T], *arguments: Any) -> T:
         """Call a function that waits and calls `check`. The memory that other fibers take meanwhile is not charged."""
         with blocking():
             return self.statement(lambda: self.shielded(poll, *arguments))

@@ -26,10 +26,7 @@ from decimal import (
     setcontext,
 )
 from functools import wraps
-from typing import Any, Final, ParamSpec, TypeVar
-
-P = ParamSpec("P")
-T = TypeVar("T")
+from typing import Any, Final
 
 
 def new_context(
@@ -52,7 +49,7 @@ def negated(value: Any) -> Any:
     return EXACT.minus(value) if type(value) is Decimal else -value
 
 
-def in_own_context(function: Callable[P, T]) -> Callable[P, T]:
+def in_own_context[**P, T](function: Callable[P, T]) -> Callable[P, T]:
     """Decorate an entry point, so that it neither reads nor changes the caller's decimal context."""
     template = new_context()
 
@@ -86,7 +83,7 @@ class SessionContext(Context):
         super().__init__(standard.prec, standard.rounding, standard.Emin, standard.Emax, 1, 0, [], dict(standard.traps))
 
 
-def in_host_context(function: Callable[..., T]) -> Callable[..., T]:
+def in_host_context[T](function: Callable[..., T]) -> Callable[..., T]:
     """Wrap host code that a statement calls, so that it cannot change the statement's context.
 
     The code gets the host's context. If the statement has installed a more precise one, the code gets a copy of that.

@@ -34,7 +34,7 @@ from contextlib import closing
 from itertools import count
 from math import inf
 from time import monotonic, sleep, thread_time, time
-from typing import Final, NamedTuple, Self, TypeVar, cast
+from typing import Final, NamedTuple, Self, cast
 from weakref import ref
 
 from exdbsql.schema.errors import Error, OperationalError
@@ -42,8 +42,6 @@ from exdbsql.schema.sqlstate import QUERY_CANCELED
 from exdbsql.schema.threads.preemption import give_way
 from exdbsql.schema.threads.steps import BLOCKED, Steps
 from exdbsql.schema.threads.supervisor import PROCESS, Supervisor
-
-T = TypeVar("T")
 
 SLICE_S: Final = 0.005
 BUSY_S: Final = 0.5
@@ -94,11 +92,11 @@ class Scheduler:
         self._busy_until = self._rest_until = -inf
         self._is_closed = False
 
-    def job(self, kind: str, priority: Priority = NORMAL, *, is_cancellable: bool = False) -> "Job":
+    def job(self, kind: str, priority: Priority = NORMAL, *, is_cancellable: bool = False) -> Job:
         """Make a job. It runs from its first `report` until its `end`, or during a ``with`` block."""
         return Job(self, kind, priority, is_cancellable)
 
-    def running(self) -> list["Job"]:
+    def running(self) -> list[Job]:
         """The jobs that have begun and not ended, oldest first."""
         return [job for one in self._running.copy().values() if (job := one()) is not None]
 
@@ -111,7 +109,7 @@ class Scheduler:
         """Cancel the present and later jobs that allow it. This does not wait for their steps."""
         self._is_closed = True
 
-    def _charge(self, job: "Job", worked_s: float) -> None:
+    def _charge(self, job: Job, worked_s: float) -> None:
         """Apply rules 2 and 3 after a slice."""
         priority, now = job.priority, monotonic()
         rest_s = min(max(worked_s * priority.rest_per_work, priority.shortest_s), priority.longest_s)
@@ -213,7 +211,7 @@ class Job:
             rest_s -= _CANCEL_POLL_S
         self.check()
 
-    def run(self, steps: Steps[T]) -> T:
+    def run[T](self, steps: Steps[T]) -> T:
         """Take all steps in this thread, end the job, and return the result. The steps' costs count as units done."""
         with self, closing(steps):
             while True:

@@ -18,7 +18,7 @@ _WITH_CAN_LEAK: Final = sys.version_info[:2] == (3, 14)
 class _ExitMethod(property):
     """A property that can also be called through the class, as ExitStack calls ``__exit__``."""
 
-    def __call__(self, lock: "_GuardedLock", *exception: object) -> None:
+    def __call__(self, lock: _GuardedLock, *exception: object) -> None:
         lock.release()
 
 

@@ -12,9 +12,7 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext
 from importlib import import_module
 from itertools import chain, islice
 from operator import length_hint
-from typing import Any, Final, TypeVar
-
-T = TypeVar("T")
+from typing import Any, Final
 
 STRIDE: Final = 1024
 """The number of items between two yield points of `yielding`."""
@@ -44,14 +42,14 @@ def give_way() -> bool:
     return True
 
 
-def yielding(items: Iterable[T]) -> Iterable[T]:
+def yielding[T](items: Iterable[T]) -> Iterable[T]:
     """The items, for one pass with yield points. It adds no Python code per item, and does not read ahead."""
     if preempted:
         give_way()
     return items if length_hint(items, STRIDE) < STRIDE else chain.from_iterable(_strides(iter(items)))
 
 
-def _strides(items: Iterator[T]) -> Iterator[Iterable[T]]:
+def _strides[T](items: Iterator[T]) -> Iterator[Iterable[T]]:
     for first in items:
         yield (first,)
         yield islice(items, STRIDE)

@@ -10,7 +10,7 @@ import threading
 from collections.abc import Callable
 from contextvars import copy_context
 from functools import partial, wraps
-from typing import Any, Final, ParamSpec, TypeVar
+from typing import Any, Final
 
 from greenlet import getcurrent, greenlet
 
@@ -25,8 +25,6 @@ MAX_LEVELS: Final = 50_000
 """The maximum depth of decorated calls. It bounds the memory that one statement's recursion can use."""
 
 _SEGMENT_LEVELS: Final = 32
-P = ParamSpec("P")
-T = TypeVar("T")
 
 
 class _Depth(threading.local):
@@ -45,7 +43,7 @@ def too_complex() -> OperationalError:
     )
 
 
-def recursive(function: Callable[P, T], levels: int = 1) -> Callable[P, T]:
+def recursive[**P, T](function: Callable[P, T], levels: int = 1) -> Callable[P, T]:
     """Let `function` recurse beyond the recursion limit. One function in each cycle of calls needs this decorator.
 
     A call is a yield point, and counts as `levels` levels of about eight frames each. Beyond `MAX_LEVELS` it raises
@@ -74,7 +72,7 @@ class _Segment(greenlet):
     """A part of the call stack. Its parent runs the trampoline."""
 
 
-def in_new_segment(work: Callable[[], T]) -> T:
+def in_new_segment[T](work: Callable[[], T]) -> T:
     """Call `work` on an empty stack."""
     current = getcurrent()
     trampoline = current.parent if isinstance(current, _Segment) else None

@@ -25,7 +25,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from queue import SimpleQueue
 from time import monotonic, perf_counter, sleep, thread_time
-from typing import Final, TypeVar
+from typing import Final
 
 from greenlet import getcurrent, greenlet
 
@@ -33,8 +33,6 @@ from exdbsql.schema.threads.cancellation import Cancellation
 from exdbsql.schema.threads.locks import new_lock
 from exdbsql.schema.threads.preemption import current, preempted
 from exdbsql.schema.threads.workers import Workers
-
-Result = TypeVar("Result")
 
 SLICE_S: Final = 0.01
 AGING_PERIOD: Final = 4
@@ -134,7 +132,7 @@ class TimeSlicer:
         self._timer.join()
         self._schedule()
 
-    def run(self, request: SlicedRequest, work: Callable[[], Result]) -> Result:
+    def run[Result](self, request: SlicedRequest, work: Callable[[], Result]) -> Result:
         """Call `work` in this pool thread, as the connection's next request."""
         thread = request.thread = threading.get_ident()
         request.began_at = request.ran_at = monotonic()
@@ -158,7 +156,9 @@ class TimeSlicer:
             if self._has_paused:
                 self._schedule()
 
-    def run_in_loop(self, overran: Callable[..., object], work: Callable[..., Result], *arguments: object) -> Result:
+    def run_in_loop[Result](
+        self, overran: Callable[..., object], work: Callable[..., Result], *arguments: object
+    ) -> Result:
         """Call `work` under rule 9. If it takes more processor time than `QUICK_S`, `overran` gets that and the arguments."""
         fiber, used_s = getcurrent(), thread_time()
         self._in_loop[fiber] = began = perf_counter()

@@ -28,7 +28,7 @@ class AclItem(NamedTuple):
     privileges: dict[str, bool]
 
     @classmethod
-    def parse(cls, text: str) -> "AclItem":
+    def parse(cls, text: str) -> AclItem:
         """Read ``grantee=letters/grantor``. Raises DataError 22P02."""
         if (found := re.fullmatch(_ITEM, text)) is None:
             raise unreadable("aclitem", text)

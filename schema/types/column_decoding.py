@@ -54,7 +54,7 @@ def _tried(data: bytes, restore: Callable[[Any], Sequence[Any]]) -> Sequence[Any
         return None
     try:
         return restore(msgpack.unpackb(data, ext_hook=_Raw, use_list=False, unicode_errors="surrogatepass"))
-    except (ValueError, TypeError, ArithmeticError, RecursionError, struct.error, Error):
+    except ValueError, TypeError, ArithmeticError, RecursionError, struct.error, Error:
         return None
 
 

@@ -90,7 +90,7 @@ def _parse_moment(name: str, text: str, hint: str) -> datetime:
             if fields[6] is None:
                 return day
             return (day + _clock(*fields[6:10])).replace(tzinfo=_zone(fields[10:15]))
-        except (ValueError, OverflowError):
+        except ValueError, OverflowError:
             pass  # 24:00 and leap seconds are valid
     return parse_in_style(name, text, hint)
 
@@ -110,7 +110,7 @@ def parse_in_style(name: str, text: str, hint: str, *, time_only: bool = False) 
         moment = _ANY_DAY + read_time(text, order) if time_only else read_moment(text, order, date_only=name == "date")
     except BadSpelling:
         raise _bad_format(name, text, _RELATIVE_HINT if _RELATIVE.search(text) else hint) from None
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         if not re.match(r"\s*\d\d?[-/. ]", text):
             raise _field_overflow(text) from None
         advice = f"DateStyle has the order {order}. To change it: SET DateStyle = {'MDY' if order == 'DMY' else 'DMY'}."

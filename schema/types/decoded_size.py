@@ -29,7 +29,7 @@ def is_larger(data: bytes, limit: int) -> bool:
         meter = _Meter(limit)
         meter.add(len(data))
         meter.read(data)
-    except (Error, ValueError, TypeError, LookupError, ArithmeticError, struct.error):
+    except Error, ValueError, TypeError, LookupError, ArithmeticError, struct.error:
         return True
     return False
 

@@ -50,7 +50,7 @@ class Domain(SqlType):
     not_null: bool = False
     default: str | None = None
     checks: tuple[DomainCheck, ...] = ()
-    parent: "Domain | None" = None
+    parent: Domain | None = None
     collation: str | None = None
 
     def __post_init__(self) -> None:
@@ -67,7 +67,7 @@ class Domain(SqlType):
         return self.parent or self.base
 
     @property
-    def chain(self) -> "tuple[Domain, ...]":
+    def chain(self) -> tuple[Domain, ...]:
         """The domains whose constraints apply, in the order of their tests. This one is the last."""
         return (*self.parent.chain, self) if self.parent else (self,)
 

@@ -15,7 +15,7 @@ from collections.abc import Callable
 from contextvars import ContextVar
 from decimal import ROUND_HALF_UP, Decimal, InvalidOperation
 from string import whitespace
-from typing import Any, TypeVar
+from typing import Any
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, beyond_range
@@ -41,7 +41,6 @@ INTEGER_BITS = {"smallint": 16, "integer": 32, "bigint": 64}
 NUMERIC_MAX_PRECISION = 1000
 NUMERIC_MAX_SCALE = 1000
 
-T = TypeVar("T")
 
 _reads_any_digits = ContextVar("reads_any_digits", default=False)
 
@@ -203,7 +202,7 @@ def read_numeric(text: str) -> Decimal:
     return without_exponent(value)
 
 
-def with_any_digits(function: Callable[..., T], *arguments: Any) -> T:
+def with_any_digits[T](function: Callable[..., T], *arguments: Any) -> T:
     """Call a function whose casts accept the digits and spaces of all scripts, as indexed rows and defaults need."""
     try:
         return function(*arguments)
@@ -231,7 +230,7 @@ def _check_script(name: str, text: str) -> None:
     """Raise the error of a type unless `read_numeric` accepts the characters of a well-formed number."""
     try:
         read_numeric(text.replace("_", ""))
-    except (DataError, InvalidOperation):
+    except DataError, InvalidOperation:
         raise unreadable(name, text) from None
 
 
@@ -280,7 +279,7 @@ def float_conversions(name: str) -> Conversions:
             number = to_double(value if isinstance(value, (float, int, Decimal)) else operator.index(value))
         except TypeError:
             raise mismatch(name, value) from None
-        except (OverflowError, ValueError):
+        except OverflowError, ValueError:
             raise out_of_range(name, value) from None
         if math.isinf(number) and isinstance(value, Decimal) and value.is_finite():
             raise out_of_range(name, value)

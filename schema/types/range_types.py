@@ -65,12 +65,12 @@ class RangeType(SqlType):
         return SqlType(TYPES.by_short_name[self.bound].name)
 
     @property
-    def partner(self) -> "RangeType":
+    def partner(self) -> RangeType:
         """The multirange type of a range type, and the reverse."""
         return replace(self, name=self.partner_name, partner_name=self.name, is_multirange=not self.is_multirange)
 
     @property
-    def range(self) -> "RangeType":
+    def range(self) -> RangeType:
         """The range type of the two."""
         return self.partner if self.is_multirange else self
 

@@ -49,7 +49,7 @@ class BinaryForm(NamedTuple):
     has_text: bool = False
 
     @staticmethod
-    def versioned_text(read: Callable[[str], Any]) -> "BinaryForm":
+    def versioned_text(read: Callable[[str], Any]) -> BinaryForm:
         """The format in which the version number 1 precedes the text."""
 
         def decode(data: bytes, encoding: str = "utf-8") -> Any:

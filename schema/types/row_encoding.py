@@ -82,7 +82,7 @@ class RowCodec:
         return self._wire
 
     @classmethod
-    def from_wire(cls, wire: bytes) -> "RowCodec":
+    def from_wire(cls, wire: bytes) -> RowCodec:
         """The inverse of `to_wire`. Raises ProtocolError for an unknown form."""
         codec = cls.__new__(cls)
         codec._use(unpack_tuples(wire))

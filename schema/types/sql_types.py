@@ -129,11 +129,11 @@ class SqlType:
     length: int | None = None
     precision: int | None = None
     scale: int | None = None
-    element: "SqlType | None" = None
+    element: SqlType | None = None
     labels: tuple[str, ...] | None = None
     fields: str | None = None
     trimmed: bool = False
-    attributes: "tuple[tuple[str, SqlType], ...] | None" = None
+    attributes: tuple[tuple[str, SqlType], ...] | None = None
     exact: type | None = field(init=False, compare=False, repr=False)
     coerce: Callable[[Any], Any] = field(init=False, compare=False, repr=False)
     parse: Callable[[str], Any] = field(init=False, compare=False, repr=False)
@@ -167,7 +167,7 @@ class SqlType:
         """
         return self._guard.format(v=variable) if self._guard is not None else None
 
-    def array_type(self) -> "SqlType":
+    def array_type(self) -> SqlType:
         """See `array_of`."""
         return SqlType(f"{self.name}[]", element=self)
 
@@ -249,14 +249,14 @@ class SqlType:
         return self.attributes is not None and self.name != "record"
 
     @property
-    def scalar_types(self) -> "list[SqlType]":
+    def scalar_types(self) -> list[SqlType]:
         """The types of the elements or fields at any depth, or else this type."""
         if self.attributes is not None:
             return [scalar for _, kind in self.attributes for scalar in kind.scalar_types]
         return [self] if self.element is None else self.element.scalar_types
 
     @property
-    def subtype(self) -> "SqlType | None":
+    def subtype(self) -> SqlType | None:
         """The type of the bounds of a range or multirange; None for the others."""
         if (definition := self.definition) is None or definition.subtype is None:
             return None
@@ -286,7 +286,7 @@ class SqlType:
         return number_types.integer_range(self.name) if self.is_integer else None
 
     @property
-    def represented_as(self) -> "SqlType":
+    def represented_as(self) -> SqlType:
         """The more general type with the same values, such as text for name. Most types are their own."""
         if self.element is not None:
             element = self.element.represented_as
@@ -295,7 +295,7 @@ class SqlType:
         return self if definition is None or definition.base is None else SqlType(definition.base)
 
     @property
-    def unconstrained(self) -> "SqlType":
+    def unconstrained(self) -> SqlType:
         """The type without its parameters, which is the type of an expression over such a column."""
         if self.element is not None:
             return self if self.element.unconstrained is self.element else array_of(self.element.unconstrained)

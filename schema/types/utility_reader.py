@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from itertools import count
 from types import MappingProxyType
-from typing import Final, TypeVar
+from typing import Final
 
 from exdbsql.schema.errors import Error, Hint, ProgrammingError
 from exdbsql.schema.lexer.identifiers import NOT_A_NAME, check_name, quote_name
@@ -14,7 +14,6 @@ from exdbsql.schema.sqlstate import SYNTAX_ERROR
 from exdbsql.schema.syntax.reader import END, NUMBER, STRING, Reader
 from exdbsql.schema.types.sql_types import SqlType
 
-T = TypeVar("T")
 REPEATED_OPTION: Final = "conflicting or redundant options"
 
 
@@ -213,7 +212,7 @@ class UtilityReader(Reader):
         """The text between two offsets."""
         return self.text[start:end]
 
-    def parsed(self, span: tuple[int, int], parse: Callable[..., T], *arguments: object) -> T:
+    def parsed[T](self, span: tuple[int, int], parse: Callable[..., T], *arguments: object) -> T:
         """Call `parse` with the text of a span. Its errors get their positions in the whole text."""
         try:
             return parse(self.slice(*span), *arguments)

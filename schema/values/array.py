@@ -40,7 +40,7 @@ class Array(Sequence[Any]):
         self.lower = 1
 
     @classmethod
-    def of_elements(cls, elements: tuple[Any, ...], lower: int = 1) -> "Array":
+    def of_elements(cls, elements: tuple[Any, ...], lower: int = 1) -> Array:
         """Build an array from stored values, which must not be lists or tuples. The shape is checked."""
         made = cls.__new__(cls)
         made._elements = _checked(elements)
@@ -51,21 +51,21 @@ class Array(Sequence[Any]):
         return made
 
     @classmethod
-    def of_scalars(cls, elements: tuple[Any, ...]) -> "Array":
+    def of_scalars(cls, elements: tuple[Any, ...]) -> Array:
         """Build a one-dimensional array from stored scalar values."""
         made = cls.__new__(cls)
         made._elements = elements
         made.lower = 1
         return made
 
-    def with_bounds(self, *lower_bounds: int) -> "Array":
+    def with_bounds(self, *lower_bounds: int) -> Array:
         """The same elements with other lower bounds. Those that are not given become 1."""
         elements = self._elements
         if elements and type(elements[0]) is Array:
             elements = tuple([inner.with_bounds(*lower_bounds[1:]) for inner in yielding(elements)])
         return Array.of_elements(elements, *lower_bounds[:1])
 
-    def map(self, convert: Callable[[Any], Any]) -> "Array":
+    def map(self, convert: Callable[[Any], Any]) -> Array:
         """An array with the same bounds, whose scalar elements are converted unless they are NULL."""
         elements = yielding(self._elements)
         converted = [e.map(convert) if type(e) is Array else None if e is None else convert(e) for e in elements]
@@ -113,7 +113,7 @@ class Array(Sequence[Any]):
     @overload
     def __getitem__(self, index: int) -> Any: ...
     @overload
-    def __getitem__(self, index: slice) -> "Array": ...
+    def __getitem__(self, index: slice) -> Array: ...
     def __getitem__(self, index: int | slice) -> Any:
         found = self._elements[index]
         return Array.of_elements(found) if isinstance(index, slice) else found

@@ -9,13 +9,11 @@ The routines of an index have none either, so their keys reach such a node only 
 
 from collections.abc import Callable
 from contextvars import ContextVar
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.record import Record
-
-T = TypeVar("T")
 
 
 class Restriction(NamedTuple):
@@ -29,7 +27,7 @@ class Restriction(NamedTuple):
 current: Final[ContextVar[Restriction | None]] = ContextVar("exdbsql_array_bounds", default=None)
 
 
-def with_restriction(restriction: Restriction | None, work: Callable[..., T], *arguments: Any) -> T:
+def with_restriction[T](restriction: Restriction | None, work: Callable[..., T], *arguments: Any) -> T:
     """Call `work` with `restriction` as the value of `current`."""
     if current.get() is restriction:
         return work(*arguments)

@@ -7,12 +7,10 @@ therefore do not depend on the session, the time zone database or the version of
 from collections.abc import Callable
 from contextvars import Context, ContextVar, copy_context
 from datetime import tzinfo
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from exdbsql.schema.errors import invalid_option
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
-
-T = TypeVar("T")
 
 
 @lazy_dataclass(frozen=True)
@@ -44,7 +42,7 @@ class DateStyle:
     def __str__(self) -> str:
         return f"{self.output}, {self.order}"
 
-    def run(self, work: Callable[..., T], *arguments: Any) -> T:
+    def run[T](self, work: Callable[..., T], *arguments: Any) -> T:
         """Call `work` with this style in force."""
         context = copy_context()  # no interrupt can leave the style behind in the caller's context
         context.run(current.set, self)
@@ -65,7 +63,7 @@ _ORDERS: Final = {
 }
 
 
-def run_in(variables: Context, work: Callable[..., T], *arguments: Any) -> T:
+def run_in[T](variables: Context, work: Callable[..., T], *arguments: Any) -> T:
     """Call `work` in a copy of the current context variables, and keep the style that it sets."""
     try:
         return variables.run(work, *arguments)

@@ -31,7 +31,7 @@ class Inet:
     is_cidr: bool = field(default=False, compare=False)
 
     @classmethod
-    def of(cls, value: IPv4Address | IPv6Address | IPv4Network | IPv6Network) -> "Inet":
+    def of(cls, value: IPv4Address | IPv6Address | IPv4Network | IPv6Network) -> Inet:
         """Convert an address, interface or network of the standard library."""
         width = value.max_prefixlen
         if isinstance(value, (IPv4Network, IPv6Network)):
@@ -40,7 +40,7 @@ class Inet:
         return cls(width, int(value), prefix)
 
     @classmethod
-    def from_bytes(cls, data: bytes) -> "Inet":
+    def from_bytes(cls, data: bytes) -> Inet:
         """Decode PostgreSQL's binary format. Malformed data raises DataError 22P03."""
         width = _WIDTH_BY_FAMILY.get(data[0]) if data else None
         if width is None or len(data) != 4 + width // 8 or data[3] != width // 8 or data[1] > width:
@@ -76,7 +76,7 @@ class Inet:
         """The addresses of its network (:class:`~exdbsql.schema.values.spans.Spanning`)."""
         return (1, (self.width, self.network), 0), (1, (self.width, self.address | self.hostmask), 1)
 
-    def __lt__(self, other: "Inet") -> bool:
+    def __lt__(self, other: Inet) -> bool:
         return self.sort_key() < other.sort_key() if isinstance(other, Inet) else NotImplemented
 
     def sort_key(self) -> tuple[int, int, int, int]:

@@ -7,9 +7,7 @@ import re
 from collections.abc import Callable
 from contextvars import ContextVar, copy_context
 from datetime import datetime
-from typing import Any, Final, TypeVar
-
-T = TypeVar("T")
+from typing import Any, Final
 
 current: Final[ContextVar[Callable[[], datetime | None]]] = ContextVar("exdbsql_input_clock", default=lambda: None)
 
@@ -21,7 +19,7 @@ is_relative: Final = re.compile(rf"(?=[\Wnty]|\d\d?:)(?:{_SCALAR}|{_CONTAINER})"
 """Matches all input that reads the clock, including arrays, ranges and rows. It soon rejects prose and JSON objects."""
 
 
-def at_time(moment: datetime | None, work: Callable[..., T], *arguments: Any) -> T:
+def at_time[T](moment: datetime | None, work: Callable[..., T], *arguments: Any) -> T:
     """Call `work` with a stopped clock, or with none."""
     context = copy_context()
     context.run(current.set, lambda: moment)

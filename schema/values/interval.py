@@ -58,7 +58,7 @@ class Interval:
         _set_microseconds(self, microseconds)
 
     @classmethod
-    def from_timedelta(cls, span: timedelta) -> "Interval":
+    def from_timedelta(cls, span: timedelta) -> Interval:
         """The interval with the same days and microseconds."""
         return cls(0, span.days, span.seconds * MICROSECONDS_PER_SECOND + span.microseconds)
 
@@ -93,10 +93,10 @@ class Interval:
     def __bool__(self) -> bool:
         return bool(self.months or self.days or self.microseconds)
 
-    def __neg__(self) -> "Interval":
+    def __neg__(self) -> Interval:
         return Interval(-self.months, -self.days, -self.microseconds)
 
-    def __add__(self, other: object) -> "Interval":
+    def __add__(self, other: object) -> Interval:
         added = _as_interval(other)
         if added is None:
             return NotImplemented
@@ -104,11 +104,11 @@ class Interval:
 
     __radd__ = __add__
 
-    def __sub__(self, other: object) -> "Interval":
+    def __sub__(self, other: object) -> Interval:
         subtracted = _as_interval(other)
         return NotImplemented if subtracted is None else self + -subtracted
 
-    def __mul__(self, factor: object) -> "Interval":
+    def __mul__(self, factor: object) -> Interval:
         number = factor if type(factor) is float else _as_number(factor)
         if number is None:
             return NotImplemented
@@ -120,7 +120,7 @@ class Interval:
 
     __rmul__ = __mul__
 
-    def __truediv__(self, divisor: object) -> "Interval":
+    def __truediv__(self, divisor: object) -> Interval:
         number = _as_number(divisor)
         if number is None:
             return NotImplemented

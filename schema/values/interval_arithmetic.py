@@ -43,7 +43,7 @@ def add_interval(moment: date | datetime, interval: Interval, sign: int = 1) -> 
         elif months:
             moment = _add_months(moment, months)
         return moment + timedelta(days, 0, sign * interval.microseconds)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise DataError("timestamp out of range", sqlstate=sqlstate.DATETIME_FIELD_OVERFLOW) from None
 
 

@@ -66,7 +66,7 @@ def parse_interval(text: str, *, unit: units.Unit = units.SECOND, in_minutes: bo
     except _Unreadable:
         message = f'invalid input syntax for type interval: "{shortened(text)}"'
         raise DataError(message, sqlstate=sqlstate.INVALID_DATETIME_FORMAT, hint=HINT) from None
-    except (FieldOverflow, ValueError):  # int() refuses thousands of digits
+    except FieldOverflow, ValueError:  # int() refuses thousands of digits
         message = f'interval field value out of range: "{shortened(text)}"'
         raise DataError(message, sqlstate=sqlstate.INTERVAL_FIELD_OVERFLOW) from None
 

@@ -53,7 +53,7 @@ def write(node: Any) -> str:
         check_size(sum(len(_quoted(node[at : at + SMALL])) for at in range(0, len(node), SMALL) if give_way()))
     try:
         return SCALAR_WRITERS.get(type(node), _ENCODER.encode)(node)
-    except (TypeError, ValueError):  # a nested Decimal, or an int of very many digits
+    except TypeError, ValueError:  # a nested Decimal, or an int of very many digits
         return checked_join("", _pieces(node))
 
 

@@ -65,12 +65,12 @@ class Jsonb:
         self._layout: Any = None
 
     @classmethod
-    def parse(cls, text: str) -> "Jsonb":
+    def parse(cls, text: str) -> Jsonb:
         """Parse JSON text. Raises DataError 22P02, 22P05, 22003 or 54001."""
         return cls.of_root(parse_root(text))
 
     @classmethod
-    def of_root(cls, root: Any) -> "Jsonb":
+    def of_root(cls, root: Any) -> Jsonb:
         """Wrap a value in the form of `root` without validation. Its dicts must have been sorted by `ordered`."""
         made = cls.__new__(cls)
         made._root = root
@@ -78,7 +78,7 @@ class Jsonb:
         return made
 
     @classmethod
-    def of_roots(cls, roots: Collection[Any], layout: Layout | None = None) -> list["Jsonb"]:
+    def of_roots(cls, roots: Collection[Any], layout: Layout | None = None) -> list[Jsonb]:
         """Like `of_root`, for many. With a layout, each root is the tuple of a stored object's members."""
         documents: list[Any] = list(map(object.__new__, repeat(cls, len(roots))))
         for made, root in zip(documents, roots, strict=True):

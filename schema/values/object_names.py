@@ -6,12 +6,10 @@ therefore sets `current` while it runs. Without a session, the text is the numbe
 
 from collections.abc import Callable
 from contextvars import ContextVar, copy_context
-from typing import Any, Final, Protocol, TypeVar
+from typing import Any, Final, Protocol
 
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.values.conversion import out_of_range
-
-T = TypeVar("T")
 
 
 class Resolver(Protocol):
@@ -26,7 +24,7 @@ ResolverSource = Callable[[], Resolver] | None
 current: Final[ContextVar[ResolverSource]] = ContextVar("exdbsql_object_names", default=None)
 
 
-def with_names(source: ResolverSource, work: Callable[..., T], *arguments: Any) -> T:
+def with_names[T](source: ResolverSource, work: Callable[..., T], *arguments: Any) -> T:
     """Call `work` with `source` as the value of `current`."""
     context = copy_context()
     context.run(current.set, source)

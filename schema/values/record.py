@@ -55,7 +55,7 @@ class Shape:
         )
         object.__setattr__(self, "padded", tuple(padded))
 
-    def __call__(self, *values: Any) -> "Record":
+    def __call__(self, *values: Any) -> Record:
         return Record(values, self)
 
 
@@ -114,7 +114,7 @@ class Record(Sequence[Any]):
         sort_keys = self.shape.sort_keys or other.shape.sort_keys
         try:
             return self._order(sort_keys) < other._order(sort_keys)
-        except (TypeError, IndexError, AttributeError):
+        except TypeError, IndexError, AttributeError:
             message = "cannot compare records with dissimilar column types"
             raise ProgrammingError(message, sqlstate=sqlstate.DATATYPE_MISMATCH) from None
 

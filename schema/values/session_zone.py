@@ -4,7 +4,7 @@ import re
 from collections.abc import Callable
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta, timezone, tzinfo
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, invalid_option
@@ -12,8 +12,6 @@ from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.values.conversion import shortened
 from exdbsql.schema.values.date_style import current
 from exdbsql.schema.values.time_zones import find_zone, iana_name, iana_zone, localized
-
-T = TypeVar("T")
 
 _UTC_NAMES: Final = {name.lower(): name for name in ("UTC", "GMT", "Etc/UTC", "Etc/GMT")}
 EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
@@ -129,7 +127,7 @@ def with_zone(local: datetime) -> datetime:
     return _combine(local, local.time(), UTC) if type(local) is datetime else local.replace(tzinfo=UTC)
 
 
-def in_utc(work: Callable[..., T], *arguments: Any) -> T:
+def in_utc[T](work: Callable[..., T], *arguments: Any) -> T:
     """Call `work`, which binds or evaluates a stored definition, in UTC and with the default output formats."""
     style = current.get()
     if style.zone is None and not style.iso_intervals and not style.escapes_bytes:

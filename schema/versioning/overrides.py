@@ -10,13 +10,10 @@ from contextlib import AbstractContextManager, contextmanager, suppress
 from contextvars import ContextVar
 from functools import cache, wraps
 from types import FunctionType
-from typing import Any, Final, ParamSpec, TypeVar
+from typing import Any, Final
 
 from exdbsql.schema.errors import Error
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 _FUNCTIONS: Final = (FunctionType, type(cache(id)))
 
@@ -26,7 +23,7 @@ class Overrides:
     """The replacement of each function. `fallback` applies to a stored definition that does not bind with these."""
 
     functions: Mapping[Callable[..., Any], Callable[..., Any]]
-    fallback: "Overrides | None" = None
+    fallback: Overrides | None = None
 
 
 _active: Final[ContextVar[Overrides | None]] = ContextVar("overrides", default=None)
@@ -35,7 +32,7 @@ _fallback: Overrides | None = None
 active_overrides: Final = _active.get
 
 
-def overridable(function: Callable[P, T]) -> Callable[P, T]:
+def overridable[**P, T](function: Callable[P, T]) -> Callable[P, T]:
     """Mark a function that `Overrides` can replace."""
 
     @wraps(function)
@@ -101,7 +98,7 @@ def fallbacks() -> Iterator[Overrides]:
         fallback = fallback.fallback
 
 
-def bind_stored(bind: Callable[..., T], *arguments: Any, **options: Any) -> T:
+def bind_stored[T](bind: Callable[..., T], *arguments: Any, **options: Any) -> T:
     """Call `bind` for a stored definition. If it fails, try each fallback, and then raise the first error."""
     try:
         return bind(*arguments, **options)

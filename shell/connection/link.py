@@ -13,7 +13,7 @@ import threading
 from collections.abc import Callable
 from concurrent.futures import Future, wait
 from time import monotonic
-from typing import Any, TypeVar
+from typing import Any
 
 from exdbsql.client.login import PasswordRequiredError
 from exdbsql.common.result import Result
@@ -22,8 +22,6 @@ from exdbsql.schema.errors import ClusterStoppedError, CommitOutcomeUnknownError
 from exdbsql.shell.connection.database import Connection
 from exdbsql.shell.connection.guard import only_reads
 from exdbsql.shell.connection.words import words
-
-T = TypeVar("T")
 
 _LOST_STATES = frozenset(
     {states.CONNECTION_FAILURE, states.CONNECTION_DOES_NOT_EXIST, states.CANNOT_CONNECT, states.ADMIN_SHUTDOWN}
@@ -102,7 +100,7 @@ class Link:
         self._connection: Connection | None = None
         self.tell: Callable[[str], None] = lambda text: None
 
-    def duplicate(self) -> "Link":
+    def duplicate(self) -> Link:
         """An unopened link with the same password and options, which `target` omits."""
         other = Link(self.target, self._connect, embedded=self.embedded, ask_password=self._ask_password, url=self.url)
         other.tell, other._was_open = self.tell, self._was_open
@@ -164,7 +162,7 @@ class Link:
         """Return and clear the notices that came with no result, because their statement failed."""
         return [] if self._connection is None else self._connection.session.take_notices()
 
-    def call(self, job: Callable[[Connection], T], sql: str) -> T:
+    def call[T](self, job: Callable[[Connection], T], sql: str) -> T:
         """Have the connection do something and wait for it; `sql` is the statement that it belongs to. Errors as `execute`."""
         self.open()
         connection = self._connection
@@ -187,7 +185,7 @@ class Link:
         except Exception as error:
             raise InternalError(f"{type(error).__name__}: {error}", statement=sql) from error
 
-    def in_background(self, job: Callable[[Connection], T]) -> "Future[T] | None":
+    def in_background[T](self, job: Callable[[Connection], T]) -> Future[T] | None:
         """Queue `job` behind the statements; None when there is no connection."""
         connection = self._connection
         return None if connection is None else self._worker.submit(lambda: job(connection))
@@ -213,7 +211,7 @@ class Link:
         has_answered = error.is_raised or isinstance(error, ClusterStoppedError)  # the connection goes on
         return gone or (error.sqlstate in _LOST_STATES and not has_answered)
 
-    def _wait(self, job: Callable[[], T], cancel: Callable[[], None] | None = None) -> T:
+    def _wait[T](self, job: Callable[[], T], cancel: Callable[[], None] | None = None) -> T:
         """The job's result; rule 2 for KeyboardInterrupt, from the moment on at which the job may run."""
         future: Future[T] = Future()
         interrupts = asked = 0
@@ -291,7 +289,7 @@ class _Worker:
         self._thread = threading.Thread(target=self._run, name=name, daemon=True)
         self._thread.start()
 
-    def submit(self, job: Callable[[], T], future: "Future[T] | None" = None) -> "Future[T]":
+    def submit[T](self, job: Callable[[], T], future: Future[T] | None = None) -> Future[T]:
         """Queue `job`; its result or exception comes with the future, with which it runs once, however often it is queued."""
         if future is None:
             future = Future()

@@ -147,7 +147,7 @@ def read_password(text: str) -> str:
     with warnings.catch_warnings(action="error", category=getpass.GetPassWarning):
         try:
             return getpass.getpass(text)
-        except (EOFError, UnicodeError, getpass.GetPassWarning):
+        except EOFError, UnicodeError, getpass.GetPassWarning:
             return ""
 
 

@@ -82,7 +82,7 @@ def _nodes(connection: Connection) -> tuple[int, ...]:
     """Ids of the nodes; none where the database is in no cluster."""
     try:
         found: Sequence[object] = values_of(connection.session.execute("SHOW NODES"), "node")
-    except (Error, LookupError):
+    except Error, LookupError:
         return ()
     return tuple(node for node in found if isinstance(node, int))
 
@@ -111,7 +111,7 @@ class CatalogKeeper:
         try:
             if connection.transaction_state == "idle":
                 self.current = fetch(connection)
-        except (Error, OSError, LookupError):
+        except Error, OSError, LookupError:
             pass
         finally:
             self._fetched_at = time.monotonic()

@@ -181,7 +181,7 @@ def _copy_parquet(context: Context, sql: str, name: str | None) -> Result:
         return context.link.call(lambda connection: work(cast(Connection, connection), copy, file), sql)
 
 
-def _pieces_of(context: Context, file: BinaryIO) -> Generator[bytes, None, None]:
+def _pieces_of(context: Context, file: BinaryIO) -> Generator[bytes]:
     """What a file has, with a bar for people where it is large."""
     pieces = iter(lambda: file.read(_PIECE), b"")
     size = os.fstat(file.fileno()).st_size

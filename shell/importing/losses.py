@@ -6,7 +6,7 @@ source's rows and values, and if a statement there gives the source's result or 
 
 import re
 from enum import Enum
-from typing import Final, TypeAlias
+from typing import Final
 
 
 class Loss(Enum):
@@ -29,7 +29,7 @@ class Loss(Enum):
         return self.name.lower()
 
 
-Verdict: TypeAlias = Loss | None
+type Verdict = Loss | None
 """None stands for harmless."""
 
 OF_DEFINITIONS: Final = frozenset(Loss) - {Loss.ROWS, Loss.VALUES, Loss.GUESSES, Loss.STATEMENTS}

@@ -48,7 +48,7 @@ class Definition:
     subject: str  # for messages, such as `index "by_name"`
     sql: str
     required: bool = False
-    fallback: "Definition | None" = None  # runs if the target refuses `sql`
+    fallback: Definition | None = None  # runs if the target refuses `sql`
     schema: str | None = None  # of unqualified names, if the source has changed the search path
     is_confined: bool = False  # `Ownership` keeps it away from what the script has not created.
     changes_rows: bool = False  # It can change rows, so it does not run for existing tables.

@@ -117,7 +117,7 @@ class Output:
         env = {"LESS": _LESS_FLAGS, **os.environ}
         try:
             pager = subprocess.Popen(shlex.split(command), stdin=subprocess.PIPE, text=True, encoding="utf-8", env=env)
-        except (OSError, ValueError):
+        except OSError, ValueError:
             self._write_lines(lines)
             return
         assert pager.stdin is not None

@@ -7,7 +7,7 @@ import sys
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -21,7 +21,6 @@ if TYPE_CHECKING:
     from exdbsql.backup.restore import Destination
     from exdbsql.daemon.config import NodeConfig
 
-T = TypeVar("T")
 
 _SAME_NODES = "copy the list `nodes` from the newest node's configuration to the others"
 
@@ -49,7 +48,7 @@ timeline_option = click.option("--timeline", metavar="ID", help="Choose among th
 @replace_option
 @click.option("--recipient", multiple=True, metavar="KEY", help="Encrypt for this age public key; repeatable.")
 def backup(
-    target: str, file: "Place", all_nodes: bool, allow_stale: bool, replace: bool, recipient: tuple[str, ...]
+    target: str, file: Place, all_nodes: bool, allow_stale: bool, replace: bool, recipient: tuple[str, ...]
 ) -> None:
     """Write a backup of the running or closed database TARGET to FILE.
 
@@ -117,7 +116,7 @@ def locate(target: str) -> str:
 @identity_option
 @join_options
 def restore(
-    file: "Place",
+    file: Place,
     folder: Path | None,
     configs: tuple[Path, ...],
     token: str | None,
@@ -187,7 +186,7 @@ def restore(
             warn(f"the backup has no LOCAL or DISTRIBUTED rows of node {params.nodeId}")
 
 
-def _folder_destination(folder: Path, options: dict[str, Any]) -> "Destination":
+def _folder_destination(folder: Path, options: dict[str, Any]) -> Destination:
     """The variables count only beside --join, so that a node's container can also restore a standalone copy."""
     from exdbsql.backup.restore import Destination
 
@@ -200,13 +199,13 @@ def _folder_destination(folder: Path, options: dict[str, Any]) -> "Destination":
     return replace(_destination_of(config), is_first_node=True)
 
 
-def _destination(path: Path) -> "Destination":
+def _destination(path: Path) -> Destination:
     from exdbsql.daemon.config import load_config
 
     return _destination_of(load_config(path))
 
 
-def _destination_of(config: "NodeConfig") -> "Destination":
+def _destination_of(config: NodeConfig) -> Destination:
     from exdbsql.api import state_folder
     from exdbsql.backup.restore import Destination
     from exdbsql.database.startup_schema import load_startup_schema
@@ -227,7 +226,7 @@ def _destination_of(config: "NodeConfig") -> "Destination":
 @click.option("--digests", is_flag=True, help="Print the table_digest() of each table in a backup.")
 @click.option("--no-replay", is_flag=True, help="Check the records of a directory without loading its rows.")
 @identity_option
-def verify(path: "Place", digests: bool, no_replay: bool, identity: Path | None) -> None:
+def verify(path: Place, digests: bool, no_replay: bool, identity: Path | None) -> None:
     """Check a backup, an archive or a data directory for damage, without changing it.
 
     FILE is a path, a URL, or - for standard input. The exit code is 1 if it is damaged or cannot be read.
@@ -277,7 +276,7 @@ def salvage(folder: Path, file: Path, replace: bool) -> None:
     click.echo(f"wrote {file}: {_describe(info)}{position}")
 
 
-def run_with_progress(label: str, work: "Callable[[Progress], T]", unit: str = " rows") -> T:
+def run_with_progress[T](label: str, work: Callable[[Progress], T], unit: str = " rows") -> T:
     """Show progress, and let SIGTERM remove unfinished files as Ctrl-C does."""
     from exdbsql.shell.render.progress import progress_bar
 
@@ -292,7 +291,7 @@ def run_with_progress(label: str, work: "Callable[[Progress], T]", unit: str = "
         signal.signal(signal.SIGTERM, previous)
 
 
-def _describe(info: "BackupInfo") -> str:
+def _describe(info: BackupInfo) -> str:
     if not info.is_current:
         warn(f"node {info.node_id} was detached or had no quorum, so the backup may lack recent commits")
     if info.missing_nodes:

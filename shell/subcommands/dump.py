@@ -32,7 +32,7 @@ def dump(target: str, file: Path | None, one_node: bool, allow_stale: bool, data
     from exdbsql.shell.connection.targets import connect_to
     from exdbsql.shell.execution.dump import write_dump
 
-    def work(progress: "Progress") -> list[str]:
+    def work(progress: Progress) -> list[str]:
         with nullcontext(sys.stdout.buffer) if file is None else replacing(file) as out:
             warnings = write_dump(connection, out.write, progress, one_node=one_node, allow_stale=allow_stale)
             out.flush()

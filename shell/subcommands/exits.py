@@ -2,14 +2,11 @@
 
 import sys
 from collections.abc import Callable
-from typing import TypeVar
 
 import click
 
-T = TypeVar("T")
 
-
-def or_exit(work: Callable[[], T], code: int = 1) -> T:
+def or_exit[T](work: Callable[[], T], code: int = 1) -> T:
     """Return the result of `work`. On a database or system error, print its message and exit with `code`."""
     from exdbsql.schema.errors import Error
 

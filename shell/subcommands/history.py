@@ -56,16 +56,16 @@ def history(
 
     damage: list[str] = []
 
-    def matches(change: "Change") -> bool:
+    def matches(change: Change) -> bool:
         is_named = table is None or f".{change.name}".endswith(f".{table}") or table == f"public.{change.name}"
         return is_named and change.action.startswith(action or "") and (change.rows or 0) >= min_rows
 
-    def text(commit: "Summary") -> str:
+    def text(commit: Summary) -> str:
         changes = (f"{verb} {name}".strip() + f" ({rows})" * (rows is not None) for verb, name, rows in commit.changes)
         fields = commit.id, shown(commit.time_us), commit.role or "-", ", ".join(changes)
         return "\t".join(one if one.isprintable() else repr(one) for one in fields)
 
-    def work(progress: "Progress") -> None:
+    def work(progress: Progress) -> None:
         first = 0 if since is None else parse_time("--since", since)
         last = NEVER if until is None else parse_time("--until", until)
         lines = timelines(open_store(url, Keys(identity=identity), "URL"), timeline)

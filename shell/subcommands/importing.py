@@ -120,7 +120,7 @@ def import_(
     follow: bool,
     cut_over: bool,
     abandon: bool,
-    without_archive: "WithoutArchive | None",
+    without_archive: WithoutArchive | None,
     **reading: Any,
 ) -> None:
     """Import another database or data files into TARGET, in one transaction.
@@ -187,7 +187,7 @@ def _place(target: str) -> str:
     return os.path.abspath(os.path.expanduser(database_folder("TARGET", target)))
 
 
-def _import(source: str, options: "Options", place: str, if_exists: "IfExists", tolerance: "Tolerance") -> None:
+def _import(source: str, options: Options, place: str, if_exists: IfExists, tolerance: Tolerance) -> None:
     import exdbsql
     from exdbsql.shell.importing.loading.loader import load
     from exdbsql.shell.importing.sources import open_plan
@@ -214,7 +214,7 @@ def _check_move(step: str, source: str, options: dict[str, Any]) -> None:
             )
 
 
-def _move(step: str, url: str, place: str | None, options: "Options", tolerance: "Tolerance") -> None:
+def _move(step: str, url: str, place: str | None, options: Options, tolerance: Tolerance) -> None:
     from exdbsql.shell.importing.following import cut_over, first_copy, follower, move
     from exdbsql.shell.importing.tolerance import listed
 
@@ -237,7 +237,7 @@ def _move(step: str, url: str, place: str | None, options: "Options", tolerance:
         ) from None
 
 
-def _print_ddl(source: str, options: "Options", tolerance: "Tolerance") -> None:
+def _print_ddl(source: str, options: Options, tolerance: Tolerance) -> None:
     from exdbsql.shell.importing.loading.loader import definitions
     from exdbsql.shell.importing.sources import open_plan
     from exdbsql.shell.importing.tolerance import listed
@@ -251,7 +251,7 @@ def _print_ddl(source: str, options: "Options", tolerance: "Tolerance") -> None:
             tolerance.check(plan.omissions)
 
 
-def _print_report(report: "Report", remarks: "Sequence[str]") -> None:
+def _print_report(report: Report, remarks: Sequence[str]) -> None:
     from exdbsql.shell.importing.tolerance import listed
     from exdbsql.shell.importing.translation.names import qualified
 

@@ -101,7 +101,7 @@ def _split(names: str | None) -> list[str]:
     return [] if names is None else names.split(",")
 
 
-def _init_loopback(folder: Path, plan: "InitPlan") -> None:
+def _init_loopback(folder: Path, plan: InitPlan) -> None:
     from exdbsql.daemon.initialize import write_cluster
 
     written = or_exit(lambda: write_cluster(folder, plan))
@@ -118,7 +118,7 @@ def _init_loopback(folder: Path, plan: "InitPlan") -> None:
 
 def _init_deployment(
     folder: Path,
-    plan: "InitPlan",
+    plan: InitPlan,
     hosts: list[str],
     sites: list[str],
     schedules: Path | None,

@@ -1,13 +1,11 @@
 """The options that describe a node without a configuration file. They are the fields of ``JoinOptions``."""
 
 from collections.abc import Callable
-from typing import Final, TypeVar
+from typing import Final
 
 import click
 
 from exdbsql.shell.subcommands.paths import LocalPath
-
-F = TypeVar("F", bound=Callable[..., object])
 
 _OPTIONS: Final = (
     click.option(
@@ -33,7 +31,7 @@ _OPTIONS: Final = (
 )
 
 
-def join_options(command: F) -> F:
+def join_options[F: Callable[..., object]](command: F) -> F:
     """Add the options to a command."""
     for option in reversed(_OPTIONS):
         command = option(command)

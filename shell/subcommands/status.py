@@ -56,7 +56,7 @@ def status(target: str, as_json: bool, watch: bool, interval: float) -> None:
             sys.exit(problem.args[1])
 
 
-def _read(link: "Link") -> Any:
+def _read(link: Link) -> Any:
     from exdbsql.schema import sqlstate
     from exdbsql.schema.errors import Error
     from exdbsql.shell.connection.link import CannotConnectError, ConnectionLostError
@@ -74,7 +74,7 @@ def _read(link: "Link") -> Any:
     return json.loads(text)
 
 
-def _watch(link: "Link", as_json: bool, interval: float) -> None:
+def _watch(link: Link, as_json: bool, interval: float) -> None:
     """Report periodically. Only a failure of the first report ends the command."""
     from exdbsql.shell.render.status import status_lines
 

@@ -63,7 +63,7 @@ class HostedNode:
             finally:
                 fibers.close()
 
-    def start(self) -> "HostedNode":
+    def start(self) -> HostedNode:
         self.thread.start()
         return self
 

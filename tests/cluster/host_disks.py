@@ -100,5 +100,5 @@ def _records(path: Path) -> Iterator[Any]:
         while True:
             try:
                 yield pickle.load(file)
-            except (EOFError, pickle.UnpicklingError):  # the end, or a record that was being written
+            except EOFError, pickle.UnpicklingError:  # the end, or a record that was being written
                 return

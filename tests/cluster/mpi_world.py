@@ -25,7 +25,7 @@ class WorldJob:
         is_dead: nobody reaches it.
     """
 
-    def __init__(self, rank: int, jobs: "list[WorldJob]") -> None:
+    def __init__(self, rank: int, jobs: list[WorldJob]) -> None:
         self.rank, self.size = rank, len(jobs)
         self.jobs = jobs
         self.gone: set[int] = set()

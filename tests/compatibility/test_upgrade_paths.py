@@ -26,7 +26,7 @@ def write_history(cluster):
         for statement in HISTORY.split(";"):
             try:
                 connection.execute(statement)
-            except (exdbsql.ProgrammingError, exdbsql.NotSupportedError):
+            except exdbsql.ProgrammingError, exdbsql.NotSupportedError:
                 assert cluster.commit in (COMMIT, LEVEL_1_COMMIT)
     return [contents(cluster, node) for node in range(3)]
 

@@ -94,7 +94,7 @@ class Container:
         self._namespace.stdout.readline()
         self.address = network.attach(self._namespace.pid)
 
-    def start(self, command: list[str] | None = None) -> "Container":
+    def start(self, command: list[str] | None = None) -> Container:
         """Start the image's command, or another one, as process 1."""
         files = {
             "hosts": f"127.0.0.1 localhost\n{self.address} {self.hostname} {self.hostname.partition('.')[0]}\n",
@@ -147,7 +147,7 @@ class Container:
             return 200 <= connection.getresponse().status < 400
         return False
 
-    def wait_ready(self) -> "Container":
+    def wait_ready(self) -> Container:
         eventually(lambda: self.answers("/ready") or not self.is_running, f"{self.hostname} is ready", 90)
         assert self.is_running, self.log
         return self

@@ -100,7 +100,7 @@ def differences(seed, count):
         for query, *values in cases(seed, count):
             try:
                 expected = theirs.execute(query + source.format("%s"), values).fetchall()
-            except (psycopg.errors.InvalidRegularExpression, psycopg.errors.QueryCanceled):  # It is too complex.
+            except psycopg.errors.InvalidRegularExpression, psycopg.errors.QueryCanceled:  # It is too complex.
                 continue
             actual = ours.execute(query + source.format("?"), values).fetchall()
             yield from [(*values[:2], *rows) for rows in zip(actual, expected, strict=True) if rows[0] != rows[1]][:1]

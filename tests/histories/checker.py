@@ -21,7 +21,7 @@ from collections import Counter, defaultdict
 from collections.abc import Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise
-from typing import Literal, TypeVar
+from typing import Literal
 
 Row = tuple[int, int, str]
 OK, VOID, UNKNOWN = "ok", "void", "unknown"
@@ -207,10 +207,7 @@ def _described(graph: Graph, part: Sequence[str]) -> str:
     return "cycle: " + ", ".join(inside[:12])
 
 
-Node = TypeVar("Node", bound=Hashable)
-
-
-def components(edges: Mapping[Node, Sequence[Node]]) -> list[list[Node]]:
+def components[Node: Hashable](edges: Mapping[Node, Sequence[Node]]) -> list[list[Node]]:
     """Strongly connected components of more than one node (Tarjan 1972, without recursion)."""
     index: dict[Node, int] = {}
     low: dict[Node, int] = {}

@@ -210,7 +210,7 @@ class Client(threading.Thread):
             work()
             committing = True
             connection.commit()
-        except (exdbsql.ConflictError, exdbsql.IntegrityError):
+        except exdbsql.ConflictError, exdbsql.IntegrityError:
             connection.rollback()
             return "void"
         except exdbsql.NoQuorumError:

@@ -169,7 +169,7 @@ def run(seed: int, nodes: int, level: str) -> tuple[Log, int]:
                 open_ones.remove(one)
                 try:
                     log.commit(node, txn, history)
-                except (ConflictError, IntegrityError):
+                except ConflictError, IntegrityError:
                     refused += 1
             else:
                 step = random_step(rng)

@@ -68,7 +68,7 @@ class FakeServer:
         self.breaks_at: str | None = None
         self.hanging = threading.Event()
 
-    def connect(self) -> "FakeConnection":
+    def connect(self) -> FakeConnection:
         if self.refuses is not None:
             raise self.refuses
         return FakeConnection(self)
@@ -86,7 +86,7 @@ class FakeConnection:
         self.closed = False
 
     @property
-    def session(self) -> "FakeConnection":
+    def session(self) -> FakeConnection:
         return self
 
     def execute(self, sql: str, params: dict[str, Any] | None = None, /) -> FakeResult:

@@ -128,7 +128,7 @@ class LateMachine(SteppingMachine):
         try:
             self.replication.log.prepare_bulk(plan, builder)
             builder.catch_up()
-        except (Error, AbandonedError):
+        except Error, AbandonedError:
             self.engine.online_builds.pop(key, builds).close()
         builds.is_busy = False
 

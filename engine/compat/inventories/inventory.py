@@ -27,7 +27,7 @@ def _recorded(level: int) -> str:
 class Inventory:
     """The file of a level has sections of words. It lists only what the level has added to its `base`."""
 
-    def __init__(self, level: int, base: "Inventory | None" = None) -> None:
+    def __init__(self, level: int, base: Inventory | None = None) -> None:
         self.level, self._base = level, base
 
     @cached_property

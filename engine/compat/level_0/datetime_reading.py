@@ -112,7 +112,7 @@ def _date_of(f: dict[str, Any], text: str) -> datetime.date:
     if "J" in f:
         try:
             return datetime.date.fromordinal(f["J"][0] - 1721425)
-        except (ValueError, OverflowError):
+        except ValueError, OverflowError:
             raise DataError(f'date out of range: "{text}"', sqlstate=sqlstate.DATETIME_FIELD_OVERFLOW) from None
     if "IYYY" in f:
         week, day = f.get("IW", (1, 0))[0], f.get("ID", (1, 0))[0]

@@ -49,7 +49,7 @@ def _encode(current: AnyFunction, data: bytes, form: str) -> str:
 def _convert_to(_: AnyFunction, text: str, name: str) -> bytes:
     try:
         return text.encode(name)
-    except (LookupError, UnicodeError):
+    except LookupError, UnicodeError:
         raise DataError(f'cannot convert to encoding "{name}"', sqlstate="22P05") from None
 
 
@@ -57,7 +57,7 @@ def _convert_to(_: AnyFunction, text: str, name: str) -> bytes:
 def _convert_from(_: AnyFunction, data: bytes, name: str) -> str:
     try:
         return data.decode(name)
-    except (LookupError, UnicodeError):
+    except LookupError, UnicodeError:
         raise DataError(f'invalid byte sequence for encoding "{name}"', sqlstate="22021") from None
 
 

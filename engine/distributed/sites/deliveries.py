@@ -80,7 +80,7 @@ class Delivery:
 
     def __init__(
         self,
-        database: "EngineState",
+        database: EngineState,
         memory: ShownKeys,
         store: StoredTable,
         dots: Dots,

@@ -50,7 +50,7 @@ class Right:
 
     columns = frozenset[int]()
 
-    def __init__(self, database: "EngineState", table: Table, role: str, command: str, is_new: bool) -> None:
+    def __init__(self, database: EngineState, table: Table, role: str, command: str, is_new: bool) -> None:
         catalog = definitions_in_force(database)
         self._name, self._is_new, self.id = bare_name(table.name), is_new, os.urandom(8)
         self._role, self._command, self._has_failed = role, command, False
@@ -117,7 +117,7 @@ class SiteRights:
         clocks: the times that this voter has refused.
     """
 
-    def __init__(self, database: "EngineState") -> None:
+    def __init__(self, database: EngineState) -> None:
         self.clocks = RefusedTimes()
         self._database = database
         self._dictionary: Dictionary | None = None
@@ -178,7 +178,7 @@ class SiteRights:
             return bool(discards) and keep is None and version.row is None and is_resolution(version.dot)
         try:
             right = self.of(site, store, "DELETE" if version.row is None else "UPDATE")
-        except (NotSupportedError, ProgrammingError):  # An unusable policy must not stop the voters' exchanges.
+        except NotSupportedError, ProgrammingError:  # An unusable policy must not stop the voters' exchanges.
             return True
         with self.view(site) as view:
             return bool(right.columns) or not right.allows(view, [other.row])[0]

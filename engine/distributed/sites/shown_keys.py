@@ -38,7 +38,7 @@ def keyed_hash(key: Key) -> int:
 class KeySet:
     """The hashes of the keys that a site may have. The last bit of each tells whether the site may see that row."""
 
-    def __init__(self, entries: "array[int] | None" = None) -> None:
+    def __init__(self, entries: array[int] | None = None) -> None:
         self._entries = array("Q") if entries is None else entries
 
     def __len__(self) -> int:
@@ -49,7 +49,7 @@ class KeySet:
         at = bisect_left(self._entries, hashed)
         return bool(self._entries[at] & 1) if at < len(self._entries) and self._entries[at] & ~1 == hashed else None
 
-    def updated(self, changes: Mapping[int, bool | None]) -> "KeySet":
+    def updated(self, changes: Mapping[int, bool | None]) -> KeySet:
         """Return a copy with these changes. None removes a key."""
         added = [hashed | is_shown for hashed, is_shown in changes.items() if is_shown is not None]
         if len(changes) > _FEW_CHANGES:

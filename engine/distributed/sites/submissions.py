@@ -20,7 +20,7 @@ from dataclasses import replace
 from functools import cache, partial
 from itertools import compress, groupby, takewhile
 from operator import is_, itemgetter, lt, not_
-from typing import TYPE_CHECKING, Any, Final, TypeAlias
+from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.distributed.column_merge import Joined
 from exdbsql.engine.distributed.counter_merge import with_joined_totals, with_own_totals
@@ -76,7 +76,7 @@ MAX_ORIGINS: Final = 10_000
 
 _ROW_IDS: Final = range(1 << 102)
 
-Preview: TypeAlias = Callable[[Key, Version, Version], Joined]
+type Preview = Callable[[Key, Version, Version], Joined]
 """Merges the columns of the hub's version and the site's."""
 
 
@@ -85,7 +85,7 @@ class Submission:
 
     def __init__(
         self,
-        database: "EngineState",
+        database: EngineState,
         rights: SiteRights,
         site: Admission,
         pending: PreparedExchange,
@@ -373,7 +373,7 @@ def _checked_keys(store: StoredTable, keys: Sequence[Key], rows: Sequence[Row | 
             keys = list(map(store.key_of, whole))
         if is_valid and len(set(keys)) == len(keys):
             return keys
-    except (Error, ValueError, TypeError, LookupError, AttributeError, ArithmeticError):
+    except Error, ValueError, TypeError, LookupError, AttributeError, ArithmeticError:
         pass
     raise ProtocolError(f"received a row that does not fit the columns of table {store.name}")
 

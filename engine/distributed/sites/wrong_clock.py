@@ -57,7 +57,7 @@ class RefusedTimes:
         return stored | dict(chain.from_iterable(one.items() for one in noted))
 
 
-def retract_some(database: "EngineState", store: StoredTable, dots: Dots, hub: Knowledge) -> bool:
+def retract_some(database: EngineState, store: StoredTable, dots: Dots, hub: Knowledge) -> bool:
     """Under the commit lock, take a step of rules 2 to 4 for the request `hub`. Return False if none is left."""
     node, now = node_of(database.origin), max(database.clock_us(), FIRST_TIMESTAMP)
     if not (refused := [limit for origin, limit in hub.limits.items() if node_of(origin) == node]):

@@ -8,19 +8,17 @@ import logging
 from collections.abc import Callable
 from functools import wraps
 from time import monotonic
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, cast
 
 log = logging.getLogger("exdbsql.advisory")
 
-T = TypeVar("T")
-F = TypeVar("F", bound=Callable[..., Any])
 
 _QUIET_S: Final = 60.0
 """Work that fails for each row is logged once in this time."""
 _quiet_until: Final[dict[str, float]] = {}
 
 
-def advisory(purpose: str, fallback: Callable[[], object] = lambda: None) -> Callable[[F], F]:
+def advisory[F: Callable[..., Any]](purpose: str, fallback: Callable[[], object] = lambda: None) -> Callable[[F], F]:
     """Make a function log its exceptions and return `fallback()`. `purpose` completes the message "could not ..."."""
 
     def decorate(work: F) -> F:
@@ -44,6 +42,6 @@ size_estimate: Final = advisory("estimate a size", int)
 
 
 @advisory("estimate a size", lambda: lambda rows: 0)
-def size_estimator(build: Callable[[T], F], table: T) -> F:
+def size_estimator[T, F: Callable[..., Any]](build: Callable[[T], F], table: T) -> F:
     """Return ``build(table)`` as a `size_estimate`. A function that cannot be built counts all rows as 0."""
     return size_estimate(build(table))

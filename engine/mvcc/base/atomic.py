@@ -9,13 +9,9 @@ from collections.abc import Iterable, Reversible
 from contextlib import suppress
 from itertools import chain, islice
 from sys import maxsize
-from typing import TypeVar
-
-K = TypeVar("K")
-V = TypeVar("V")
 
 
-def copy_of(shared: dict[K, V]) -> dict[K, V]:
+def copy_of[K, V](shared: dict[K, V]) -> dict[K, V]:
     """``shared.copy()``. An entry that changes meanwhile has its old or its new state."""
     try:
         return dict(shared)
@@ -27,11 +23,11 @@ def copy_of(shared: dict[K, V]) -> dict[K, V]:
         return copy
 
 
-def first_of(shared: Iterable[V], most: int) -> list[V]:
+def first_of[V](shared: Iterable[V], most: int) -> list[V]:
     """Return the first items, atomically."""
     return list(islice(chain(shared), most if most < maxsize else None))
 
 
-def last_of(shared: Reversible[V], most: int) -> list[V]:
+def last_of[V](shared: Reversible[V], most: int) -> list[V]:
     """Return the last items in reverse order, atomically."""
     return list(islice(chain.from_iterable(map(reversed, (shared,))), most if most < maxsize else None))

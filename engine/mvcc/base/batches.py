@@ -3,11 +3,9 @@
 from abc import abstractmethod
 from collections.abc import Collection, ItemsView, Iterable, Iterator, Mapping, ValuesView
 from itertools import chain
-from typing import Any, Final, Protocol, TypeVar
+from typing import Any, Final, Protocol
 
 from exdbsql.engine.mvcc.base.versions import Key, Row
-
-V = TypeVar("V")
 
 FIRST_BATCH: Final = 12
 GROWTH: Final = 4
@@ -29,12 +27,12 @@ def rows_of_keys(store: _Readable, keys: list[Key], snapshot: int) -> Iterable[R
     return chain.from_iterable(store.get_many(keys[at : at + CACHED_ROWS], snapshot) for at in starts)
 
 
-def batches_of(rows: Mapping[Key, V]) -> Iterable[Mapping[Key, V]]:
+def batches_of[V](rows: Mapping[Key, V]) -> Iterable[Mapping[Key, V]]:
     """Return rows or writes on disk in bounded batches, and others as one."""
     return rows.batches() if hasattr(rows, "batches") else (rows,)
 
 
-class BatchedMapping(Mapping[Key, V]):
+class BatchedMapping[V](Mapping[Key, V]):
     """Rows or writes on disk, which are iterated one batch at a time."""
 
     @abstractmethod
@@ -51,7 +49,7 @@ class BatchedMapping(Mapping[Key, V]):
         return _Values(self)
 
 
-class _Items(ItemsView[Key, V]):
+class _Items[V](ItemsView[Key, V]):
     def __init__(self, mapping: BatchedMapping[V]) -> None:
         super().__init__(mapping)
         self._batches = mapping.batches
@@ -60,7 +58,7 @@ class _Items(ItemsView[Key, V]):
         return chain.from_iterable(batch.items() for batch in self._batches())
 
 
-class _Values(ValuesView[V]):
+class _Values[V](ValuesView[V]):
     def __init__(self, mapping: BatchedMapping[V]) -> None:
         super().__init__(mapping)
         self._batches = mapping.batches

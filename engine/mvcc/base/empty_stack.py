@@ -1,14 +1,11 @@
 """Runs a function on an empty call stack, so that its outcome does not depend on the caller's stack depth."""
 
 from collections.abc import Callable
-from typing import TypeVar
 
 from exdbsql.schema.threads.supervisor import PROCESS
 
-T = TypeVar("T")
 
-
-def with_room(work: Callable[[], T]) -> T:
+def with_room[T](work: Callable[[], T]) -> T:
     """Run `work` on the empty stack of a new thread, and return its result or raise its exception.
 
     Raises:

@@ -5,14 +5,11 @@ error aborts the transaction on every node. Any other exception would stop every
 """
 
 from collections.abc import Callable
-from typing import Final, TypeVar
+from typing import Final
 
 from exdbsql.schema.errors import DataError, Error, ProgrammingError
 from exdbsql.schema.files.faults import Fault, classify
 from exdbsql.schema.sqlstate import DATA_EXCEPTION
-
-Argument = TypeVar("Argument")
-Value = TypeVar("Value")
 
 ROW_ERRORS: Final = (DataError, ProgrammingError, ArithmeticError, ValueError)
 """The errors of expressions, which must not be reported for a row that may be invisible."""
@@ -24,7 +21,7 @@ def is_local_failure(problem: Exception) -> bool:
     return lacks_descriptor or isinstance(problem, MemoryError | ImportError)
 
 
-def with_known_errors(what: str, function: Callable[[Argument], Value]) -> Callable[[Argument], Value]:
+def with_known_errors[Argument, Value](what: str, function: Callable[[Argument], Value]) -> Callable[[Argument], Value]:
     """`function`, with DataError 22000 in place of an exception of Python's.
 
     Args:

@@ -154,7 +154,7 @@ class KeyOrder:
         for at in reversed(range(len(entries[0]) if entries else 0)):  # stable passes are faster than comparing tuples
             try:
                 entries = _sorted_by(entries, at)
-            except (TypeError, AttributeError):
+            except TypeError, AttributeError:
                 has_nulls = True
                 nulls = [value for value in entries if value[at] is None]
                 others = _sorted_by([value for value in entries if value[at] is not None], at)

@@ -29,7 +29,7 @@ class Projection:
         scope = {f"c{at}": value for at, value in enumerate(self.constants)}
         return define_cached("convert", ["def convert(row):", f"    return ({''.join(values)})"], scope)
 
-    def then(self, later: "Projection") -> "Projection":
+    def then(self, later: Projection) -> Projection:
         """Return one projection with the effect of both."""
         positions = [None if at is None else self.positions[at] for at in later.positions]
         return Projection(self.width, positions, later.convert(self.constants))

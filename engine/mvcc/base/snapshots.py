@@ -93,7 +93,7 @@ class SnapshotRegistry:
         while self.holders:
             try:
                 floor = max(next(iter(self.holders.values())), self.least_floor)
-            except (StopIteration, RuntimeError):  # another thread ended or registered between the two calls
+            except StopIteration, RuntimeError:  # another thread ended or registered between the two calls
                 continue
             return min([floor, *self._kept_versions()]) if self._kept else floor
         return None

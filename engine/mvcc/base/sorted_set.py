@@ -16,7 +16,7 @@ A reader that holds `top` finds every entry that existed when it read `top` and 
 from bisect import bisect_left, bisect_right, insort
 from collections.abc import Callable, Iterator
 from operator import attrgetter
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 from uuid import UUID
 
 from exdbsql.engine.mvcc.base.atomic import last_of
@@ -26,7 +26,7 @@ from exdbsql.schema.values.enum_value import EnumValue
 BLOCK_ENTRIES: Final = 512
 """Size of a new block; a block splits at twice this."""
 
-Bound: TypeAlias = tuple[Any, bool] | None
+type Bound = tuple[Any, bool] | None
 """A place in the order: (probe, after equals), or None for the end of the order on that side."""
 
 SORT_KEYS: Final[dict[type, Any]] = {UUID: attrgetter("int"), EnumValue: attrgetter("position")}

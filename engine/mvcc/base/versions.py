@@ -12,16 +12,16 @@ Rows contain no version fields, because queries return the stored tuples and mos
 """
 
 from collections.abc import Sequence
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
-Row: TypeAlias = tuple[Any, ...]
-Key: TypeAlias = Any
+type Row = tuple[Any, ...]
+type Key = Any
 """A key of a table: the value of a one-column primary key, a tuple for more columns, an int for a hidden row id."""
 
-Preimage: TypeAlias = Row | dict[Key, Row] | dict[Key, Row | None] | None
+type Preimage = Row | dict[Key, Row] | dict[Key, Row | None] | None
 """A row, None where there was none, or rows of many keys."""
 
-Chain: TypeAlias = tuple[int, Preimage, Any, int]
+type Chain = tuple[int, Preimage, Any, int]
 
 ROWS: Final = -1
 """In the place of a column's position: the rows themselves."""

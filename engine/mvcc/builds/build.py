@@ -57,7 +57,7 @@ class Delta:
     new_rows: list[Row]
 
     @staticmethod
-    def between(former: Mapping[Key, Row | None], present: Mapping[Key, Row | None]) -> "Delta":
+    def between(former: Mapping[Key, Row | None], present: Mapping[Key, Row | None]) -> Delta:
         """Return the change of the keys in `former`."""
         old = {key: row for key, row in former.items() if row is not None}
         new = {key: row for key in former if (row := present.get(key)) is not None}
@@ -123,7 +123,7 @@ class Build(ABC):
         self.done = min(self.done + rows, self.total)
         return True
 
-    def continues_as(self, fresh: "Build") -> bool:
+    def continues_as(self, fresh: Build) -> bool:
         """Arrange for the next pass to end with the result of `fresh`, which has the same recipe, or return False."""
         return True
 

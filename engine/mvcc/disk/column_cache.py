@@ -29,7 +29,7 @@ class Segment:
 
     __slots__ = ("chunks", "count", "siblings", "start", "stop")
 
-    def __init__(self, siblings: list["Segment"], bounds: Bounds, count: int) -> None:
+    def __init__(self, siblings: list[Segment], bounds: Bounds, count: int) -> None:
         self.siblings, (self.start, self.stop), self.count = siblings, bounds, count
         self.chunks: dict[int, Chunk] = {}
 

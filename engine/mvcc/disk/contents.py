@@ -88,7 +88,7 @@ class Contents:
         """Whether it keeps anything for the snapshots of earlier generations."""
         return bool(self.past or self.changes)
 
-    def at(self, snapshot: int) -> "Contents":
+    def at(self, snapshot: int) -> Contents:
         """Return the generation that a snapshot reads."""
         if snapshot >= self.begin:
             return self
@@ -97,22 +97,22 @@ class Contents:
                 return earlier
         raise ConflictError("snapshot too old: its rows have been removed", sqlstate=SNAPSHOT_TOO_OLD)
 
-    def pinned(self) -> "Contents":
+    def pinned(self) -> Contents:
         """Return a frozen copy of the newest state. No commit may run meanwhile."""
         return self._copy(self.rows.pinned(), {index: space.pinned() for index, space in self.spaces.items()})
 
-    def fork(self) -> "Contents":
+    def fork(self) -> Contents:
         """Freeze this generation, and return its successor, which has no `past` yet."""
         return self._copy(self.rows.fork(), {index: space.fork() for index, space in self.spaces.items()})
 
-    def projected(self, store: StoredTable, projection: Projection) -> "Contents":
+    def projected(self, store: StoredTable, projection: Projection) -> Contents:
         """Return the newest rows under the definition of `store`, without indexes. Both use one handle of the rows."""
         other = self._copy(self.rows, {})
         other.layouts, other.entry_values = self.layouts.projected(store, projection), WeakKeyDictionary()
         other._size_of = size_estimator(row_size_function, store.definition)
         return other
 
-    def _copy(self, rows: KeySpace, spaces: Mapping[Index, KeySpace]) -> "Contents":
+    def _copy(self, rows: KeySpace, spaces: Mapping[Index, KeySpace]) -> Contents:
         other = copy(self)
         other.rows, other.spaces, other.past, other.statistics = rows, WeakKeyDictionary(spaces), [], {}
         other.versions, other.cache = OldVersions(self.versions.count), CachedRows(self.disk)
@@ -286,7 +286,7 @@ class Contents:
         return [self.rows.number, spaces, self.layouts.to_wire(), self.versions.count, self.row_bytes, sample, rules]
 
     @staticmethod
-    def from_wire(store: StoredTable, disk: Disk, wire: Sequence[Any]) -> "Contents":
+    def from_wire(store: StoredTable, disk: Disk, wire: Sequence[Any]) -> Contents:
         """The inverse of `to_wire`, on a restored disk."""
         rows, spaces, layouts, count, row_bytes, sample, rules = wire
         contents = Contents(store, disk, disk.space(rows))
@@ -301,7 +301,7 @@ class Contents:
                     index.is_reviewed = True
         return contents
 
-    def _with_new_keys(self, store: StoredTable) -> "Contents":
+    def _with_new_keys(self, store: StoredTable) -> Contents:
         other = Contents(store, self.disk)
         for _, datas in self.rows.batches():
             other.fill(dict(map(self.layouts.decode, datas)), ())

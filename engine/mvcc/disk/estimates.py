@@ -4,7 +4,7 @@ from bisect import bisect_left
 from collections import Counter
 from collections.abc import Callable, Iterator
 from itertools import compress
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 from weakref import ref
 
 from exdbsql.engine.mvcc.base.sorted_set import Bound
@@ -17,8 +17,6 @@ from exdbsql.engine.mvcc.indexing.entry_counts import positions
 from exdbsql.engine.mvcc.tables.index import OUTSIDE, Index
 from exdbsql.engine.mvcc.tables.overlay import Overlay
 
-T = TypeVar("T")
-
 _COUNTED: Final = 32
 _ENOUGH_HITS: Final = 16
 """With so many sampled entries in a range, it is not counted."""
@@ -28,7 +26,7 @@ _STALE_SHARE: Final = 10
 _LONGEST_ENTRY: Final = 128
 
 
-def _remembered(contents: Contents, name: object, make: Callable[[], T]) -> T:
+def _remembered[T](contents: Contents, name: object, make: Callable[[], T]) -> T:
     known: tuple[int, T] | None = contents.statistics.get(name)
     if known is None or known[0] < contents.written:
         known = contents.statistics[name] = contents.written + contents.versions.count // _STALE_SHARE, make()

@@ -82,11 +82,11 @@ class Generation(NamedTuple):
     """The contents for the snapshots before `end`. If it `is_replaced`, nothing lists the keys that `end` changed."""
 
     end: int
-    contents: "Contents"
+    contents: Contents
     is_replaced: bool
 
 
-def changed_keys(newest: "Contents", snapshot: int, among: Collection[Key] | None) -> list[Key]:
+def changed_keys(newest: Contents, snapshot: int, among: Collection[Key] | None) -> list[Key]:
     """See `Storage.changed_keys`."""
     found = newest.versions.changed_keys(snapshot, among)
     past = [one for one in newest.past if one.end > snapshot]
@@ -108,7 +108,7 @@ def changed_keys(newest: "Contents", snapshot: int, among: Collection[Key] | Non
     return list(dict.fromkeys(chain(listed, filter(has_changed, stored))))
 
 
-def get_earlier(newest: "Contents", earlier: "Contents", key: Key, snapshot: int) -> Row | None:
+def get_earlier(newest: Contents, earlier: Contents, key: Key, snapshot: int) -> Row | None:
     """Return the last row of a key in the `earlier` generation, which serves a snapshot.
 
     A frozen key space waits for the disk with the GIL, so an unchanged row comes from the newest generation.
@@ -122,21 +122,21 @@ def get_earlier(newest: "Contents", earlier: "Contents", key: Key, snapshot: int
     return earlier.get(key)
 
 
-def has_bulk_change_after(newest: "Contents", snapshot: int) -> bool:
+def has_bulk_change_after(newest: Contents, snapshot: int) -> bool:
     """Whether a large commit or a replacement of all rows has followed a snapshot."""
     return any(one.is_replaced and one.end > snapshot for one in newest.past) or any(
         isinstance(one, BulkKeys) and one.latest > snapshot and one.size > LISTED_KEYS for one in newest.changes
     )
 
 
-def version_count(newest: "Contents") -> int:
+def version_count(newest: Contents) -> int:
     """See `Storage.version_count`."""
     versions = newest.versions
     earlier = sum([len(one.contents.versions.chains) + one.is_replaced * versions.count for one in newest.past])
     return len(versions.chains) + earlier + sum([one.size for one in newest.changes])
 
 
-def drop_unread(newest: "Contents", readers: Readers) -> None:
+def drop_unread(newest: Contents, readers: Readers) -> None:
     """Remove the generations and row versions that no snapshot reads. Their keys stay in `Contents.changes`."""
     compared_from = -1  # `changed_keys` compares the first replaced generation after a snapshot with the newest.
     for one in newest.past:
@@ -152,7 +152,7 @@ def drop_unread(newest: "Contents", readers: Readers) -> None:
         newest.versions.prune(floor)
 
 
-def _remember(newest: "Contents", versions: Mapping[Key, int]) -> None:
+def _remember(newest: Contents, versions: Mapping[Key, int]) -> None:
     """Record changed keys. Each oldest generation has its own record, so records expire although snapshots overlap."""
     if versions:
         last = newest.changes[-1] if newest.changes else None

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 class PinnedRows(BatchedMapping[Row]):
     """The rows of one snapshot, read on demand. Writes that are not a dict must stay unchanged."""
 
-    def __init__(self, contents: "Contents", snapshot: int, writes: Writes) -> None:
+    def __init__(self, contents: Contents, snapshot: int, writes: Writes) -> None:
         self._space, self._layouts, self._encode = contents.rows.pinned(), contents.layouts, contents.encode
         self._former, self._committed_count = (
             contents.versions.former_rows(snapshot),

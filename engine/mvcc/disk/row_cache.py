@@ -103,7 +103,7 @@ class CachedRows:
             self.young, self.old, self.segments = {}, {}, {}
             self.writes += 1
 
-    def move_to(self, other: "CachedRows") -> None:
+    def move_to(self, other: CachedRows) -> None:
         """Give the rows to the next generation. They are copied, because a reader may still hold these dicts."""
         with self.shared.lock:
             other.young, other.old = self.young.copy(), self.old.copy()

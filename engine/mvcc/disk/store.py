@@ -32,7 +32,7 @@ from exdbsql.schema.memory.lazy_free import Footprint
 class DiskStore(DiskRows):
     """Adds scans, index reads, bulk changes and schema changes to the rows."""
 
-    def beside(self, table: StoredTable) -> "DiskStore":
+    def beside(self, table: StoredTable) -> DiskStore:
         return DiskStore(table, self.disk)
 
     # Reads

@@ -8,7 +8,7 @@ columns. That holds for a new row, and for a version from before the table had t
 from collections.abc import Iterable, Mapping
 from functools import lru_cache, partial
 from struct import Struct
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from exdbsql.engine.mvcc.dots.origins import WRITER_BITS
 from exdbsql.engine.mvcc.dots.pn_counters import Counters, PnCounter
@@ -16,7 +16,7 @@ from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.model.objects.table import Table
 
-Stamp: TypeAlias = tuple[int, int]
+type Stamp = tuple[int, int]
 
 KEPT: Final = (1 << 32) - 1
 """Takes the place of a column ID for the stamp with which a row has overruled a delete."""
@@ -51,7 +51,7 @@ class ColumnTimes(NamedTuple):
     replaced: tuple[Stamp, ...] = ()
 
     @staticmethod
-    def of(dot: Dot) -> "ColumnTimes":
+    def of(dot: Dot) -> ColumnTimes:
         """Return the times of a stored dot, or of a received one that has been checked."""
         if len(dot) == 2 or type(packed := dot[2]) is not bytes:
             return _times(((dot[1], dot[0]), 0, _UNCHANGED, ()))
@@ -77,7 +77,7 @@ class ColumnTimes(NamedTuple):
         is_implied = not (self.changed or self.reinserted or self.replaced) and self.base == (dot[1], dot[0])
         return dot[:2] if is_implied else (dot[0], dot[1], self.to_bytes())
 
-    def includes(self, other: "ColumnTimes") -> bool:
+    def includes(self, other: ColumnTimes) -> bool:
         """Whether these are the times of the same insert, and no column is older than in the others."""
         base, reinserted, changed, _ = self
         if base != other.base or reinserted < other.reinserted:
@@ -113,7 +113,7 @@ class ColumnTimes(NamedTuple):
         writer = stamp[1] & WRITER_BITS
         return any(time >= stamp[0] and origin & WRITER_BITS == writer for time, origin in self.history)
 
-    def remembering(self, history: Iterable[Stamp]) -> "ColumnTimes":
+    def remembering(self, history: Iterable[Stamp]) -> ColumnTimes:
         """Return the times whose `replaced` has what `history` adds to the present stamps."""
         base, reinserted, changed, replaced = self
         latest = {origin & WRITER_BITS: time for time, origin in sorted(history)}

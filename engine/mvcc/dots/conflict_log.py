@@ -62,7 +62,7 @@ class _Queue:
         self.entries: deque[bytes] = deque()
         self._bytes = 0
 
-    def append(self, entry: bytes, displaced: "_Displaced | None" = None) -> None:
+    def append(self, entry: bytes, displaced: _Displaced | None = None) -> None:
         self.entries.append(entry)
         self._bytes += len(entry)
         while len(self.entries) > MAX_ENTRIES or self._bytes > MAX_BYTES:
@@ -70,7 +70,7 @@ class _Queue:
             if displaced is not None:
                 displaced.append(oldest)
 
-    def extend(self, other: "_Queue") -> bool:
+    def extend(self, other: _Queue) -> bool:
         is_new = bool(other.entries) and other.entries[-1] not in self.entries
         for entry in other.entries if is_new else ():
             self.append(entry)
@@ -165,7 +165,7 @@ class ConflictLog:
         origins = self.spared.keys() | dots.edges.keys()
         return [(one, dots.edges.get(one, ())) for one in origins if dots.edges.get(one) != self.spared.get(one)]
 
-    def extend(self, other: "ConflictLog", knowledge: Knowledge) -> None:
+    def extend(self, other: ConflictLog, knowledge: Knowledge) -> None:
         """Add the entries of another log, unless they are here already. Recovery can repeat the commit of an exchange."""
         self.quarantine = self.quarantine.after(other.quarantine, knowledge)
         if other.spared:

@@ -6,14 +6,12 @@ dots, whether the counters are consecutive or timestamps.
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator, Sequence
-from typing import Final, TypeVar
-
-T = TypeVar("T")
+from typing import Final
 
 LAST_COUNTER: Final = (1 << 64) - 1
 
 
-class CounterRanges(dict[int, T]):
+class CounterRanges[T](dict[int, T]):
     """A value for each range, by its first counter. A range ends where the next one starts.
 
     Add and remove ranges only with `put` and `remove`. Both may be repeated after an interrupt.

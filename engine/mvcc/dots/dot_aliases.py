@@ -42,7 +42,7 @@ class DotAliases:
             if len(self._by_key) > MAX_ROWS:
                 self._by_key.popitem(last=False)
 
-    def extend(self, other: "DotAliases", dot_of: Callable[[Key], Dot | None]) -> None:
+    def extend(self, other: DotAliases, dot_of: Callable[[Key], Dot | None]) -> None:
         """Add the entries of an exchange whose dots have just been stored."""
         for key, (dot, aliases) in other._by_key.items():
             if numbered := (dot if dot[0] >= 0 else dot_of(key)):

@@ -1,12 +1,11 @@
 """The blocks of an origin's log of dots (:mod:`.version_vectors`). A block without provenances is a plain dict."""
 
 from collections.abc import Iterable, Sequence
-from typing import TypeAlias
 
 from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.schema.distribution.dot_set import Dot, Provenance
 
-Block: TypeAlias = dict[int, Key]
+Block = dict[int, Key]
 """Keys by counter."""
 
 
@@ -19,7 +18,7 @@ class ProvenanceBlock(Block):
         super().__init__(keys)
         self.provenances = provenances
 
-    def copy(self) -> "ProvenanceBlock":
+    def copy(self) -> ProvenanceBlock:
         return ProvenanceBlock(self, self.provenances.copy())
 
 

@@ -13,7 +13,7 @@ import re
 from collections.abc import Iterable, Mapping
 from decimal import Decimal
 from functools import reduce
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
 import msgpack
 
@@ -25,8 +25,8 @@ from exdbsql.schema.sqlstate import NUMERIC_VALUE_OUT_OF_RANGE
 from exdbsql.schema.threads.decimal_context import EXACT
 from exdbsql.schema.types.codec import is_identical
 
-Run: TypeAlias = tuple[int, int]
-Amounts: TypeAlias = tuple[str, ...]
+type Run = tuple[int, int]
+type Amounts = tuple[str, ...]
 """One number for each counter column. They are text, because a total can exceed the type of its column."""
 
 NO_RUN: Final = 0, 0
@@ -48,17 +48,17 @@ class Total(NamedTuple):
     cleared_at: int
     cleared: Amounts
 
-    def joined(self, other: "Total") -> "Total":
+    def joined(self, other: Total) -> Total:
         """Return the total that includes both copies."""
         return Total._make(max(self[:2], other[:2]) + max(self[2:], other[2:]))
 
-    def deleted(self) -> "Total":
+    def deleted(self) -> Total:
         """Return the total after a delete. It must win against this one."""
         if self.cleared == self.amounts:
             return self
         return Total(*self[:2], self.overrides + (self.cleared_at >= self.version), *self[:2])
 
-    def counting_as(self, kept: "Total | None") -> "Total":
+    def counting_as(self, kept: Total | None) -> Total:
         """Return a total that wins against this one, and adds as much to the counters as `kept`."""
         cleared = self.amounts if kept is None else _minus(self.amounts, _minus(kept.amounts, kept.cleared))
         if cleared == self.amounts:  # An override would beat another node's clearing of a later version.
@@ -83,7 +83,7 @@ class PnCounter(NamedTuple):
     times: bytes = b""
 
     @staticmethod
-    def of(dot: Dot | None) -> "PnCounter":
+    def of(dot: Dot | None) -> PnCounter:
         """Return the PN-counter of a stored dot. Only a dot that replaces a damaged one has none."""
         if dot is None or len(dot) == 2:
             return PnCounter({})
@@ -94,7 +94,7 @@ class PnCounter(NamedTuple):
         """Return the third field of a dot. It is longer than a provenance, and its first byte is below 255."""
         return bytes(msgpack.packb([list(self.totals.items()), *self[1 : None if self.times else -1]]))
 
-    def has_seen_edit(self, other: "PnCounter") -> bool:
+    def has_seen_edit(self, other: PnCounter) -> bool:
         """Whether this PN-counter includes the edit of another."""
         version, run = other.edit
         return version <= (self.totals[run].version if run in self.totals else 0)
@@ -104,7 +104,7 @@ class PnCounter(NamedTuple):
         totals = self.totals.values()
         return EXACT.subtract(_sum(one.amounts[number] for one in totals), _sum(one.cleared[number] for one in totals))
 
-    def deleted(self) -> "PnCounter":
+    def deleted(self) -> PnCounter:
         """Return the PN-counter with all totals cleared."""
         return self._replace(totals={run: total.deleted() for run, total in self.totals.items()})
 
@@ -192,7 +192,7 @@ class Counters:
                 and type(pn_counter.times) is bytes
             ):
                 return pn_counter._replace(open_run=NO_RUN)
-        except (TypeError, ValueError):
+        except TypeError, ValueError:
             pass
         raise ProtocolError(f"received malformed totals for the counters of table {self._table.name}")
 

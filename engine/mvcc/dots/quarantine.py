@@ -94,7 +94,7 @@ class Quarantine:
         """During recovery, add one of the `parts`."""
         self.blocks += (EntryBlock(Group(*group), *fields) for group, *fields in part)
 
-    def take_staged(self, parts: "Quarantine") -> bool:
+    def take_staged(self, parts: Quarantine) -> bool:
         """During recovery, take the parts that were read before. Return False if damage has lost some."""
         self.blocks += parts.blocks if self._staged else ()
         return len(parts.blocks) >= self._staged
@@ -176,7 +176,7 @@ class Quarantine:
         """Take back a call of `remove`."""
         self.removed.get(dot[0], set()).discard(dot[1])
 
-    def after(self, differences: "Quarantine", knowledge: Knowledge | None = None) -> "Quarantine":
+    def after(self, differences: Quarantine, knowledge: Knowledge | None = None) -> Quarantine:
         """Return the entries after an exchange, without those that the node has then received."""
         if not (self or differences):
             return self

@@ -10,7 +10,7 @@ from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Collection, Container, Iterable, Iterator, Sequence
 from itertools import compress
-from typing import Final, Literal, NamedTuple, TypeAlias
+from typing import Final, Literal, NamedTuple
 
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.schema.distribution.dot_set import Dot, DotSet
@@ -21,7 +21,7 @@ BLOCK_ENTRIES: Final = 128
 BLOCK_BYTES: Final = 1 << 16
 _OVERHEAD_BYTES: Final = 400
 
-Action: TypeAlias = Literal["write", "delete", "exclude", "dismissed"]
+type Action = Literal["write", "delete", "exclude", "dismissed"]
 
 
 class QuarantinedChange(NamedTuple):
@@ -69,7 +69,7 @@ class Group(NamedTuple):
     action: Action
 
 
-_Packed: TypeAlias = tuple[int, int, bytes]
+type _Packed = tuple[int, int, bytes]
 """The counter, the hash of the key, and the encoded entry."""
 
 
@@ -133,14 +133,14 @@ class EntryBlock(NamedTuple):
         found = (packed for counter, key, packed in self._packed() if key in hashes or counter in counters)
         return [QuarantinedChange(*unpack_tuples(packed)) for packed in found]
 
-    def without(self, counters: set[int]) -> "EntryBlock":
+    def without(self, counters: set[int]) -> EntryBlock:
         """Return the block after some entries are removed."""
         if not counters or counters.isdisjoint(own := self._counters()):
             return self
         flags = zip(own, self.present, strict=True)
         return self._replace(present=bytes([flag and counter not in counters for counter, flag in flags]))
 
-    def only(self, counters: Collection[int]) -> "EntryBlock":
+    def only(self, counters: Collection[int]) -> EntryBlock:
         """Return the block with some of its entries."""
         return self.without(set(self._counters()).difference(counters))
 

@@ -9,7 +9,7 @@ sets no bit.
 
 from collections.abc import Callable, Iterable, Sequence
 from functools import lru_cache, partial
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.dots.column_times import ColumnTimes
@@ -18,7 +18,7 @@ from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.types.codec import is_identical
 
-Groups: TypeAlias = Sequence[frozenset[int]]
+type Groups = Sequence[frozenset[int]]
 """For each column, the positions of the columns that its change stamps."""
 
 _WHOLE_ROW: Final = 1

@@ -27,7 +27,7 @@ from dataclasses import replace
 from hashlib import blake2b
 from itertools import islice
 from operator import itemgetter
-from typing import Final, Protocol, TypeAlias
+from typing import Final, Protocol
 
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots import memory_dots
@@ -41,7 +41,7 @@ from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.distribution.knowledge import Knowledge, merged
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
-KeyDots: TypeAlias = list[tuple[Key, Dot]]
+type KeyDots = list[tuple[Key, Dot]]
 
 BULK: Final = 64
 """More dots at once than this are recorded as one."""

@@ -21,7 +21,7 @@ class KeySample:
     def __init__(self, threshold: int = 1 << 32, keys: Iterable[bytes] = ()) -> None:
         self.threshold, self.keys = threshold, set(keys)
 
-    def merge(self, added: "KeySample", deleted: Iterable[bytes]) -> None:
+    def merge(self, added: KeySample, deleted: Iterable[bytes]) -> None:
         """Follow a large change."""
         keys = self.keys.difference(deleted) | added.keys
         self.threshold, self.keys = min(self.threshold, added.threshold), set()

@@ -39,7 +39,7 @@ class _Column:
 
     __slots__ = ("copied", "missing_value")
 
-    def __init__(self, missing_value: object = None, copied: "_Column | None" = None) -> None:
+    def __init__(self, missing_value: object = None, copied: _Column | None = None) -> None:
         self.missing_value, self.copied = missing_value, copied
 
 
@@ -87,7 +87,7 @@ class Layouts:
         self.key_positions = frozenset((-1,) if store.key_of is None else store.definition.key_positions)
         self.decoders, self._positions = self._codec.column_decoders, range(len(columns))
 
-    def projected(self, store: StoredTable, projection: Projection) -> "Layouts":
+    def projected(self, store: StoredTable, projection: Projection) -> Layouts:
         """Return the layouts of the table's next definition, which has the same keys."""
         former = self._readers.columns
         unused = dict(enumerate(former))
@@ -162,7 +162,7 @@ class Layouts:
         return [[one.codec.to_wire(), *one.conversion(self._readers.columns)] for one in self._readers.layouts]
 
     @staticmethod
-    def from_wire(store: StoredTable, wire: Sequence[Any]) -> "Layouts":
+    def from_wire(store: StoredTable, wire: Sequence[Any]) -> Layouts:
         """The inverse of `to_wire`."""
         columns, layouts = [_Column() for _ in store.definition.columns], []
         for codec, width, positions, constants in wire:

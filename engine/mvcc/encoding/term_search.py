@@ -60,7 +60,7 @@ class _List:
 class _Several:
     """The keys that are in `count` or more parts, with the methods of `_List`."""
 
-    def __init__(self, count: int, parts: "list[_List | _Several]") -> None:
+    def __init__(self, count: int, parts: list[_List | _Several]) -> None:
         self._count, self._parts = count, parts
         self._seeds = len(parts) - count + 1  # Any choice of so many parts has all matches.
         self.reach = b""
@@ -78,7 +78,7 @@ class _Several:
     def among(self, keys: set[bytes]) -> set[bytes]:
         return self._confirmed(keys, Counter(), self._parts)
 
-    def _confirmed(self, keys: set[bytes], hits: Counter[bytes], parts: "Sequence[_List | _Several]") -> set[bytes]:
+    def _confirmed(self, keys: set[bytes], hits: Counter[bytes], parts: Sequence[_List | _Several]) -> set[bytes]:
         for needed, part in enumerate(parts, self._count - len(parts) + 1):
             if not keys:
                 break

@@ -76,12 +76,12 @@ class GroupedEntries(Mapping[Any, Any]):
         self.is_ordered = is_ordered
 
     @property
-    def buckets(self) -> "GroupedEntries":
+    def buckets(self) -> GroupedEntries:
         """The bucket of each value."""
         return self
 
     @property
-    def ordered(self) -> "GroupedEntries":
+    def ordered(self) -> GroupedEntries:
         """The sorted entries."""
         return self
 

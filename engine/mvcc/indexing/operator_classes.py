@@ -6,7 +6,7 @@ class can save that test with `exactly`.
 
 from collections.abc import Callable, Hashable, Iterable, Mapping
 from dataclasses import field
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from exdbsql.schema.extensions.declared_settings import DeclaredSetting
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
@@ -50,12 +50,12 @@ class AtLeast:
     """
 
     count: int
-    parts: "tuple[Search, ...]"
+    parts: tuple[Search, ...]
     is_exact: bool = False
-    on_disk: "Callable[[], Search] | None" = None
+    on_disk: Callable[[], Search] | None = None
 
 
-Search: TypeAlias = Term | Prefix | Overlap | AtLeast
+type Search = Term | Prefix | Overlap | AtLeast
 """Searches may be shared, so no code changes one. They are not frozen, because that doubles the cost of making them."""
 
 

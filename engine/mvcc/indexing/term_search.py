@@ -9,16 +9,16 @@ from collections.abc import Iterable, Sequence
 from itertools import chain, repeat
 from operator import itemgetter, sub
 from sys import maxsize
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.indexing.operator_classes import AtLeast, Prefix, Search, Term
 from exdbsql.engine.mvcc.indexing.postings import Postings, TermLists
 
-Condition: TypeAlias = tuple[int, Search]
+type Condition = tuple[int, Search]
 """The position of a key part, and the search in it."""
 
-_Node: TypeAlias = tuple[int, int, Any]
+type _Node = tuple[int, int, Any]
 """The most rows that it can match; the count of an `AtLeast`, or 0; its nodes by size, or a posting list."""
 
 _NO_ROWS: Final[_Node] = (0, 0, ())

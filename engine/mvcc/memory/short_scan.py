@@ -84,7 +84,7 @@ def read_short(
                     found.append(rows[bucket])
                 elif len(found) < limit:
                     found += map(rows.get, bucket if len(bucket) < limit else islice(bucket, limit))
-    except (KeyError, RuntimeError, TypeError):
+    except KeyError, RuntimeError, TypeError:
         if store.table.changed_at <= snapshot and store.table.storage is store:
             raise
         return None  # a concurrent commit deleted a row, resized a bucket or moved a row out of the index

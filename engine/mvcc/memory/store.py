@@ -46,7 +46,7 @@ _SAMPLED_ROWS: Final = 8
 class MemoryStore(MemoryRows):
     """Adds index reads, commits and schema changes to the rows."""
 
-    def beside(self, table: StoredTable) -> "MemoryStore":
+    def beside(self, table: StoredTable) -> MemoryStore:
         return MemoryStore(table)
 
     def attach(self) -> None:
@@ -266,7 +266,7 @@ class MemoryStore(MemoryRows):
         self.table.apply = compile_and_apply
         return self.table._journals.new(self._rows)
 
-    def inherit(self, old: "MemoryStore", without: Collection[Key]) -> Inheritance:
+    def inherit(self, old: MemoryStore, without: Collection[Key]) -> Inheritance:
         return Takeover(self, old, without)
 
     @property
@@ -281,7 +281,7 @@ class MemoryStore(MemoryRows):
             forget(self, self.table.changed_at)  # The cached rows are copies.
         return self.table.size - before
 
-    def follow(self, old: "MemoryStore") -> None:
+    def follow(self, old: MemoryStore) -> None:
         self._predecessor, self._has_gone = old, True
 
     # Pruning, under the commit lock

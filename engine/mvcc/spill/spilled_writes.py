@@ -61,7 +61,7 @@ class Follower(Protocol):
     def keys_behind(self) -> int:
         """Return the most keys that others have changed in one table, and that `holds` has yet to examine."""
 
-    def holds(self, writes: "SpilledWrites", most: int | None = None) -> bool:
+    def holds(self, writes: SpilledWrites, most: int | None = None) -> bool:
         """Whether the work is still right, as far as the next `most` changed keys of each table show."""
 
     def close(self) -> None:
@@ -356,7 +356,7 @@ class SpilledWrites(LargeWrites):
 
     # Copies
 
-    def copy(self) -> "SpilledWrites":
+    def copy(self) -> SpilledWrites:
         if not self.rows.is_frozen:
             for index in list(self._read_by):  # Otherwise each copy would build these entries again.
                 self.entries(index)
@@ -368,7 +368,7 @@ class SpilledWrites(LargeWrites):
         other._replace_spaces(lambda space: space.pinned())
         return other
 
-    def frozen(self) -> "SpilledWrites":
+    def frozen(self) -> SpilledWrites:
         """Return a read-only copy without index entries, which stays the same after the commit."""
         other = copy(self)
         other.prevalidations, other.open_generation = {}, None

@@ -36,7 +36,7 @@ class Catalog(Protocol):
         """The table of that name; ProgrammingError 42P01 if there is none."""
 
     @property
-    def in_force(self) -> "Catalog | None":
+    def in_force(self) -> Catalog | None:
         """Dictionary and tables as one value, which never changes; None while DDL replaces them, then another one."""
 
 
@@ -52,7 +52,7 @@ class Definitions:
         return table_of(self.tables, name)
 
     @property
-    def in_force(self) -> "Definitions":
+    def in_force(self) -> Definitions:
         """This value."""
         return self
 

@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
-from typing import TypeAlias
 
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots import version_vectors
@@ -16,8 +15,8 @@ from exdbsql.schema.changes.relabelling import former_keys
 from exdbsql.schema.distribution.hybrid_clock import next_counter
 from exdbsql.schema.model.dictionary import Dictionary
 
-TableDots: TypeAlias = tuple[StoredTable, KeyDots | DotRun]
-LoggedRuns: TypeAlias = Mapping[int, tuple[int, int, int]]
+type TableDots = tuple[StoredTable, KeyDots | DotRun]
+type LoggedRuns = Mapping[int, tuple[int, int, int]]
 """The origin, the first counter and the provenance of each `DotRun` of a commit, by table id."""
 
 

@@ -97,7 +97,7 @@ class ComputedIndex(Index):
 
     is_computed: ClassVar[bool] = True
 
-    def __init__(self, store: "StoredTable", definition: IndexDef, compile: Callable[[], IndexFunction]) -> None:
+    def __init__(self, store: StoredTable, definition: IndexDef, compile: Callable[[], IndexFunction]) -> None:
         function, table = compile(), store.definition
         self.known: dict[object, Known] = {}
         functional = is_functional(table, definition)
@@ -222,7 +222,7 @@ def _without_errors(
     return value_or_outside
 
 
-def make_index(store: "StoredTable", definition: IndexDef, dictionary: Dictionary) -> Index:
+def make_index(store: StoredTable, definition: IndexDef, dictionary: Dictionary) -> Index:
     """The index of a definition, with nothing in it yet.
 
     Args:
@@ -240,7 +240,7 @@ def make_index(store: "StoredTable", definition: IndexDef, dictionary: Dictionar
     )
 
 
-def make_unique_index(store: "StoredTable", key: UniqueKey) -> Index:
+def make_unique_index(store: StoredTable, key: UniqueKey) -> Index:
     """The index of a UNIQUE constraint, with nothing in it yet."""
     columns = store.definition.key_parts(key)
     if any(part.key_rule for part in columns):

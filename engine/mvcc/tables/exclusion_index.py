@@ -136,7 +136,7 @@ class ExclusionIndex(ComputedIndex):
 
     entry_cost = 10
 
-    def __init__(self, store: "StoredTable", definition: IndexDef, compile: Callable[[], IndexFunction]) -> None:
+    def __init__(self, store: StoredTable, definition: IndexDef, compile: Callable[[], IndexFunction]) -> None:
         assert definition.exclusion is not None
         self.exclusion = definition.exclusion
         self.key = definition.as_key()

@@ -123,7 +123,7 @@ class Index:
 
     def __init__(
         self,
-        store: "StoredTable",
+        store: StoredTable,
         name: str,
         columns: Sequence[IndexColumn],
         unique: bool,
@@ -189,7 +189,7 @@ class Index:
         if not self.store.is_on_disk:
             self.bucket_of: Callable[..., Any] = self._buckets.get
 
-    def share_entries(self, former: "Index") -> None:
+    def share_entries(self, former: Index) -> None:
         """Use the entries of an index of another definition, which has the same value for each key."""
         self.adopt(former._entries, former.lazy_free)
 
@@ -369,7 +369,7 @@ class PrimaryIndex(Index):
 
     is_primary: ClassVar[bool] = True
 
-    def __init__(self, store: "StoredTable", key: UniqueKey) -> None:
+    def __init__(self, store: StoredTable, key: UniqueKey) -> None:
         super().__init__(store, key.name, [IndexColumn(column) for column in key.columns], True)
 
     def _keys(self, value: Any) -> list[Key]:

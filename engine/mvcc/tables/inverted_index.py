@@ -63,7 +63,7 @@ class InvertedIndex(ComputedIndex):
 
     def __init__(
         self,
-        store: "StoredTable",
+        store: StoredTable,
         definition: IndexDef,
         compile: Callable[[], IndexFunction],
         classes: Sequence[OperatorClass],
@@ -151,7 +151,7 @@ def _inverted_class(declared: OperatorClass | None, kind: SqlType) -> OperatorCl
     return find_class("gin", None, kind) if kind.is_array or kind.is_json else None
 
 
-def make_inverted_index(store: "StoredTable", definition: IndexDef, dictionary: Dictionary) -> InvertedIndex | None:
+def make_inverted_index(store: StoredTable, definition: IndexDef, dictionary: Dictionary) -> InvertedIndex | None:
     """Return an empty inverted index, or None if the definition needs an ordered one."""
     if definition.method in ORDERED_METHODS:
         return None

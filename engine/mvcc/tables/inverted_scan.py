@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Sequence
 from sys import maxsize
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from exdbsql.engine.mvcc.base.keys import canonical
 from exdbsql.engine.mvcc.base.versions import Key
@@ -13,7 +13,7 @@ from exdbsql.engine.mvcc.tables.overlay import Overlay
 from exdbsql.schema.values.spans import Span, span_of_point
 from exdbsql.schema.values.typed_value import TypedValue
 
-Branch: TypeAlias = tuple[InvertedIndex | ExclusionIndex, Sequence[Condition]]
+type Branch = tuple[InvertedIndex | ExclusionIndex, Sequence[Condition]]
 """The rows that match all conditions in one index. A search is the union of its branches."""
 
 _FEW_WRITES: Final = 8

@@ -74,7 +74,7 @@ class LargeWrites(BatchedMapping[Row | None], MutableMapping[Key, Row | None]):
         """Forget the writes of some keys."""
 
     @abstractmethod
-    def copy(self) -> "LargeWrites":
+    def copy(self) -> LargeWrites:
         """Return a copy at constant cost. If both are changed afterwards, the second one copies the bytes."""
 
 
@@ -117,7 +117,7 @@ class Overlay:
     _log: list[Key]
     skips: dict[object, Any]
 
-    def __init__(self, store: "StoredTable", writes: dict[Key, Row | None] | None = None) -> None:
+    def __init__(self, store: StoredTable, writes: dict[Key, Row | None] | None = None) -> None:
         self.store = store
         self.writes: dict[Key, Row | None] | LargeWrites = writes or {}
         self.rewritten = self.size = self.measured = 0
@@ -308,7 +308,7 @@ class Overlay:
         return found[:count]
 
 
-def changed_among(store: "StoredTable", snapshot: int, writes: Mapping[Key, Row | None]) -> list[Key]:
+def changed_among(store: StoredTable, snapshot: int, writes: Mapping[Key, Row | None]) -> list[Key]:
     """Return the written keys that commits after a snapshot have changed."""
     if type(writes) is dict or not isinstance(writes, LargeWrites):
         return store.changed_keys(snapshot, writes)

@@ -52,14 +52,14 @@ class RowCounts:
         self.updated += written - growth - deleted
         self.deleted += deleted
 
-    def add(self, other: "RowCounts") -> None:
+    def add(self, other: RowCounts) -> None:
         """Add the counts of another table."""
         self.inserted += other.inserted
         self.updated += other.updated
         self.deleted += other.deleted
         self.keep_maintenance(other)
 
-    def keep_maintenance(self, other: "RowCounts") -> None:
+    def keep_maintenance(self, other: RowCounts) -> None:
         """Take the runs of VACUUM and ANALYZE from an earlier store of the same table."""
         self.vacuum, self.analyze = max(self.vacuum, other.vacuum), max(self.analyze, other.analyze)
 
@@ -71,12 +71,12 @@ class RowCountsByDatabase:
         self._retired: defaultdict[str, RowCounts] = defaultdict(RowCounts)
 
     @advisory("count changed rows")
-    def retire(self, store: "StoredTable", successor: "StoredTable | None" = None) -> None:
+    def retire(self, store: StoredTable, successor: StoredTable | None = None) -> None:
         """Move the counts of a store to its successor, or else to the sum of its database."""
         counts, store.counts = store.counts, RowCounts()
         (self._retired[split_name(store.name)[0]] if successor is None else successor.counts).add(counts)
 
-    def total(self, database: str, stores: Iterable["StoredTable"]) -> RowCounts:
+    def total(self, database: str, stores: Iterable[StoredTable]) -> RowCounts:
         """The sum for a database that has these tables."""
         total = RowCounts()
         for counts in (self._retired[database], *(store.counts for store in stores)):

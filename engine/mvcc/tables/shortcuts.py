@@ -30,7 +30,7 @@ class FilteredColumns(frozenset[int]):
     tested: frozenset[int]
     select: Callable[[list[Row]], list[Row]]
 
-    def where(self, tested: frozenset[int], select: Callable[[list[Row]], list[Row]]) -> "FilteredColumns":
+    def where(self, tested: frozenset[int], select: Callable[[list[Row]], list[Row]]) -> FilteredColumns:
         """Return a copy with a filter."""
         made = FilteredColumns(self)
         made.tested, made.select = tested, select

@@ -74,7 +74,7 @@ class View:
 
     __slots__ = ("by_table", "scan_state", "snapshot")
 
-    by_table: dict["StoredTable", Overlay]
+    by_table: dict[StoredTable, Overlay]
     snapshot: int
     scan_state: tuple[int, dict[object, Any]]
 
@@ -110,7 +110,7 @@ class Storage(Shortcuts, Protocol):
 
     __slots__ = ()
 
-    table: "StoredTable"
+    table: StoredTable
     disk: Disk | None
     _lazy_free: LazyFree
     _predecessor: Any
@@ -118,7 +118,7 @@ class Storage(Shortcuts, Protocol):
     def attach(self) -> None:
         """Set `newest` and `apply` of the table, and `bucket_of` of its present indexes. The call may be repeated."""
 
-    def beside(self, table: "StoredTable") -> "Storage":
+    def beside(self, table: StoredTable) -> Storage:
         """Return an empty store for another table, in the same place."""
 
     @property

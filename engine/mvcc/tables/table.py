@@ -9,7 +9,7 @@ import weakref
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import replace
 from operator import attrgetter
-from typing import Any, Concatenate, ParamSpec, TypeVar, cast
+from typing import Any, Concatenate, cast
 
 from exdbsql.engine.mvcc.base.advisory_work import advisory, size_estimator
 from exdbsql.engine.mvcc.base.generated_code import indented
@@ -34,11 +34,8 @@ from exdbsql.schema.model.objects.table import Table, TableKind, UniqueKey
 from exdbsql.schema.types.nested_types import structure_to_wire
 from exdbsql.schema.types.sql_types import SqlType
 
-P = ParamSpec("P")
-R = TypeVar("R")
 
-
-def _from_store(method: Callable[Concatenate[Storage, P], R]) -> Callable[Concatenate["StoredTable", P], R]:
+def _from_store[**P, R](method: Callable[Concatenate[Storage, P], R]) -> Callable[Concatenate[StoredTable, P], R]:
     """Return a method that stands for that of the present store. It adds no Python frame to a call."""
     return cast(Callable[..., R], property(attrgetter(f"storage.{method.__name__}")))
 
@@ -131,11 +128,11 @@ class StoredTable:
     )
 
     newest: Callable[[Key], Row | None]
-    apply: Callable[["StoredTable", int, Writes], int]
+    apply: Callable[[StoredTable, int, Writes], int]
     row_check: Callable[[], Callable[[Row], Error | None]]
 
     def __init__(
-        self, definition: Table, version: int, new_store: Callable[["StoredTable"], Storage], *, sized: bool = False
+        self, definition: Table, version: int, new_store: Callable[[StoredTable], Storage], *, sized: bool = False
     ) -> None:
         self.definition = definition
         self.name = definition.name
@@ -297,17 +294,17 @@ class StoredTable:
         if self.storage.disk is not other.disk:
             self.use(other.beside(self))
 
-    def inherit(self, old: "StoredTable", without: Collection[Key]) -> Inheritance:
+    def inherit(self, old: StoredTable, without: Collection[Key]) -> Inheritance:
         """See `Storage.inherit`."""
         self.place_beside(former := old.storage)
         self.inheritance = self.storage.inherit(former, without)
         old._note_derived(self)
         return self.inheritance
 
-    def _note_derived(self, table: "StoredTable") -> None:
+    def _note_derived(self, table: StoredTable) -> None:
         self._derived.add(weakref.ref(table, self._derived.discard))
 
-    def follow(self, old: "StoredTable") -> None:
+    def follow(self, old: StoredTable) -> None:
         """See `Storage.follow`."""
         self.place_beside(former := old.storage)
         self.storage.follow(former)

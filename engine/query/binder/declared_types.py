@@ -29,7 +29,7 @@ class DeclaredTypes:
         context.names = self._names
         try:
             return declared_type(context, node)
-        except (ProgrammingError, NotSupportedError):
+        except ProgrammingError, NotSupportedError:
             return pseudo_types.parse_routine_type(text, self._names.types)
 
     def of_row(self, parts: Sequence[str]) -> Composite:

@@ -77,7 +77,7 @@ def _with_former_pattern(call: Expr) -> Expr | None:
 def _accepts(matcher: Callable[[str, str], bool], pattern: str) -> bool:
     try:
         matcher("", pattern)
-    except (DataError, NotSupportedError):
+    except DataError, NotSupportedError:
         return False
     return True
 
@@ -180,7 +180,7 @@ def bound_check(dictionary: Dictionary, table: Table, check: Check, rel: int = R
         table = replace(table, columns=tuple(columns))
     try:
         context, node, value = stored_expression(check.expression, dictionary, table, rel, "CHECK")
-    except (NotSupportedError, ProgrammingError):  # It needs an ICU order, or its COLLATE clauses conflict.
+    except NotSupportedError, ProgrammingError:  # It needs an ICU order, or its COLLATE clauses conflict.
         if not isinstance(check, InheritedCheck):
             raise
         table = replace(table, columns=tuple(replace(one, collation=check.collation) for one in table.columns))

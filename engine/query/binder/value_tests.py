@@ -134,5 +134,5 @@ def is_implied(op: str, values: Iterable[Any], wanted_op: str, wanted_values: It
         if op == "==":
             return all(COMPARATORS[wanted_op](one, *wanted) for one in yielding(given))
         return op[0] == wanted_op[0] and COMPARATORS[wanted_op if op.endswith("=") else op + "="](*given, *wanted)
-    except (TypeError, ArithmeticError):
+    except TypeError, ArithmeticError:
         return False

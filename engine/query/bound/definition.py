@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from functools import cached_property
 from itertools import chain, islice
-from typing import TypeVar, cast
+from typing import cast
 
 from exdbsql.engine.query.binder.definitions import selected
 from exdbsql.engine.query.bound.binding import bind_text, column_names, parsed_statements, prefix_of, row_type_of
@@ -31,8 +31,6 @@ from exdbsql.schema.syntax.tree import walk
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.session_zone import in_utc
 from exdbsql.schema.versioning.overrides import bind_stored, has_current_rules
-
-N = TypeVar("N", bound=syntax.Node)
 
 
 class BoundDefinition:
@@ -64,7 +62,7 @@ class BoundDefinition:
         self.roots = [selected(one) if self.offset else one.tree for one in statements]
         self.nodes = [node for root in self.roots for node in walk(root)]
 
-    def all(self, kind: type[N]) -> list[N]:
+    def all[N: syntax.Node](self, kind: type[N]) -> list[N]:
         """The nodes of one class."""
         return [node for node in self.nodes if isinstance(node, kind)]
 
@@ -212,7 +210,7 @@ class BoundDefinition:
         is_known = name in self.dictionary.types or name in self.dictionary.tables or name in self.dictionary.views
         return is_known and [one.name for one in self.stars[star]] == column_names(name, self.dictionary)
 
-    def is_equivalent(self, other: "BoundDefinition", changes: Changes) -> bool:
+    def is_equivalent(self, other: BoundDefinition, changes: Changes) -> bool:
         """See `Definition`."""
         for (node, old), new in zip(self.joined_rows.items(), other.joined_rows.values(), strict=False):
             if (kept := [one.name for one in old if one.ref not in changes.dropped]) != [one.name for one in new]:

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Mapping
 from functools import partial, partialmethod
 from itertools import chain
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from exdbsql.engine.query.catalog import definitions, oids, publications, roles, sizes, triggers, types
 from exdbsql.engine.query.catalog.definitions import exclusion_definition, exclusions
@@ -33,8 +33,6 @@ from exdbsql.schema.model.row_security import is_restricted
 from exdbsql.schema.types.standard_domains import STANDARD_DOMAIN_NAMES
 from exdbsql.schema.values.array import Array
 
-_T = TypeVar("_T")
-
 _METHODS_WITH: Final = {
     "can_order": ("btree",),
     "can_unique": ("btree",),
@@ -52,7 +50,7 @@ class Lookups(PartitionLookups, ObjectFunctions):
         self._shown: dict[str, Mapping[int, str]] = {}
         self._visible_relations: dict[int, bool] = {}
 
-    def _of_routine(self, oid: int, describe: Callable[[Procedure], _T]) -> _T | None:
+    def _of_routine[T](self, oid: int, describe: Callable[[Procedure], T]) -> T | None:
         found = self._procedures.find(oid)
         return None if found is None else describe(found)
 

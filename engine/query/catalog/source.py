@@ -3,7 +3,7 @@
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Hashable, Iterable, Mapping
 from functools import cached_property
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from exdbsql.engine.query.catalog.directory import Trait, directory_of
 from exdbsql.engine.query.functions.registry import REGISTRY, Entries
@@ -24,7 +24,6 @@ from exdbsql.schema.types.sql_types import (
 )
 from exdbsql.schema.values.array import Array
 
-_T = TypeVar("_T")
 Row = tuple[Any, ...] | dict[str, Any]
 """All values in order, or some by name. A callable value is applied to the transaction at run time."""
 Rows = Iterable[Row]
@@ -63,19 +62,19 @@ class CatalogSource(ABC):
         """The stored names of at least the objects that an OID, a name or a `Trait` belongs to."""
         return list(self.whole._directory.get(key, ()))
 
-    def about(self, key: object) -> "CatalogSource":
+    def about(self, key: object) -> CatalogSource:
         """A source that lists at least the objects that an OID, a name or a `Trait` belongs to."""
         owners = self.owners(key)
         return self.only(owners, None if owners and isinstance(key, int) else key)
 
-    def only(self, names: Iterable[str], key: object = None) -> "CatalogSource":
+    def only(self, names: Iterable[str], key: object = None) -> CatalogSource:
         """A source that lists at least these objects. After many of them, the whole source is cheaper."""
         whole, scope = self.whole, frozenset(names)
         if (scope, key) not in whole._parts and len(whole._parts) > _FEW_PARTS + len(self.dictionary.tables) // 4:
             return whole
         return self.exactly(scope, key)
 
-    def exactly(self, scope: frozenset[str], key: object = None) -> "CatalogSource":
+    def exactly(self, scope: frozenset[str], key: object = None) -> CatalogSource:
         """The source with this `scope` and `key`."""
         whole = self.whole
         part = whole._parts.get((scope, key))
@@ -85,23 +84,23 @@ class CatalogSource(ABC):
             whole._parts[scope, key] = part
         return part
 
-    def read_by(self, role: str) -> "CatalogSource":
+    def read_by(self, role: str) -> CatalogSource:
         """The whole source for the current role, which can differ from the one that planned the statement."""
         return self if role == self.role else self.once(CatalogSource._with_role, role)
 
-    def _with_role(self, role: str) -> "CatalogSource":
+    def _with_role(self, role: str) -> CatalogSource:
         made = type(self)(self.names)
         made.role = role
         return made
 
-    def once(self, compute: Callable[..., _T], *arguments: Hashable) -> _T:
+    def once[T](self, compute: Callable[..., T], *arguments: Hashable) -> T:
         """The result of a function of this source and of further arguments, which is computed only once."""
         if (call := (compute, arguments)) not in self._results:
             self._results[call] = compute(self, *arguments)
-        result: _T = self._results[call]
+        result: T = self._results[call]
         return result
 
-    def listed(self, objects: Mapping[str, _T]) -> dict[str, _T]:
+    def listed[T](self, objects: Mapping[str, T]) -> dict[str, T]:
         """The entries of a part of the dictionary that this source lists, in the order of their names."""
         names = objects if self.scope is None else filter(objects.__contains__, self.scope)
         return {name: objects[name] for name in sorted(names) if self.names.in_database(name)}
@@ -137,7 +136,7 @@ class CatalogSource(ABC):
         return {name: t for name, t in self.types.items() if isinstance(t, Composite)}
 
     @abstractmethod
-    def system(self, database: str = "") -> "CatalogSource":
+    def system(self, database: str = "") -> CatalogSource:
         """The source of the system relations themselves. Only ``information_schema`` needs the database's name."""
 
     @abstractmethod

@@ -63,7 +63,7 @@ def _bound(dictionary: Dictionary, table: Table, text: str, target: SqlType | No
     try:
         context, node, value = stored_expression(text, dictionary, table, ROW_REL, place)
         return value if target is None else assigned(context, node, value, target, "")
-    except (DataError, NotSupportedError, ProgrammingError):
+    except DataError, NotSupportedError, ProgrammingError:
         return None
 
 

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from dataclasses import field
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
-Properties: TypeAlias = dict[str, Any]
+type Properties = dict[str, Any]
 """Values by PostgreSQL's names. An empty string or list is not shown."""
 
 

@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from enum import Enum
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from exdbsql.engine.query.functions.conversions import can_convert_implicitly, common_type
 from exdbsql.engine.query.functions.registry import folder_of
@@ -33,8 +33,8 @@ class Poly(Enum):
     ANY = "any"
 
 
-Kind: TypeAlias = SqlType | Poly
-Result: TypeAlias = Kind | Callable[[Sequence[SqlType]], SqlType]
+type Kind = SqlType | Poly
+type Result = Kind | Callable[[Sequence[SqlType]], SqlType]
 
 
 @lazy_dataclass(frozen=True)

@@ -1,15 +1,13 @@
 """Declares the classes of which planning creates hundreds of instances for one statement."""
 
 from dataclasses import field
-from typing import TypeVar, dataclass_transform
+from typing import dataclass_transform
 
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
-T = TypeVar("T")
-
 
 @dataclass_transform(frozen_default=True, field_specifiers=(field,))
-def immutable(cls: type[T]) -> type[T]:
+def immutable[T](cls: type[T]) -> type[T]:
     """Make a dataclass with slots that compares and hashes by value.
 
     Only the type checker rejects assignments. A frozen dataclass takes several times as long to create.

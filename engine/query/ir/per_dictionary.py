@@ -5,17 +5,15 @@ dictionary that the session sees then.
 """
 
 from collections.abc import Callable
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from exdbsql.engine.query.ir.expressions import Call
 from exdbsql.engine.query.ir.plan import walk
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.values import object_names
 
-T = TypeVar("T")
 
-
-class PerDictionary(Generic[T]):
+class PerDictionary[T]:
     """A value that is made from a dictionary. The latest one is kept until `release`."""
 
     def __init__(self, make: Callable[[Dictionary], T], dictionary: Dictionary) -> None:

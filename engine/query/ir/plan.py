@@ -14,7 +14,7 @@ from dataclasses import field, fields, replace
 from functools import partial
 from itertools import chain
 from operator import attrgetter, is_
-from typing import Any, Final, TypeVar, overload
+from typing import Any, Final, overload
 
 from exdbsql.engine.query.ir.expressions import Column, Expr, Node
 from exdbsql.engine.query.ir.immutable import immutable
@@ -22,7 +22,6 @@ from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.sql_types import SqlType
 
-T = TypeVar("T")
 Origin = tuple[int, int]
 """The OID of a table or view, and the number of one of its columns, from 1."""
 
@@ -621,7 +620,7 @@ def output_columns(plan: Plan) -> tuple[OutputColumn, ...]:
 @overload
 def rewrite(value: Expr, change: Callable[[Expr], Expr | None]) -> Expr: ...
 @overload
-def rewrite(value: T, change: Callable[[Expr], Expr | None]) -> T: ...
+def rewrite[T](value: T, change: Callable[[Expr], Expr | None]) -> T: ...
 @recursive
 def rewrite(value: Any, change: Callable[[Expr], Expr | None]) -> Any:
     """`value` (an expression, a plan, or a tuple of them) with every expression for which `change` gives another replaced.

@@ -48,7 +48,7 @@ def decode(text: str, form: str) -> bytes:
                     lambda m: b"\\" if m[1] == b"\\" else bytes([int(m[1], 8)]),
                     text.encode(),
                 )
-    except (ValueError, binascii.Error):
+    except ValueError, binascii.Error:
         raise invalid_argument(f"invalid {form.lower()} data") from None
     raise invalid_argument(f'unrecognized encoding: "{form}"', hint="one of base64, escape, hex")
 
@@ -67,7 +67,7 @@ def convert_to(text: str, name: str) -> bytes:
     """``convert_to(text, encoding)``."""
     try:
         return text.encode(_codec(name))
-    except (LookupError, UnicodeError):
+    except LookupError, UnicodeError:
         raise DataError(f'cannot convert to encoding "{name}"', sqlstate="22P05") from None
 
 
@@ -77,7 +77,7 @@ def convert_from(data: bytes, name: str) -> str:
         text = data.decode(_codec(name))
         if b"\0" in text.encode():  # encoding also finds lone surrogates
             raise UnicodeError
-    except (LookupError, UnicodeError):
+    except LookupError, UnicodeError:
         raise DataError(f'invalid byte sequence for encoding "{name}"', sqlstate="22021") from None
     return text
 
@@ -94,7 +94,7 @@ def _codec(name: str) -> str:
         return codecs.lookup(
             _CODECS.get(plain) or (f"cp{plain[3:]}" if plain[:3] == "win" and plain[3:].isdigit() else name)
         ).name
-    except (LookupError, ValueError):
+    except LookupError, ValueError:
         raise invalid_argument(f'invalid encoding name "{name}"') from None
 
 

@@ -4,13 +4,13 @@ Text that is not a field is literal. Names are English, so the modifier ``TM`` o
 """
 
 import re
-from typing import Final, TypeAlias
+from typing import Final
 
 from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.versioning.overrides import overridable
 
-Piece: TypeAlias = tuple[str, str, bool, str]
+type Piece = tuple[str, str, bool, str]
 """The kind (``field`` or ``text``), the text, whether the field has no padding, and its ordinal suffix."""
 
 ROMAN_MONTHS: Final = ("I", "II", "III", "IV", "V", "VI", "VII", "VIII", "IX", "X", "XI", "XII")

@@ -92,7 +92,7 @@ def _read(text: str, template: str, default_year: int, digit_fields: frozenset[s
         if in_utc and "zone hour" not in reader.parts and "zone minute" not in reader.parts:
             return with_zone(moment.replace(tzinfo=None))
         return moment - reader.offset() if in_utc else moment
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise _out_of_range(text, has_year=reader.has_year) from None
 
 
@@ -109,7 +109,7 @@ def read_exactly(text: str, template: str) -> date | time:
     try:
         clock = reader.time_of_day().replace(tzinfo=timezone(reader.offset()) if parts & _ZONE_PARTS else None)
         return clock if not has_date else datetime.combine(reader.day(), clock) if has_time else reader.day()
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise _out_of_range(text, has_year=reader.has_year or not has_date) from None
 
 

@@ -133,7 +133,7 @@ def make_timestamp(year: int, month: int, day: int, hour: int, minute: int, seco
     """``make_timestamp``."""
     try:
         return datetime.datetime(year, month, day) + _time_of_day(hour, minute, second)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise DataError(f"date field value out of range: {year}-{month}-{day}", sqlstate=_OVERFLOW) from None
 
 
@@ -155,7 +155,7 @@ def to_timestamp(seconds: float) -> datetime.datetime:
     try:
         microseconds = int(Decimal(repr(float(seconds))).scaleb(6, EXACT).to_integral_value(ROUND_HALF_EVEN))
         return datetime.datetime(1970, 1, 1, tzinfo=UTC) + datetime.timedelta(microseconds=microseconds)
-    except (ValueError, ArithmeticError):
+    except ValueError, ArithmeticError:
         raise DataError("timestamp out of range", sqlstate=_OVERFLOW) from None
 
 

@@ -2,7 +2,7 @@
 
 import re
 from datetime import UTC, date, datetime, time, timedelta, timezone
-from typing import Final, TypeAlias
+from typing import Final
 
 from exdbsql.engine.query.library.datetime_reading import read_exactly
 from exdbsql.schema.errors import DataError, NotSupportedError
@@ -11,7 +11,7 @@ from exdbsql.schema.types.text_types import value_to_text
 from exdbsql.schema.values.infinity import Infinite, midnight
 from exdbsql.schema.values.session_zone import in_session_zone, offset_text, with_zone
 
-Moment: TypeAlias = date | time
+type Moment = date | time
 """A date, time or datetime. The last two keep the offset that their text had."""
 
 _INVALID_ARGUMENT: Final = "22031"

@@ -8,15 +8,12 @@ not depend on one node's stack depth (deterministic certification, docs/internal
 import contextvars
 from collections.abc import Callable
 from functools import partial
-from typing import TypeVar
 
 from exdbsql.engine.mvcc.base.empty_stack import with_room
 from exdbsql.schema.threads.recursion import too_complex
 
-T = TypeVar("T")
 
-
-def deeply(work: Callable[[], T]) -> T:
+def deeply[T](work: Callable[[], T]) -> T:
     """What `work` gives; where it needs more calls within each other than there are, it is done again where there are more.
 
     Raises:
@@ -28,5 +25,5 @@ def deeply(work: Callable[[], T]) -> T:
         pass
     try:
         return with_room(partial(contextvars.copy_context().run, work))
-    except (RecursionError, MemoryError):
+    except RecursionError, MemoryError:
         raise too_complex() from None

@@ -6,18 +6,16 @@ from collections.abc import Callable, Container, Sequence
 from dataclasses import replace
 from functools import wraps
 from operator import is_
-from typing import Any, Protocol, TypeAlias, TypeVar, overload
+from typing import Any, Protocol, overload
 
 from exdbsql.engine.mvcc.indexing.operator_classes import OperatorClass
 from exdbsql.engine.partitions.tree import PartitionTree
 from exdbsql.engine.query.binder.index_matching import BoundIndex, Matcher
 from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.ir.plan import Access, Plan, Scan, holds_plan, plan_fields
-from exdbsql.engine.query.ir.statements import STATEMENT_FIELDS, Change, map_children
+from exdbsql.engine.query.ir.statements import STATEMENT_FIELDS, map_children
 from exdbsql.schema.model.objects.table import IndexDef, Table
 from exdbsql.schema.threads.recursion import recursive
-
-Part = TypeVar("Part", bound=Plan | Change)
 
 
 class Statistics(Protocol):
@@ -97,7 +95,7 @@ class Statistics(Protocol):
         """Estimate a number such as a LIMIT, or the length of an array, an `InList` or an `InArray`."""
 
 
-Rule: TypeAlias = Callable[[Plan, Statistics], Plan]
+type Rule = Callable[[Plan, Statistics], Plan]
 
 
 def for_each_node(rule: Rule) -> Rule:

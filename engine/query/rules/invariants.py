@@ -9,10 +9,9 @@ from dataclasses import replace
 from typing import Any
 
 from exdbsql.engine.query.ir.expressions import Call, Exists, Expr
-from exdbsql.engine.query.ir.plan import Aggregate, Derived, Limit, Project, Scan, rewrite, used_rels, walk
-from exdbsql.engine.query.ir.statements import as_tuple
+from exdbsql.engine.query.ir.plan import Aggregate, Derived, Limit, Plan, Project, Scan, rewrite, used_rels, walk
+from exdbsql.engine.query.ir.statements import Change, as_tuple
 from exdbsql.engine.query.ir.volatility import is_volatile_call, without_fixed_subquery
-from exdbsql.engine.query.rules.common import Part
 from exdbsql.schema.errors import InternalError
 
 
@@ -25,7 +24,7 @@ def needs_check(part: object) -> bool:
     )
 
 
-def checked(before: Part, after: Part) -> Part:
+def checked[Part: Plan | Change](before: Part, after: Part) -> Part:
     """Return `after`, or raise XX000 if it is no valid rewrite of `before`."""
     old, new = list(walk(as_tuple(before))), list(walk(as_tuple(after)))
     for lost in (wanted := _locks(old)).keys() - _locks(new).keys():

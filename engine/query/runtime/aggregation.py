@@ -145,7 +145,7 @@ def bool_or(values: Sequence[bool]) -> bool | None:
     return any(values) if values else None
 
 
-def string_agg(pairs: Sequence[tuple[AnyStr, AnyStr | None]]) -> AnyStr | None:
+def string_agg[AnyStr: (bytes, str)](pairs: Sequence[tuple[AnyStr, AnyStr | None]]) -> AnyStr | None:
     """Texts or byte strings joined, each but the first with its own separator before it."""
     if not pairs:
         return None

@@ -68,7 +68,7 @@ def _before_cast(cast: str, value: datetime) -> Interval:
     if value.tzinfo is not None and not isinstance(value, Infinite):
         try:
             local = [without_zone(value + shift) - shift for shift in _NEARBY]
-        except (OverflowError, DataError):
+        except OverflowError, DataError:
             return NOT_NULL
     if cast.startswith("date"):
         return (0, min(local).date(), False), (0, max(local).date(), True)

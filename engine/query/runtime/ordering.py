@@ -45,7 +45,7 @@ def _sorted_by(rows: Sequence[Any], at: int, descending: bool, nulls_first: bool
     try:
         if type(read(rows[0])) is not float or not isnan(sum(map(read, rows))):
             return sorted_in_runs(rows, read, descending)
-    except (TypeError, InvalidOperation):
+    except TypeError, InvalidOperation:
         pass
     nulls: list[Any] = []
     nans: list[Any] = []
@@ -172,7 +172,7 @@ def _candidates(rows: Sequence[Any], count: int, key: Key) -> Sequence[Any]:
         pieces = [
             start for start, top in zip(starts, tops, strict=True) if (top >= bound if descending else top <= bound)
         ]
-    except (TypeError, InvalidOperation):  # NULL, or a numeric NaN
+    except TypeError, InvalidOperation:  # NULL, or a numeric NaN
         return rows
     found = [i for start in pieces for i in range(start, min(start + size, len(column)))]
     if descending:

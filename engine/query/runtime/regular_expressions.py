@@ -15,7 +15,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from functools import cached_property
 from itertools import islice
-from typing import Any, Final, Protocol, TypeAlias
+from typing import Any, Final, Protocol
 
 from exdbsql.engine.query.runtime.letter_case import C_LOCALE, ICU_LOCALE, split_locale
 from exdbsql.engine.query.runtime.regexps import backtracking
@@ -33,7 +33,7 @@ _LEAST_ATTEMPT_S: Final = 0.002
 _ATTEMPT_S_PER_CHARACTER: Final = 1e-6
 _LONGEST_ATTEMPT_S: Final = 0.2
 
-Match: TypeAlias = "re.Match[str] | DissectedMatch"
+type Match = "re.Match[str] | DissectedMatch"
 
 
 class Matcher(Protocol):

@@ -99,7 +99,7 @@ def tried(compute: Callable[[], Any]) -> tuple[bool, Any]:
     """Whether something can be computed, and what it is."""
     try:
         return True, compute()
-    except (Error, ArithmeticError):
+    except Error, ArithmeticError:
         return False, None
 
 

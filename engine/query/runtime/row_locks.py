@@ -69,7 +69,7 @@ class LockedTable(NamedTuple):
         number: int = row[-2]
         return number
 
-    def by_leaf(self, rows: list[Row]) -> Iterator[tuple["LockedTable", list[Row]]]:
+    def by_leaf(self, rows: list[Row]) -> Iterator[tuple[LockedTable, list[Row]]]:
         """Divide result rows among the leaves. These are in a fixed order, which avoids deadlocks."""
         groups: dict[int, list[Row]] = {}
         for row in rows:

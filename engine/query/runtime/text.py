@@ -159,7 +159,7 @@ def check_escape(escape: str) -> str:
     return escape
 
 
-def substring(text: AnyStr, start: int, length: int | None = None) -> AnyStr:
+def substring[AnyStr: (bytes, str)](text: AnyStr, start: int, length: int | None = None) -> AnyStr:
     """Characters or bytes from `start` (1 is the first); a start below 1 uses up length."""
     if length is None:
         return text[max(0, start - 1) :]
@@ -213,14 +213,14 @@ def repeat(text: str, n: int) -> str:
     return text * max(0, n)
 
 
-def concatenated(left: AnyStr, right: AnyStr) -> AnyStr:
+def concatenated[AnyStr: (bytes, str)](left: AnyStr, right: AnyStr) -> AnyStr:
     """``left || right``."""
     if len(left) + len(right) > SMALL:
         check_size(byte_length(left) + byte_length(right))
     return left + right
 
 
-def trimmed(text: AnyStr, characters: AnyStr, left: bool = True, right: bool = True) -> AnyStr:
+def trimmed[AnyStr: (bytes, str)](text: AnyStr, characters: AnyStr, left: bool = True, right: bool = True) -> AnyStr:
     """`text` without `characters` at its ends, in linear time."""
     if len(text) * len(characters) <= _MAX_STEPS:
         return (

@@ -1,15 +1,13 @@
 """Keeps compiled code that reads no table, such as that of routines, while the dependencies of a plan would hold."""
 
 from collections.abc import Callable, Hashable
-from typing import Any, TypeVar
+from typing import Any
 
 from exdbsql.engine.query.semantics.plan_dependencies import PlanDependencies, name_states, recorded_names
 from exdbsql.engine.query.semantics.plan_shapes import make_room
 from exdbsql.engine.query.semantics.single_flight import single_flight
 from exdbsql.schema.model.names.search_path import Names
 from exdbsql.schema.values import date_style
-
-T = TypeVar("T")
 
 
 class CodeCache:
@@ -19,7 +17,7 @@ class CodeCache:
         self._limit = limit
         self._entries: dict[Hashable, tuple[PlanDependencies, Any]] = {}
 
-    def get(self, key: Hashable, names: Names, compiled: Callable[[Names], T]) -> tuple[PlanDependencies, T]:
+    def get[T](self, key: Hashable, names: Names, compiled: Callable[[Names], T]) -> tuple[PlanDependencies, T]:
         """The dependencies and the result of `compiled`, which must use only the key and the names that it looks up."""
         key, states = (key, names.path, date_style.current.get()), name_states(names.dictionary, names.path)
 

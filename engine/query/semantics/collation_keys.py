@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping
 from copy import copy
 from dataclasses import replace
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from exdbsql.engine.query.functions.aggregates import RANKS, find_aggregate
 from exdbsql.engine.query.functions.c_locale import depends_on_locale, under_c_locale, under_icu
@@ -43,13 +43,11 @@ from exdbsql.schema.types.collations import is_nondeterministic
 from exdbsql.schema.types.sql_types import TEXT
 from exdbsql.schema.versioning.overrides import has_current_rules
 
-T = TypeVar("T")
-
 _INEQUALITIES: Final = ("<", "<=", ">", ">=")
 _ILIKE: Final = ("ILIKE", "ilike ANY", "ilike ALL")
 
 
-def collate_statement(
+def collate_statement[T](
     context: StatementContext,
     body: T,
     ctes: tuple[tuple[int, p.Plan | Change], ...] = (),

@@ -152,12 +152,12 @@ class StatementContext:
         self.slots += [Slot() for _ in range(self.placeholders.count)]
 
     @classmethod
-    def of(cls, parsed: ParsedStatement, dictionary: Dictionary, literals: Sequence[Literal]) -> "StatementContext":
+    def of(cls, parsed: ParsedStatement, dictionary: Dictionary, literals: Sequence[Literal]) -> StatementContext:
         """The context for a parsed statement."""
         return cls(parsed.text, dictionary, parsed.placeholders, literals, parsed.tree)
 
     @classmethod
-    def in_routine(cls, parsed: ParsedStatement, names: Names, variables: VariableUses) -> "StatementContext":
+    def in_routine(cls, parsed: ParsedStatement, names: Names, variables: VariableUses) -> StatementContext:
         """The context for a statement of a routine."""
         context = cls(parsed.text, names.dictionary, Placeholders("numeric"), (), parsed.tree)
         context.names, context.variables = names, variables
@@ -370,14 +370,14 @@ class StatementContext:
         slot.type = target
         return Param(target, False, expr.slot)
 
-    def for_stored_text(self, text: str, tree: syntax.Node, role: str) -> "StatementContext":
+    def for_stored_text(self, text: str, tree: syntax.Node, role: str) -> StatementContext:
         """The context for a view or a policy inside this statement, which reads its relations as `role`."""
         inner = StatementContext(text, self.dictionary, Placeholders(), (), tree, role=role, concealed=self.concealed)
         inner.next_rel, inner.next_cte, inner.only_checks = self.next_rel, self.next_cte, self.only_checks
         inner.session_names, inner.securing = self.session_names or self.names, self.securing
         return inner
 
-    def adopt(self, inner: "StatementContext") -> None:
+    def adopt(self, inner: StatementContext) -> None:
         """Take the counters, tables and requirements of a result of `for_stored_text`."""
         self.next_rel, self.next_cte = inner.next_rel, inner.next_cte
         self.has_queries_in_from |= inner.has_queries_in_from
@@ -385,7 +385,7 @@ class StatementContext:
         self.tables.update(inner.tables)
         self.requirements += [one._replace(role=inner.role) if one.role is None else one for one in inner.requirements]
 
-    def take_over(self, inner: "StatementContext", view: View) -> None:
+    def take_over(self, inner: StatementContext, view: View) -> None:
         """Like `adopt`, for the context of a view."""
         if (view.name, "security_barrier") in self.dictionary.access.view_options:
             self.concealed.update(inner.tables)

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from dataclasses import field
-from typing import TypeGuard, TypeVar
+from typing import TypeGuard
 
 from exdbsql.engine.query.ir.expressions import Call, Column, Expr
 from exdbsql.engine.query.ir.plan import AggregateCall, rewrite, used_rels
@@ -24,7 +24,6 @@ from exdbsql.schema.syntax.tree import leftmost
 from exdbsql.schema.types.sql_types import INTEGER
 
 MASK_PLACE = 2_000_000  # the mask of grouping sets comes behind the calls
-T = TypeVar("T")
 _KEY_PLACE = 1_000_000  # calls are numbered from here until the count of keys is known
 
 
@@ -75,7 +74,7 @@ class Grouping:
         name = key.name if isinstance(key, Column) else "key"
         return Column(key.type, key.nullable or self.nullable_keys, self.rel, place, name)
 
-    def over_groups(self, node: syntax.Node | None, expr: T) -> T:
+    def over_groups[T](self, node: syntax.Node | None, expr: T) -> T:
         """`expr` in terms of keys and aggregates."""
         rels = self.scope.rels()
         places = {key: i for i, key in reversed(list(enumerate(self.keys)))}
@@ -124,7 +123,7 @@ class Grouping:
             sqlstate.GROUPING_ERROR,
         )
 
-    def numbered(self, expr: T) -> T:
+    def numbered[T](self, expr: T) -> T:
         """Renumber the aggregate columns in `expr` to follow the keys, once all keys are known."""
         count = len(self.keys)
 

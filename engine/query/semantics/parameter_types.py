@@ -8,7 +8,7 @@ A statement is first planned without its values, and each parameter takes the ty
 from collections.abc import Iterator, Sequence
 from datetime import date, datetime, timedelta
 from decimal import Decimal
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from exdbsql.engine.query.functions.conversions import can_convert_implicitly, common_type, promoted
 from exdbsql.engine.query.semantics.context import ASSIGN, COMPARE, OPERAND, Slot
@@ -29,7 +29,7 @@ from exdbsql.schema.types.sql_types import (
 )
 from exdbsql.schema.values.array import Array
 
-ParameterTypes: TypeAlias = tuple[SqlType | None, ...]
+type ParameterTypes = tuple[SqlType | None, ...]
 """A type for each parameter. None leaves the type to the context."""
 
 _DOUBLE_DIGITS: Final = 15

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Mapping, Sequence
 from decimal import Decimal
-from typing import Any, TypeAlias
+from typing import Any
 
 from exdbsql.engine.query.semantics.context import ASSIGN, COMPARE, Slot
 from exdbsql.schema import sqlstate
@@ -15,8 +15,8 @@ from exdbsql.schema.types.sql_types import DOUBLE, NUMERIC, SqlType
 from exdbsql.schema.values.adaptation import adapt_all, no_sequence
 from exdbsql.schema.values.special_numbers import special
 
-Parameters: TypeAlias = Sequence[Any] | Mapping[str, Any]
-Converter: TypeAlias = Callable[[Any], Any]
+type Parameters = Sequence[Any] | Mapping[str, Any]
+type Converter = Callable[[Any], Any]
 
 
 def converter(slot: Slot) -> Converter | None:

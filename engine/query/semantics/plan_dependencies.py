@@ -15,7 +15,7 @@ routine's cast of a COLLATE clause to a domain.
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
-from typing import Final, TypeVar
+from typing import Final
 
 from exdbsql.engine.mvcc.tables.catalog import Definitions
 from exdbsql.engine.mvcc.tables.table import StoredTable
@@ -32,8 +32,6 @@ from exdbsql.schema.model.partitioning.partition_tree import (
     partitions_of,
     subtree_of,
 )
-
-T = TypeVar("T")
 
 _KEPT_PATHS: Final = 1024
 _KEPT_STATES: Final = 4096
@@ -152,7 +150,7 @@ class PlanDependencies:
         self._indexes = [index for store in self.definitions.tables.values() for index in store.indexes.values()]
         self._stores = list(map(_store_state, self.definitions.tables.values()))
 
-    def while_intact(self, compiled: Callable[[], T | None]) -> T | None:
+    def while_intact[T](self, compiled: Callable[[], T | None]) -> T | None:
         """Compile a further part of the plan. The result is None if DDL has changed one of its tables in place."""
         try:
             made = compiled() if self._is_intact() else None

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Sequence
 from dataclasses import field
 from operator import attrgetter
-from typing import Any, Final, Generic, Protocol, TypeVar
+from typing import Any, Final, Protocol
 
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.query.semantics.plan_dependencies import PlanDependencies
@@ -20,11 +20,8 @@ class _Plan(Protocol):
     def dependencies(self) -> PlanDependencies: ...
 
 
-P = TypeVar("P", bound=_Plan)
-
-
 @lazy_dataclass()
-class Shape(Generic[P]):
+class Shape[P: _Plan]:
     """The plans of one shape, by the values of its pinned literals."""
 
     known: tuple[tuple[int, ...], dict[tuple[Any, ...], P]] = field(default_factory=lambda: ((), {}))
@@ -44,13 +41,13 @@ class Shape(Generic[P]):
         make_room(variants, _CACHED_VARIANTS)
         variants[tuple([values[i] for i in pinned])] = plan
 
-    def only(self, keeps: Callable[[PlanDependencies], bool]) -> "Shape[P]":
+    def only(self, keeps: Callable[[PlanDependencies], bool]) -> Shape[P]:
         """A shape with the plans whose dependencies pass a test."""
         pinned, variants = self.known
         return Shape((pinned, {key: plan for key, plan in variants.copy().items() if keeps(plan.dependencies)}))
 
 
-class LastingShapes(Generic[P]):
+class LastingShapes[P: _Plan]:
     """The plans that may outlive DDL. They are validated when they are next needed, so DDL does not visit them."""
 
     def __init__(self) -> None:

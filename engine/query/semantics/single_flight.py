@@ -16,12 +16,10 @@ from collections.abc import Callable, Hashable
 from contextlib import suppress
 from contextvars import ContextVar
 from time import monotonic
-from typing import Final, TypeVar
+from typing import Final
 
 from exdbsql.schema.threads.locks import new_lock
 from exdbsql.schema.threads.preemption import blocking, give_way, unpatched
-
-T = TypeVar("T")
 
 TIMEOUT_S: Final = 5.0
 _CANCEL_POLL_S: Final = 0.1
@@ -47,7 +45,7 @@ if hasattr(os, "register_at_fork"):
     os.register_at_fork(after_in_child=_flights.clear)
 
 
-def single_flight(key: Hashable, find: Callable[[], T | None], make: Callable[[], T]) -> T:
+def single_flight[T](key: Hashable, find: Callable[[], T | None], make: Callable[[], T]) -> T:
     """Return the entry that `find` gives, or else the one that `make` adds. The `key` must identify the cache too."""
     own, deadline = _Flight(), monotonic() + TIMEOUT_S
     with own.lock:

@@ -86,7 +86,7 @@ class AlteredTable:
     caught_up: CaughtUp | None = field(default=None, init=False)
 
     @staticmethod
-    def unaltered(store: StoredTable, snapshot: int) -> "AlteredTable":
+    def unaltered(store: StoredTable, snapshot: int) -> AlteredTable:
         """The state before the first action."""
         return AlteredTable(
             store, store, snapshot, RowMapping.unchanged(store.definition), lambda: store.rows_at(snapshot)

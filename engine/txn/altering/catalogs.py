@@ -3,7 +3,7 @@
 from collections import ChainMap
 from collections.abc import Iterator, Mapping
 from dataclasses import field, replace
-from typing import Final, Protocol, TypeVar
+from typing import Final, Protocol
 
 from exdbsql.engine.mvcc.tables.catalog import Catalog, Definitions, definitions_in_force, table_of
 from exdbsql.engine.mvcc.tables.table import StoredTable
@@ -17,9 +17,6 @@ from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.model.statements.ddl_statements import DdlStatement
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.structures.persistent_map import PersistentMap
-
-K = TypeVar("K")
-V = TypeVar("V")
 
 _FIRST_ID: Final = -(2**62)
 
@@ -62,9 +59,9 @@ class PrivateCatalog:
     sequence_values: SequenceValues = field(default_factory=SequenceValues)
     merged_from: int | None = None
     permanent: PermanentDefinitions | None = None
-    _followed: "list[tuple[Dictionary, PrivateCatalog]]" = field(default_factory=list, init=False)
+    _followed: list[tuple[Dictionary, PrivateCatalog]] = field(default_factory=list, init=False)
 
-    def over(self, below: Catalog) -> "PrivateCatalog":
+    def over(self, below: Catalog) -> PrivateCatalog:
         """These temporary objects, with texts that refer to the current definitions. The last result is cached."""
         seen, own = below.dictionary, self.dictionary
         if self._followed and self._followed[0][0] is seen:
@@ -131,7 +128,7 @@ class PrivateCatalog:
         return store if altered is None else altered.origin
 
     @property
-    def in_force(self) -> "PrivateCatalog":
+    def in_force(self) -> PrivateCatalog:
         """This value, which never changes."""
         return self
 
@@ -247,5 +244,5 @@ def both_links(below: ForeignKeyGraph, temporary: ForeignKeyGraph) -> ForeignKey
     return ForeignKeyGraph(_over(temporary.outgoing, below.outgoing), _over(temporary.incoming, below.incoming))
 
 
-def _over(upper: Mapping[K, V], lower: Mapping[K, V]) -> Mapping[K, V]:
+def _over[K, V](upper: Mapping[K, V], lower: Mapping[K, V]) -> Mapping[K, V]:
     return ChainMap(upper, lower)  # type: ignore[arg-type]  # it is never changed

@@ -59,7 +59,7 @@ class TableChange:
         return [self.table_id, mapping, *flags, *filter(None, [self.is_overwritten])]
 
     @staticmethod
-    def from_wire(packed: Any) -> "TableChange":
+    def from_wire(packed: Any) -> TableChange:
         """Decode the result of `to_wire`. Invalid input raises TypeError or ValueError."""
         table_id, mapping, *flags = packed
         return TableChange(int(table_id), None if mapping is None else RowMapping.from_wire(mapping), *map(bool, flags))
@@ -104,7 +104,7 @@ class ResolvedDdl:
         )
 
     @staticmethod
-    def from_bytes(data: bytes) -> "ResolvedDdl":
+    def from_bytes(data: bytes) -> ResolvedDdl:
         """Decode the result of `to_bytes`. Invalid data raises ProtocolError."""
         try:
             delta, tables, sequences, position, is_seed, build_key, parts = unpack_tuples(data)

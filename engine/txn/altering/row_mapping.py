@@ -54,7 +54,7 @@ class Source(NamedTuple):
         """Whether all values are the constant NULL."""
         return self.is_plain and self.position is None and self.constant is None
 
-    def then(self, later: "Source", sql_type: SqlType) -> "Source":
+    def then(self, later: Source, sql_type: SqlType) -> Source:
         """The source of a column that a `later` action derives from this one."""
         if later.is_computed:
             return Source(self.position if self.labels is None else None, is_computed=True)
@@ -84,7 +84,7 @@ class RowMapping:
     computed: ComputedValues = field(default_factory=ComputedValues)
 
     @staticmethod
-    def unchanged(table: Table) -> "RowMapping":
+    def unchanged(table: Table) -> RowMapping:
         """The mapping that keeps all values."""
         return RowMapping(tuple(map(Source, range(len(table.columns)))))
 
@@ -98,7 +98,7 @@ class RowMapping:
         """By the position of a computed column, that of the old column whose values it may have."""
         return {at: one.position for at, one in enumerate(self.sources) if one.is_computed and one.position is not None}
 
-    def then(self, later: "RowMapping", new: Table) -> "RowMapping":
+    def then(self, later: RowMapping, new: Table) -> RowMapping:
         """One mapping with the effect of both, without computed values. `later` gives the rows of `new`."""
         pairs = zip(later.sources, new.column_types, strict=True)
         return RowMapping(
@@ -167,7 +167,7 @@ class RowMapping:
         ]
 
     @staticmethod
-    def from_wire(packed: Any) -> "RowMapping":
+    def from_wire(packed: Any) -> RowMapping:
         """Decode the result of `to_wire`, unpacked as tuples. Invalid input raises TypeError or ValueError."""
         sources, chunks = packed
         return RowMapping(

@@ -69,7 +69,7 @@ class CertifiedTables(Protocol):
     """The database state that certification reads."""
 
     tables_by_id: PersistentMap[int, StoredTable]
-    certification: "CertificationHistory"
+    certification: CertificationHistory
     links: ForeignKeyGraph
 
 

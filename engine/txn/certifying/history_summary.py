@@ -47,11 +47,11 @@ class KeyRange(NamedTuple):
         """Whether a key lies in the range."""
         return self.low <= encode_key(key)[:BOUND_BYTES] <= self.high
 
-    def overlaps(self, other: "KeyRange") -> bool:
+    def overlaps(self, other: KeyRange) -> bool:
         """Whether a key can lie in both ranges."""
         return max(self.low, other.low) <= min(self.high, other.high)
 
-    def including(self, keys: Iterable[Key], are_new: bool) -> "KeyRange":
+    def including(self, keys: Iterable[Key], are_new: bool) -> KeyRange:
         """Return the range that also covers `keys`."""
         encoded = list(map(encode_key, keys))
         return KeyRange(min([self.low, *encoded])[:BOUND_BYTES], max([self.high, *encoded])[:BOUND_BYTES], are_new)
@@ -121,7 +121,7 @@ class HistorySummary:
         ]
 
     @staticmethod
-    def from_wire(packed: Any) -> "HistorySummary":
+    def from_wire(packed: Any) -> HistorySummary:
         """Decode the result of `to_wire`. Invalid input raises TypeError or ValueError."""
         weight, horizon, closed_at, began_at, defined_at, periods, ranges, changed_at, deleted_at = packed
         return HistorySummary(

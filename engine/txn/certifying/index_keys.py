@@ -59,7 +59,7 @@ class IndexKeys:
         return pack([self.position, list(_batches(self.claimed)), *optional, self.stamp])
 
     @staticmethod
-    def from_bytes(data: bytes) -> "IndexKeys":
+    def from_bytes(data: bytes) -> IndexKeys:
         """Decode the result of `to_bytes`. Invalid data raises TypeError, ValueError or ProtocolError."""
         position, claimed, new, old, stamp = unpack_tuples(data)
         if stamp is not None:
@@ -118,7 +118,7 @@ class CostlyKeys:
                 new = sent.claimed.get(index.name) or sent.new.get(index.name, {})
                 self._known[index] = _computed(index, writes, new, sent.old.get(index.name, {}))
 
-    def extended(self, changes: Iterable[tuple[StoredTable, Writes]], sent: Mapping[int, IndexKeys]) -> "CostlyKeys":
+    def extended(self, changes: Iterable[tuple[StoredTable, Writes]], sent: Mapping[int, IndexKeys]) -> CostlyKeys:
         """Call `add` for each table, with the keys under its id, and return this object."""
         for store, writes in changes:
             self.add(store, writes, sent.get(store.definition.id))

@@ -105,7 +105,7 @@ class WriteSet:
         return pack([head, tables])
 
     @staticmethod
-    def from_bytes(data: bytes | bytearray | memoryview, stores: Mapping[int, StoredTable] = {}) -> "WriteSet":
+    def from_bytes(data: bytes | bytearray | memoryview, stores: Mapping[int, StoredTable] = {}) -> WriteSet:
         """Decode a write set, whose rows share the values of `stores`. Invalid data raises ProtocolError.
 
         That error voids a log entry, so it must not depend on the depth of this node's stack.
@@ -116,7 +116,7 @@ class WriteSet:
             return with_room(partial(WriteSet._decode, data, stores))
 
     @staticmethod
-    def _decode(data: bytes | bytearray | memoryview, stores: Mapping[int, StoredTable]) -> "WriteSet":
+    def _decode(data: bytes | bytearray | memoryview, stores: Mapping[int, StoredTable]) -> WriteSet:
         try:
             unpacked, tables = unpack_changes(data, 1), []
             if not (isinstance(unpacked, tuple) and isinstance(unpacked[1], tuple)):

@@ -80,7 +80,7 @@ class ReferencedTree:
         self.partitions = {table.name: store for store, table in self.tables.items()}
         self.indexes = {store: indexes.get(store, store.indexes) for store in self.tables}
 
-    def leaf_for(self, reference: "Reference", value: Any) -> StoredTable | None:
+    def leaf_for(self, reference: Reference, value: Any) -> StoredTable | None:
         """The leaf for a value of a foreign key, or None."""
         values = (value,) if reference.width == 1 else value
         table, given = self.root, dict(zip(reference.key.parent_columns, values, strict=True))
@@ -101,7 +101,7 @@ class ReferencedTree:
         parent = new.partition_of.parent if new is not None and new.partition_of is not None else None
         return old in self.tables or parent == self.root.name or parent in self.partitions
 
-    def lost_in(self, newer: "ReferencedTree") -> dict[StoredTable, Table]:
+    def lost_in(self, newer: ReferencedTree) -> dict[StoredTable, Table]:
         """The partitions that a later state of the table lacks."""
         kept = {table.id for table in newer.tables.values()}
         return {store: table for store, table in self.tables.items() if table.id not in kept}
@@ -111,13 +111,13 @@ class WithLeaves(Mapping[StoredTable, "tuple[Reference, ...]"]):
     """`ForeignKeyGraph.incoming`, in which a leaf also has the references to its ancestors."""
 
     def __init__(
-        self, declared: "Mapping[StoredTable, tuple[Reference, ...]]", trees: Mapping[StoredTable, ReferencedTree]
+        self, declared: Mapping[StoredTable, tuple[Reference, ...]], trees: Mapping[StoredTable, ReferencedTree]
     ) -> None:
         self.declared = declared
         self._trees = sorted(trees.items(), key=lambda item: item[1].root.id)  # the same order on every node
         self._of_leaves: dict[StoredTable, tuple[Reference, ...]] = {}
 
-    def __getitem__(self, store: StoredTable) -> "tuple[Reference, ...]":
+    def __getitem__(self, store: StoredTable) -> tuple[Reference, ...]:
         if (found := self._of_leaves.get(store)) is None:
             roots = [
                 root for root, tree in self._trees if store in tree.tables and tree.tables[store].partition_key is None
@@ -184,8 +184,8 @@ class Reference:
     padded: tuple[int, ...]
     uses_casts: Callable[[], bool]
     tree: ReferencedTree | None = None
-    whole: "Reference | None" = None
-    _to_leaves: "dict[StoredTable, Reference]" = field(default_factory=dict)
+    whole: Reference | None = None
+    _to_leaves: dict[StoredTable, Reference] = field(default_factory=dict)
 
     @property
     def name(self) -> tuple[str, str]:
@@ -207,7 +207,7 @@ class Reference:
         """The referenced table and its partitions."""
         return (self.parent,) if self.tree is None else (self.parent, *self.tree.tables)
 
-    def to_leaf(self, store: StoredTable) -> "Reference":
+    def to_leaf(self, store: StoredTable) -> Reference:
         """The reference to one leaf of `tree`."""
         if (found := self._to_leaves.get(store)) is None:
             assert self.tree is not None
@@ -222,14 +222,14 @@ class Reference:
             )
         return found
 
-    def for_value(self, value: Value) -> "Reference":
+    def for_value(self, value: Value) -> Reference:
         """The reference to the store that would have a value. If no leaf would, that is the empty partitioned table."""
         if self.tree is None or self.is_null(value):
             return self
         store = self.tree.leaf_for(self, value)
         return self.whole or self if store is None else self.to_leaf(store)
 
-    def by_leaf(self, values: Iterable[Value]) -> "Iterable[tuple[Reference, Iterable[Value]]]":
+    def by_leaf(self, values: Iterable[Value]) -> Iterable[tuple[Reference, Iterable[Value]]]:
         """Group values by `for_value`."""
         if self.tree is None:
             return ((self, values),)

@@ -40,9 +40,7 @@ class SchemaCode(dict[StoredTable, FastCheck]):
         self._deferrable = deferrable
         self.has_deferrable = bool(deferrable)
 
-    def after(
-        self, stores: Mapping[int, StoredTable], links: ForeignKeyGraph, touched: Collection[int]
-    ) -> "SchemaCode":
+    def after(self, stores: Mapping[int, StoredTable], links: ForeignKeyGraph, touched: Collection[int]) -> SchemaCode:
         """The checks after DDL on the tables with the ids `touched`. Tables without a foreign key to those keep theirs."""
         deferring = {one for one in touched if one in stores and _has_deferrable(stores[one])}
         ended = {one for one in touched if one in self._deferrable and one not in deferring}

@@ -26,12 +26,12 @@ Part = tuple[Any, Sequence[Any]]
 """A label, which stays in memory, and its items."""
 
 
-def most_keys(database: "EngineState") -> int:
+def most_keys(database: EngineState) -> int:
     """For how many row locks, or other entries for single keys, a transaction has memory."""
     return max(spilling.MOST_KEYS, database.placement.spill_bytes // _KEY_BYTES)
 
 
-def room_for(txn: "Transaction", items: Iterable[Any]) -> int:
+def room_for(txn: Transaction, items: Iterable[Any]) -> int:
     """How many items like the first of these one container may keep in memory."""
     sample, most = [*islice(items, _SAMPLE)], min(txn._database.placement.spill_bytes // 2, _MOST_BYTES)
     return 1 + most // (_ENTRY_BYTES + memory_size(sample) // (len(sample) or 1))
@@ -40,7 +40,7 @@ def room_for(txn: "Transaction", items: Iterable[Any]) -> int:
 class Backlog:
     """A queue of parts in a temporary file. Its length and its iterator cover all items that were ever added."""
 
-    def __init__(self, txn: "Transaction") -> None:
+    def __init__(self, txn: Transaction) -> None:
         self._file = RecordFile(txn._database.disk)
         self._labels: dict[Hashable, int] = {}
         self._unread: deque[Part] = deque()
@@ -75,7 +75,7 @@ class Backlog:
         return [(labels[at], items) for at, items in unpack_tuples(self._file.read(number))]
 
 
-def gathered(txn: "Transaction", items: Iterable[Any]) -> list[Any] | Backlog:
+def gathered(txn: Transaction, items: Iterable[Any]) -> list[Any] | Backlog:
     """Read all items now. They go to disk if they are too large."""
     rest, backlog = iter(items), None
     while len(held := [*islice(rest, _SAMPLE)]) == _SAMPLE:
@@ -92,7 +92,7 @@ def gathered(txn: "Transaction", items: Iterable[Any]) -> list[Any] | Backlog:
 class SpilledKeys:
     """A set of keys with the methods of a `set` that statements use."""
 
-    def __init__(self, txn: "Transaction", keys: set[Any]) -> None:
+    def __init__(self, txn: Transaction, keys: set[Any]) -> None:
         self._stored, self._recent = SpilledMap(txn._database.disk), keys
 
     def __contains__(self, key: object) -> bool:
@@ -112,7 +112,7 @@ Keys = set[Any] | SpilledKeys
 RowsByKey = dict[Any, Any] | SpilledMap
 
 
-def bounded_rows(txn: "Transaction", rows: RowsByKey) -> RowsByKey:
+def bounded_rows(txn: Transaction, rows: RowsByKey) -> RowsByKey:
     """Return the rows, on disk if they are too large."""
     if isinstance(rows, dict) and len(items := rows.items()) > room_for(txn, items):
         rows = SpilledMap(txn._database.disk)
@@ -120,6 +120,6 @@ def bounded_rows(txn: "Transaction", rows: RowsByKey) -> RowsByKey:
     return rows
 
 
-def bounded_keys(txn: "Transaction", keys: Keys) -> Keys:
+def bounded_keys(txn: Transaction, keys: Keys) -> Keys:
     """Return the keys, on disk if they are too many."""
     return SpilledKeys(txn, keys) if isinstance(keys, set) and len(keys) > room_for(txn, keys) else keys

@@ -38,7 +38,7 @@ class PendingRows:
         size: their estimated bytes.
     """
 
-    def __init__(self, database: "EngineState", table: Table) -> None:
+    def __init__(self, database: EngineState, table: Table) -> None:
         self._database, self._table = database, table
         self._held: list[tuple[list[Row], Sequence[Any] | None]] = []
         self._file: RecordFile | None = None

@@ -68,7 +68,7 @@ def replaced_bytes(store: StoredTable, count: int) -> int:
     )
 
 
-def unmeasured_bytes(database: "EngineState", overlay: Overlay, latest: Writes) -> int:
+def unmeasured_bytes(database: EngineState, overlay: Overlay, latest: Writes) -> int:
     """Estimate what a buffer has gained since the last call, from its latest writes. Return 0 if it cannot spill."""
     store, count = overlay.store, max(len(overlay.writes) - overlay.measured, len(latest))
     overlay.measured = len(overlay.writes)
@@ -78,7 +78,7 @@ def unmeasured_bytes(database: "EngineState", overlay: Overlay, latest: Writes) 
     return max(size, replaced_bytes(store, count))
 
 
-def must_spill(database: "EngineState", table: Table, size: int) -> bool:
+def must_spill(database: EngineState, table: Table, size: int) -> bool:
     """Whether so many estimated bytes of uncommitted rows belong on disk."""
     placement = database.placement
     if size <= min(placement.spill_bytes, _EARLY_BYTES) or not placement.allows_disk(table):
@@ -94,7 +94,7 @@ def must_spill(database: "EngineState", table: Table, size: int) -> bool:
     return placement.wants_disk(table, size - replaceable)
 
 
-def spill_table(txn: "Transaction", store: StoredTable) -> None:
+def spill_table(txn: Transaction, store: StoredTable) -> None:
     """Keep the writes to a table in key spaces from now on."""
     if store.definition.partition_key is not None:  # `review` finds the leaves that get the rows.
         return
@@ -108,19 +108,19 @@ def spill_table(txn: "Transaction", store: StoredTable) -> None:
         _schedule_review(txn)
 
 
-def _schedule_review(txn: "Transaction") -> None:
+def _schedule_review(txn: Transaction) -> None:
     """The next review comes when `bytes_bound` exceeds `review_offset` by `spill_bytes`."""
     earlier = max(txn._database.placement.spill_bytes - _EARLY_BYTES, 0) if txn.has_spilled else 0
     txn.review_offset = txn.bytes_bound - earlier
 
 
-def review_early(txn: "Transaction") -> None:
+def review_early(txn: Transaction) -> None:
     """Call `review` if the rows for tables on disk can spill already."""
     if sum(one.size for one in txn.by_table.values() if one.store.is_on_disk) > _EARLY_BYTES:
         review(txn)
 
 
-def review(txn: "Transaction") -> None:
+def review(txn: Transaction) -> None:
     """Spill the largest buffers if all together are too large, and then the journal."""
     database, overlays = txn._database, txn.by_table.values()
     movable = [one for one in overlays if not one.is_spilled and database.placement.allows_disk(one.store.definition)]
@@ -143,7 +143,7 @@ def review(txn: "Transaction") -> None:
             txn.limit_reads(MOST_KEYS)
 
 
-def must_move(database: "EngineState", store: StoredTable, writes: SpilledWrites, freed: int = 0) -> bool:
+def must_move(database: EngineState, store: StoredTable, writes: SpilledWrites, freed: int = 0) -> bool:
     """Whether a table must move to disk before it takes the writes. The commit's DDL has `freed` some bytes."""
     if store.is_on_disk:
         return False

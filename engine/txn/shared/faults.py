@@ -83,7 +83,7 @@ class Health:
         self.unreadable = None
 
 
-def require_room(database: "EngineState", transaction: Transaction) -> None:
+def require_room(database: EngineState, transaction: Transaction) -> None:
     """Raise DiskError under rule 1."""
     disk, needed = database.disk, 0
     if disk.is_open:
@@ -99,7 +99,7 @@ def require_room(database: "EngineState", transaction: Transaction) -> None:
         disk.reserve.require(needed)
 
 
-def needs_room(database: "EngineState", transaction: Transaction) -> bool:
+def needs_room(database: EngineState, transaction: Transaction) -> bool:
     """Whether a transaction stores anything, or deletes too many rows for the reserve."""
     for step in () if transaction.catalog is None else transaction.catalog.steps:
         if not isinstance(step, (*_REMOVALS, ddl.AlterSequence)):  # TRUNCATE can restart sequences
@@ -120,7 +120,7 @@ def _needed_bytes(store: StoredTable, writes: Writes) -> int:
 
 
 def publish_around_damage(
-    database: "EngineState", position: int, changes: Changes, dots: Sequence[TableDots], damage: DiskError
+    database: EngineState, position: int, changes: Changes, dots: Sequence[TableDots], damage: DiskError
 ) -> None:
     """Apply rule 3 under the commit lock. The entry's node-local rows are published, because no snapshot has them."""
     version, sound = database.head[0] + 1, []
@@ -134,7 +134,7 @@ def publish_around_damage(
         finish_publication(database, version, position, sound, dots)
 
 
-def halt(database: "EngineState", cause: Exception) -> DiskError:
+def halt(database: EngineState, cause: Exception) -> DiskError:
     """Apply rule 2 under the commit lock, and return the error. It is never 53100, which means that nothing happened."""
     if database.health.failure is None:
         database.health.failure = _failure(cause)
@@ -161,7 +161,7 @@ def _failure(cause: Exception) -> DiskError:
 
 
 @contextmanager
-def halting(database: "EngineState", faults: type[Exception] = Exception) -> Iterator[None]:
+def halting(database: EngineState, faults: type[Exception] = Exception) -> Iterator[None]:
     """Call `halt` if the block, which applies a logged commit, raises one of `faults`."""
     try:
         yield
@@ -170,17 +170,17 @@ def halting(database: "EngineState", faults: type[Exception] = Exception) -> Ite
 
 
 def finish_publication(
-    database: "EngineState", version: int, position: int, changes: Changes, dots: Sequence[TableDots]
+    database: EngineState, version: int, position: int, changes: Changes, dots: Sequence[TableDots]
 ) -> None:
     """Complete the publication of `version` under rule 4, retrying after further interrupts."""
     while database.head != (version, position):
         try:
             _finish(database, version, position, changes, dots)
-        except (KeyboardInterrupt, SystemExit):
+        except KeyboardInterrupt, SystemExit:
             continue
 
 
-def _finish(database: "EngineState", version: int, position: int, changes: Changes, dots: Sequence[TableDots]) -> None:
+def _finish(database: EngineState, version: int, position: int, changes: Changes, dots: Sequence[TableDots]) -> None:
     for store, _ in changes:
         store.changed_at = version
     for store, writes in changes:

@@ -50,7 +50,7 @@ class Pruner:
 
     __slots__ = ("_database", "_old_snapshots", "_snapshots", "converting", "idle_snapshots", "is_wanted", "unpruned")
 
-    def __init__(self, database: "EngineState") -> None:
+    def __init__(self, database: EngineState) -> None:
         self.unpruned: dict[StoredTable, None] = {}
         self.converting: dict[StoredTable, None] = {}
         self.is_wanted = False
@@ -121,7 +121,7 @@ class IdleSnapshots:
     def __init__(self) -> None:
         self.written_rows = self._version = self._rows = self._holders = 0
 
-    def release_if_due(self, database: "EngineState") -> None:
+    def release_if_due(self, database: EngineState) -> None:
         """Release the idle snapshots and prune again. The caller holds the commit lock, and has just pruned."""
         snapshots, rows = database.snapshots, _rows_with_versions(database)
         interval = LEAST_CHANGES + CHANGES_PER_SNAPSHOT * len(snapshots.holders)
@@ -147,11 +147,11 @@ class IdleSnapshots:
         self._version, self._rows, self._holders = database.head[0], _rows_with_versions(database), len(snapshots)
 
 
-def _rows_with_versions(database: "EngineState") -> int:
+def _rows_with_versions(database: EngineState) -> int:
     return sum([store.version_count() for store in database.pruner.unpruned])
 
 
-def _release(database: "EngineState", txn: Transaction) -> int:
+def _release(database: EngineState, txn: Transaction) -> int:
     """Release a snapshot if that is possible. Return the version up to which it has been released, or -1."""
     version = database.head[0]
     if txn.isolation != READ_COMMITTED or not hasattr(txn, "locker"):
@@ -183,7 +183,7 @@ def _note_stale_keys(txn: Transaction, released: Released) -> bool:
     return True
 
 
-def _move(database: "EngineState", txn: Transaction) -> bool:
+def _move(database: EngineState, txn: Transaction) -> bool:
     """Rule 5. A catalog that must follow other DDL does so before `refresh`, without waiting."""
     is_current = txn.catalog is None or txn.catalog.base is database.dictionary
     if not (txn.takes_locks and is_current) or txn.newer_rows or not txn.may_move():

@@ -68,7 +68,7 @@ from exdbsql.schema.threads.supervisor import Supervisor
 _SNAPSHOT_LEVELS: Final = (REPEATABLE_READ, READ_COMMITTED)
 
 
-def _head_of(database: "ref[EngineState]") -> object:
+def _head_of(database: ref[EngineState]) -> object:
     """The reference is weak, so that a background job does not keep the database alive."""
     return getattr(database(), "head", None)
 

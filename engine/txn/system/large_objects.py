@@ -163,7 +163,7 @@ class LargeObjects:
         self._delete_pages(one.oid, last + 1)
         self._put_pages(one.oid, [(last, self._page(one.oid, last)[:length].ljust(length, b"\0"))])
 
-    def copy(self, source: "LargeObjects", one: LargeObject) -> None:
+    def copy(self, source: LargeObjects, one: LargeObject) -> None:
         """Add an object of another database."""
         self.check_writable("CREATE DATABASE")
         self.save(one._replace(database=self.database))

@@ -36,14 +36,14 @@ class DeferredEvents(NamedTuple):
         total: the events in memory. Like `relations`, it includes the earlier ones.
     """
 
-    earlier: "DeferredEvents | None"
+    earlier: DeferredEvents | None
     last: DeferredEvent | int
     total: int
     relations: frozenset[str]
     file: Backlog | None
 
 
-def check_memory(txn: "Transaction", events: int) -> None:
+def check_memory(txn: Transaction, events: int) -> None:
     """Raise OperationalError 53200 if the writes, the deferred events and so many more pass the memory limit."""
     if txn.counts_memory:
         size = EVENT_BYTES * (events + (txn.deferred_events.total if txn.deferred_events else 0))
@@ -52,7 +52,7 @@ def check_memory(txn: "Transaction", events: int) -> None:
         )
 
 
-def defer(txn: "Transaction", event: DeferredEvent) -> None:
+def defer(txn: Transaction, event: DeferredEvent) -> None:
     """Add an event to the transaction's queue."""
     earlier, name = txn.deferred_events, event[0].call.trigger.relation
     total, relations, file = (0, frozenset[str](), None) if earlier is None else earlier[2:]
@@ -80,7 +80,7 @@ def _in_order(queue: DeferredEvents | None) -> Iterator[DeferredEvent]:
             yield from ((trigger, old, new) for trigger, (old, new) in part.file.record(part.last))
 
 
-def fire_deferred(txn: "Transaction", *, at_commit: bool) -> None:
+def fire_deferred(txn: Transaction, *, at_commit: bool) -> None:
     """Fire all deferred events, or those that are no longer deferred. That includes the events that they cause."""
     while (queue := txn.deferred_events) is not None:
         queued = set() if at_commit else {event[0] for event in _in_order(queue)}
@@ -95,7 +95,7 @@ def fire_deferred(txn: "Transaction", *, at_commit: bool) -> None:
         txn.end_statement()
 
 
-def _fire(txn: "Transaction", events: Iterable[DeferredEvent]) -> None:
+def _fire(txn: Transaction, events: Iterable[DeferredEvent]) -> None:
     functions: dict[CompiledTrigger, TriggerFunction | None] = {}
     txn.trigger_depth += 1
     try:
@@ -110,13 +110,13 @@ def _fire(txn: "Transaction", events: Iterable[DeferredEvent]) -> None:
         txn.trigger_depth -= 1
 
 
-def _current_function(txn: "Transaction", queued: CompiledTrigger) -> TriggerFunction | None:
+def _current_function(txn: Transaction, queued: CompiledTrigger) -> TriggerFunction | None:
     if (trigger := _current_trigger(txn, queued)) is None:
         return None
     return CompiledTrigger(queued.call._replace(trigger=trigger).bound_in(txn.dictionary), None).function(txn, {})
 
 
-def _current_trigger(txn: "Transaction", queued: CompiledTrigger) -> Trigger | None:
+def _current_trigger(txn: Transaction, queued: CompiledTrigger) -> Trigger | None:
     """The definition of a trigger that may have been renamed since its event. None if the trigger was dropped."""
     before = queued.call.trigger
     triggers = txn.dictionary.triggers.get(before.relation, ())
@@ -126,7 +126,7 @@ def _current_trigger(txn: "Transaction", queued: CompiledTrigger) -> Trigger | N
 
 
 def check_not_in_use(
-    txn: "Transaction", tables: Collection[str], command: str, dictionary: Dictionary | None = None
+    txn: Transaction, tables: Collection[str], command: str, dictionary: Dictionary | None = None
 ) -> None:
     """Raise OperationalError 55006 if a change or an open query uses one of the tables, or it has deferred events."""
     if (host := txn.given_values.host) is not None:
@@ -142,14 +142,14 @@ def check_not_in_use(
         raise OperationalError(f'cannot {command} "{bare_name(name)}" because {reason}', sqlstate=OBJECT_IN_USE)
 
 
-def _active_tables(txn: "Transaction", dictionary: Dictionary) -> list[str]:
+def _active_tables(txn: Transaction, dictionary: Dictionary) -> list[str]:
     host = txn.given_values.host
     changed = filter(None, map(dictionary.tables.get, txn.changing))
     partitions = (one.name for table in changed for one in subtree_of(dictionary, table)[1:])
     return [*txn.changing, *partitions, *(() if host is None else host.fetched_tables())]
 
 
-def check_definitions_kept(txn: "Transaction", before: Dictionary) -> None:
+def check_definitions_kept(txn: Transaction, before: Dictionary) -> None:
     """After DDL, apply `check_not_in_use` to the tables that it has changed."""
     after = txn.dictionary
     for name in (*_active_tables(txn, before), *(txn.deferred_events.relations if txn.deferred_events else ())):

@@ -45,7 +45,7 @@ class Transition:
         self.functions: dict[CompiledTrigger, TriggerFunction] = {}
         self._spilled: tuple[Backlog, ...] = ()
 
-    def spill(self, txn: "Transaction") -> tuple[Backlog, ...]:
+    def spill(self, txn: Transaction) -> tuple[Backlog, ...]:
         """Move the old and the new rows to disk, and return both tables."""
         if (self.old_rows or self.new_rows) and not self.is_closed:
             self._spilled = self._spilled or (Backlog(txn), Backlog(txn))
@@ -54,7 +54,7 @@ class Transition:
                 rows.clear()
         return self._spilled
 
-    def function(self, txn: "Transaction", trigger: CompiledTrigger) -> TriggerFunction:
+    def function(self, txn: Transaction, trigger: CompiledTrigger) -> TriggerFunction:
         """The function of a trigger, with its transition tables."""
         function = self.functions.get(trigger)
         if function is None:
@@ -77,13 +77,13 @@ class Events(NamedTuple):
 
 
 def applying(
-    txn: "Transaction", triggers: Sequence[CompiledTrigger], old: Row | None, new: Row | None
+    txn: Transaction, triggers: Sequence[CompiledTrigger], old: Row | None, new: Row | None
 ) -> list[CompiledTrigger]:
     """The triggers whose conditions hold."""
     return [one for one in triggers if one.condition is None or one.condition(txn, old, new)]
 
 
-def fire(txn: "Transaction", events: Events, rows: Sequence[RowEvent]) -> None:
+def fire(txn: Transaction, events: Events, rows: Sequence[RowEvent]) -> None:
     """Call or defer the triggers of `rows`, which belong to `events`."""
     if txn.takes_locks:
         txn.locker.settle()
@@ -94,7 +94,7 @@ def fire(txn: "Transaction", events: Events, rows: Sequence[RowEvent]) -> None:
         _fire(events, rows, txn)
 
 
-def _fire(events: Events, rows: Sequence[RowEvent], txn: "Transaction") -> None:
+def _fire(events: Events, rows: Sequence[RowEvent], txn: Transaction) -> None:
     transition, every = events.transition, events.triggers.after_row
     functions = transition.functions
     txn.trigger_depth += 1

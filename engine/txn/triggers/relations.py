@@ -31,7 +31,7 @@ class CompiledTrigger:
     """
 
     call: TriggerCall
-    condition: Callable[["Transaction", Row | None, Row | None], bool] | None
+    condition: Callable[[Transaction, Row | None, Row | None], bool] | None
     virtual: frozenset[int] = frozenset()
 
     @property
@@ -39,12 +39,12 @@ class CompiledTrigger:
         """Whether it fires before the checks and actions of foreign keys."""
         return self.call.trigger.name < _FOREIGN_KEYS
 
-    def for_update_of(self, columns: frozenset[str]) -> "CompiledTrigger":
+    def for_update_of(self, columns: frozenset[str]) -> CompiledTrigger:
         """The trigger for an UPDATE of these columns. Only built-in functions can ask for them."""
         is_built_in = self.call.trigger.function in BUILT_IN_TRIGGER_FUNCTIONS
         return CompiledTrigger(self.call._replace(updated=columns), self.condition) if is_built_in else self
 
-    def function(self, txn: "Transaction", transition_tables: Mapping[str, Sequence[Row]]) -> TriggerFunction:
+    def function(self, txn: Transaction, transition_tables: Mapping[str, Sequence[Row]]) -> TriggerFunction:
         """The function, for the rest of one statement."""
         if self.call.routine is None:
             return _built_in_function(self.call)
@@ -82,7 +82,7 @@ class EventTriggers:
         self._table = table
 
     @cached_property
-    def through_ancestor(self) -> "EventTriggers":
+    def through_ancestor(self) -> EventTriggers:
         """The triggers of a partition that a change of one of its ancestors fires."""
         found = EventTriggers(self._table, self.event, (*self.before_row, *self.after_row))
         found.key = "", self.event  # It is no statement on the partition.

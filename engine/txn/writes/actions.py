@@ -42,7 +42,7 @@ _MOST_SCANS: Final = 16
 """Without an index on the referencing columns, more rows than this are handled together."""
 
 
-def run_after(statement: "Statement", events: Events, store: StoredTable) -> None:
+def run_after(statement: Statement, events: Events, store: StoredTable) -> None:
     """Enforce the foreign keys for the events of a table, and fire their triggers."""
     txn, triggers, rows = statement.txn, events.triggers, events.rows
     links = txn.links
@@ -124,7 +124,7 @@ def _is_respelled(reference: Reference, old: Row, new: Row) -> bool:
     )
 
 
-def _act(statement: "Statement", reference: Reference, gone: Gone, *, deletes: bool) -> None:
+def _act(statement: Statement, reference: Reference, gone: Gone, *, deletes: bool) -> None:
     txn, key = statement.txn, reference.key
     action = key.on_delete if deletes else key.on_update
     if not is_enforced(txn, reference.parent):
@@ -162,7 +162,7 @@ def _other_owner(txn: Transaction, store: StoredTable, *, runs_code: bool) -> st
 
 
 def _change_children(
-    statement: "Statement", reference: Reference, action: ReferentialAction, gone: Gone, deletes: bool
+    statement: Statement, reference: Reference, action: ReferentialAction, gone: Gone, deletes: bool
 ) -> None:
     txn, store = statement.txn, reference.child
     removes = deletes and action is ReferentialAction.CASCADE
@@ -193,7 +193,7 @@ def _change_children(
         txn.trigger_depth -= 1
 
 
-def _batches(statement: "Statement", store: StoredTable, children: Iterable[Child]) -> Iterator[list[Child]]:
+def _batches(statement: Statement, store: StoredTable, children: Iterable[Child]) -> Iterator[list[Child]]:
     for batch in pending_rows.target_batches(statement.txn, store, children):
         yield [*batch]
         if statement.txn.has_spilled:
@@ -201,7 +201,7 @@ def _batches(statement: "Statement", store: StoredTable, children: Iterable[Chil
 
 
 def _act_on_partitions(
-    statement: "Statement", reference: Reference, action: ReferentialAction, gone: Gone, deletes: bool
+    statement: Statement, reference: Reference, action: ReferentialAction, gone: Gone, deletes: bool
 ) -> None:
     """The table that declares the key acts for all its copies, because a row may move between their leaves."""
     txn = statement.txn
@@ -218,7 +218,7 @@ def _act_on_partitions(
 
 
 def _change_leaves(
-    statement: "Statement", reference: Reference, action: ReferentialAction, gone: Gone, deletes: bool
+    statement: Statement, reference: Reference, action: ReferentialAction, gone: Gone, deletes: bool
 ) -> None:
     """Like `_change_children`, for a partitioned table. All rows are found before the first one changes."""
     txn, removes = statement.txn, deletes and action is ReferentialAction.CASCADE

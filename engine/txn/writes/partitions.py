@@ -9,7 +9,7 @@ Callers pass and receive rows in the column order of the table that they name. A
 
 from collections.abc import Callable, Iterator, Sequence
 from itertools import groupby
-from typing import TYPE_CHECKING, NamedTuple, NoReturn, TypeVar
+from typing import TYPE_CHECKING, NamedTuple, NoReturn
 
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.catalog import Catalog
@@ -31,7 +31,6 @@ from exdbsql.schema.threads.preemption import yielding
 if TYPE_CHECKING:
     from exdbsql.engine.txn.writes.statement import Statement
 
-T = TypeVar("T")
 
 LeafKey = tuple[int, Key]
 """The number of a leaf, and the key of a row in it."""
@@ -82,7 +81,7 @@ class PartitionWriter:
     leaf: Leaf
     _moved_from: Leaf | None = None
 
-    def __init__(self, statement: "Statement", routing: Routing) -> None:
+    def __init__(self, statement: Statement, routing: Routing) -> None:
         self._statement, self._txn, self._routing = statement, statement.txn, routing
         self._checks: dict[int, Callable[..., Row]] = {}
         self._may_publish = bool(self._txn.dictionary.publications)
@@ -274,7 +273,7 @@ class PartitionWriter:
         return key if key_of is None else (key[0], key_of(_in_leaf(self.leaf, row)))
 
 
-def lock_in_leaves(
+def lock_in_leaves[T](
     txn: Transaction,
     tree: PartitionTree,
     items: list[T],

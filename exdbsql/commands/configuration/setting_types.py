@@ -184,7 +184,7 @@ def _read_number(name: str, value: str, unit: str | None, *, reads_octal: bool) 
     base = 16 if digits[:2] in ("0x", "0X") else 8 if reads_octal and digits[0] == "0" and digits.isdigit() else 10
     try:
         number = float(sign + digits if base == 10 else int(sign + digits, base))
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise invalid_value(name, value) from None
     sizes, own = ({}, 1) if unit is None else _units(unit)
     if suffix and suffix not in sizes:

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import field, replace
 from functools import lru_cache
 from itertools import chain
-from typing import Final, TypeVar
+from typing import Final
 
 from exdbsql.commands.configuration.server_settings import server_settings
 from exdbsql.commands.configuration.setting_definitions import (
@@ -28,8 +28,6 @@ from exdbsql.schema.values.date_style import DateStyle, parse_date_style
 from exdbsql.schema.values.session_zone import parse_zone
 
 log = logging.getLogger("exdbsql")
-
-T = TypeVar("T")
 
 
 @lazy_dataclass(frozen=True)
@@ -150,7 +148,7 @@ class Settings:
         self.check_identity(name, value)
         return value
 
-    def copy(self) -> "Settings":
+    def copy(self) -> Settings:
         """The current values, independent of the session."""
         other = Settings()
         other.values, other._custom, other._defaults = self.values, self._custom, self._defaults
@@ -249,7 +247,7 @@ class Settings:
         self.current_user = self._acting or self.selected_role
         return before != (self.current_user, self.selected_role, self.session_user)
 
-    def run_as(self, role: str, work: Callable[[], T], restricted: bool) -> T:
+    def run_as[T](self, role: str, work: Callable[[], T], restricted: bool) -> T:
         """The settings' part of :meth:`~exdbsql.engine.txn.session_sequences.SessionValues.run_as`."""
         outer, values = (self._acting, self.is_restricted), self.values
         try:

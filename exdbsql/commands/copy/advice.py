@@ -101,7 +101,7 @@ def _records(sample: str, delimiter: str, options: CopyOptions) -> list[list[str
     try:
         reader = csv.reader(io.StringIO(sample, newline=""), delimiter=delimiter, quotechar=options.quote)
         return list(islice(reader, _SAMPLE_RECORDS))
-    except (csv.Error, ValueError):
+    except csv.Error, ValueError:
         return []
 
 

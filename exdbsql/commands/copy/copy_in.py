@@ -11,7 +11,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 from functools import partial
 from itertools import compress
-from typing import Any, Final, Protocol, TypeVar
+from typing import Any, Final, Protocol
 
 from exdbsql.commands.cluster_calls import ClusterSession
 from exdbsql.commands.context import CommandSession
@@ -48,8 +48,6 @@ from exdbsql.schema.model.row_security import is_restricted
 from exdbsql.schema.threads.cancellation import StatementCancelled
 from exdbsql.schema.types.wider_types import includes
 from exdbsql.schema.values.object_names import with_names
-
-T = TypeVar("T")
 
 PIECE: Final = 32 * 1024
 """Characters or bytes that are read at once: so few rows that what is made of them on the way is gone before the collector has promoted it."""
@@ -115,7 +113,7 @@ class CopyIn:
         """From another thread: refuse what comes next."""
         self._is_cancelled = True
 
-    def _carry_out(self, work: Callable[..., T], *arguments: Any) -> T:
+    def _carry_out[T](self, work: Callable[..., T], *arguments: Any) -> T:
         if self._is_cancelled:
             self.abort("cancelled")
             raise StatementCancelled.error()
@@ -289,7 +287,7 @@ def _first_wrong(planned: PlannedStatement, transaction: Transaction, rows: Sequ
         batch, mark = rows[start : start + _BATCH], transaction.savepoint()
         try:
             planned.run_many(transaction, batch)
-        except (IntegrityError, DataError):
+        except IntegrityError, DataError:
             transaction.rollback_to(mark)
             for at, row in enumerate(batch, start):
                 try:

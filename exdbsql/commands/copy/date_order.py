@@ -57,5 +57,5 @@ class DateOrder:
 def _read(text: str, order: str) -> date | None:
     try:
         return read_moment(text, order, date_only=True).date()
-    except (BadSpelling, ValueError, OverflowError):
+    except BadSpelling, ValueError, OverflowError:
         return None

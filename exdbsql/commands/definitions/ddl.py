@@ -244,7 +244,7 @@ def _await_writers(session: CommandSession, statement: DdlStatement) -> None:
     before = session.permanent_dictionary
     try:
         made = before.preview(statement)
-    except (Error, RecursionError):
+    except Error, RecursionError:
         return
     for table_id in indexed_tables(before, made):
         session.coordination.await_writers(table_id)

@@ -6,7 +6,7 @@ and recovery fire nothing. After a conflict, an autocommit command is rolled bac
 
 from collections.abc import Callable
 from functools import partial
-from typing import TypeVar, cast
+from typing import cast
 
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.planning.statement_cache import DefinitionsChanged
@@ -24,10 +24,8 @@ from exdbsql.schema.model.statements import ddl_statements as ddl
 from exdbsql.schema.model.statements.access_actions import GrantPrivileges
 from exdbsql.schema.types.pseudo_types import EVENT_TRIGGER
 
-T = TypeVar("T")
 
-
-def with_event_triggers(session: CommandSession, tag: str, statement: ddl.DdlStatement, work: Callable[[], T]) -> T:
+def with_event_triggers[T](session: CommandSession, tag: str, statement: ddl.DdlStatement, work: Callable[[], T]) -> T:
     """Run `work`, which executes a command. Its triggers take the objects that it names from `statement`."""
     if not (session.dictionary.event_triggers and _fires(tag, statement) and _selected(session, tag, *EVENTS)):
         return work()
@@ -53,7 +51,7 @@ def _selected(session: CommandSession, tag: str, *events: str) -> list[EventTrig
     return [one for one in found if one.event in events and one.firing in states and (not one.tags or tag in one.tags)]
 
 
-def _attempt(session: CommandSession, tag: str, statement: ddl.DdlStatement, work: Callable[[], T]) -> T:
+def _attempt[T](session: CommandSession, tag: str, statement: ddl.DdlStatement, work: Callable[[], T]) -> T:
     block, given = session.block, session.block.given_values
     mark, outer, path = None, given.ddl_results, session.names.path
     if _selected(session, tag, "ddl_command_start"):

@@ -45,7 +45,7 @@ def check_new_definition(session: CommandSession, before: Dictionary, statement:
         return
     try:
         made = before.preview(statement)
-    except (Error, RecursionError):
+    except Error, RecursionError:
         return
     if made is before:
         return
@@ -87,7 +87,7 @@ def _check_callers(before: Dictionary, statement: ddl.DdlStatement) -> None:
         return
     try:
         made = before.preview(statement)
-    except (Error, RecursionError):
+    except Error, RecursionError:
         return
     changed = {key for part, key, _, _ in changed_entries(parts_of(before), parts_of(made)) if part == "routines"}
     for name in before.routines:

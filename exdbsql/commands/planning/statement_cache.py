@@ -211,7 +211,7 @@ class PlannedStatement:
         has_one_row = fetches_now and self.statement.bounding_stores.get() == []
         return None if has_one_row else self.statement.on_demand.get()
 
-    def with_literals(self, bound: Bound) -> "PlannedStatement":
+    def with_literals(self, bound: Bound) -> PlannedStatement:
         """The same for another text, which differs in its literals alone."""
         other = PlannedStatement.__new__(PlannedStatement)
         _copy_slots(self, other)
@@ -223,7 +223,7 @@ class PlannedStatement:
             other.read = other._first_read if self._lazy_read.is_under_way() else self._lazy_read.get()
         return other
 
-    def typed_for(self, parameters: Parameters) -> "PlannedStatement":
+    def typed_for(self, parameters: Parameters) -> PlannedStatement:
         """The typed plan for parameters that this generic plan does not serve."""
         classes = deciding_classes(parameters)
         if classes and (planned := self._typed.get(classes)) is not None:
@@ -241,7 +241,7 @@ class PlannedStatement:
                 _remember(self.with_floats, classes, planned, _TYPED_PLANS)
         return planned
 
-    def for_floats(self, parameters: Parameters) -> "PlannedStatement":
+    def for_floats(self, parameters: Parameters) -> PlannedStatement:
         """The plan in `with_floats` for these parameters, or this one. It saves a failed attempt to bind them."""
         planned = self.with_floats.get(deciding_classes(parameters), self)
         return planned if planned.dictionary is self.dictionary else self
@@ -430,13 +430,13 @@ class StatementCache:
         self._budget.add_text(_ENTRY_BYTES + 2 * getsizeof(sql) + _LITERAL_BYTES * literals)
         _remember(cache, sql, entry)
 
-    def for_catalog(self, catalog: Catalog) -> "StatementCache":
+    def for_catalog(self, catalog: Catalog) -> StatementCache:
         """A cache for a session's private catalog. It shares the plans that are valid for both catalogs."""
         made = StatementCache(catalog, self._budget, self.user_functions, self.path, self.planner)
         made._origin = self
         return made
 
-    def for_path(self, path: SearchPath, style: DateStyle = DEFAULT) -> "StatementCache":
+    def for_path(self, path: SearchPath, style: DateStyle = DEFAULT) -> StatementCache:
         """The cache that the sessions with a search path and a DateStyle, which includes the time zone, share."""
         if path == self.path and (style is DEFAULT or style == DEFAULT):
             return self
@@ -529,7 +529,7 @@ class StatementCache:
             cache.planner.release_dropped()
             cache._clear()
 
-    def _of_all_paths(self) -> list["StatementCache"]:
+    def _of_all_paths(self) -> list[StatementCache]:
         return [self, *filter(None, (reference() for reference in self._in_use.valuerefs()))]
 
     def _clear(self) -> None:

@@ -32,7 +32,7 @@ class Bits(TypedValue):
     type_name = "bit varying"
 
     @classmethod
-    def of_number(cls, number: int, length: int) -> "Bits":
+    def of_number(cls, number: int, length: int) -> Bits:
         """The lowest `length` bits of a number in two's complement."""
         return cls(format(number & ((1 << length) - 1), f"0{length}b") if length else "")
 
@@ -47,16 +47,16 @@ class Bits(TypedValue):
     def __str__(self) -> str:
         return self.digits
 
-    def __and__(self, other: "Bits") -> "Bits":
+    def __and__(self, other: Bits) -> Bits:
         return Bits.of_number(self.number & other.number, self._common_length("AND", other))
 
-    def __or__(self, other: "Bits") -> "Bits":
+    def __or__(self, other: Bits) -> Bits:
         return Bits.of_number(self.number | other.number, self._common_length("OR", other))
 
-    def __xor__(self, other: "Bits") -> "Bits":
+    def __xor__(self, other: Bits) -> Bits:
         return Bits.of_number(self.number ^ other.number, self._common_length("XOR", other))
 
-    def _common_length(self, operation: str, other: "Bits") -> int:
+    def _common_length(self, operation: str, other: Bits) -> int:
         if len(self.digits) != len(other.digits):
             raise DataError(f"cannot {operation} bit strings of different sizes", sqlstate=LENGTH_MISMATCH)
         return len(self.digits)

@@ -51,7 +51,7 @@ class Citext(TypedValue):
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Citext) and self.key == other.key
 
-    def __lt__(self, other: "Citext") -> bool:
+    def __lt__(self, other: Citext) -> bool:
         return self.key < other.key if isinstance(other, Citext) else NotImplemented
 
     def __hash__(self) -> int:

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterable, Iterator
 from math import inf, isinf, sqrt
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.engine.query.runtime.arithmetic import check_float, float_divide
@@ -12,7 +12,7 @@ from exdbsql.schema.types.sql_types import SqlType
 POINT: Final = SqlType("point")
 BOX: Final = SqlType("box")
 
-Infix: TypeAlias = tuple[str, str, tuple[SqlType, SqlType], SqlType, Callable[[Any, Any], Any]]
+type Infix = tuple[str, str, tuple[SqlType, SqlType], SqlType, Callable[[Any, Any], Any]]
 """An operator's symbol, its commutator if that has no entry, its operands, its result and its function."""
 
 

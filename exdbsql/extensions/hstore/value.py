@@ -40,12 +40,12 @@ class Hstore(OrderedByKey):
         self.pairs = pairs
 
     @classmethod
-    def of(cls, pairs: Iterable[Pair]) -> "Hstore":
+    def of(cls, pairs: Iterable[Pair]) -> Hstore:
         """The value of pairs in any order. The first pair of a key counts."""
         return cls(ordered(reversed(list(pairs))))
 
     @classmethod
-    def parse(cls, text: str) -> "Hstore":
+    def parse(cls, text: str) -> Hstore:
         """Read ``key => value, ...``. Raises ProgrammingError 42601."""
         pairs: list[Pair] = []
         at = 0
@@ -62,7 +62,7 @@ class Hstore(OrderedByKey):
         return cls.of(pairs)
 
     @classmethod
-    def from_bytes(cls, data: bytes, encoding: str | None = None) -> "Hstore":
+    def from_bytes(cls, data: bytes, encoding: str | None = None) -> Hstore:
         """Read the binary format. Raises ValueError, struct.error or DataError."""
         (count,), at = _LENGTH.unpack_from(data), 4
         texts: list[str | None] = []

@@ -20,7 +20,7 @@ class LabelPattern(NamedTuple):
     modifiers: str
 
     @staticmethod
-    def parse(text: str, kind: str, whole: str) -> "LabelPattern":
+    def parse(text: str, kind: str, whole: str) -> LabelPattern:
         """Read a part of `whole`, which is a value of the type `kind`."""
         if not is_label(label := text.rstrip(_MODIFIERS)):
             raise syntax_error(kind, whole)

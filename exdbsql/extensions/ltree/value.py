@@ -47,7 +47,7 @@ class Ltree(TypedValue):
         self.key = " ".join((*labels, ""))
 
     @staticmethod
-    def parse(text: str) -> "Ltree":
+    def parse(text: str) -> Ltree:
         """Read labels with dots between them."""
         labels = text.split(".") if text else []
         if not all(map(is_label, labels)):
@@ -71,7 +71,7 @@ class Ltree(TypedValue):
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Ltree) and self.key == other.key
 
-    def __lt__(self, other: "Ltree") -> bool:
+    def __lt__(self, other: Ltree) -> bool:
         return self.key < other.key if isinstance(other, Ltree) else NotImplemented
 
     def __hash__(self) -> int:

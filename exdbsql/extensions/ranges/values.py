@@ -20,7 +20,7 @@ from bisect import bisect_right
 from collections.abc import Iterable, Iterator
 from datetime import date, timedelta
 from operator import attrgetter
-from typing import Any, ClassVar, Final, TypeAlias
+from typing import Any, ClassVar, Final
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError
@@ -29,7 +29,7 @@ from exdbsql.schema.types.sql_types import BIGINT, DATE, INTEGER, NUMERIC, TIMES
 from exdbsql.schema.values.infinity import Infinite
 from exdbsql.schema.values.typed_value import TypedValue
 
-Cut: TypeAlias = tuple[Any, ...]
+type Cut = tuple[Any, ...]
 
 FIRST: Final[Cut] = (0,)
 LAST: Final[Cut] = (2,)

@@ -153,7 +153,7 @@ class Dictionary(SearchObject):
     lexize: Callable[[str], str | None] = _without_definition
     language: str | None = None
     is_filter: bool = False
-    chain: tuple["Dictionary", ...] = ()
+    chain: tuple[Dictionary, ...] = ()
 
     KIND = "dictionary"
     type_name = "regdictionary"

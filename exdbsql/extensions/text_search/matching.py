@@ -6,13 +6,13 @@ or a whole phrase. Within a phrase, all operators work on sets of positions.
 
 from collections.abc import Callable, Collection, Sequence
 from functools import partial
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from exdbsql.extensions.text_search.tsquery import AND, NOT, OR, PHRASE, Node, Operand, TsQuery, subtree_starts
 from exdbsql.extensions.text_search.tsvector import MAX_POSITION, WEIGHT_SHIFT, TsVector
 from exdbsql.schema.threads.preemption import yielding
 
-Positions: TypeAlias = Callable[[int], Collection[int] | None]
+type Positions = Callable[[int], Collection[int] | None]
 """Gives the positions of the operand with an index, or None if it occurs without positions."""
 
 _TRUE: Final = -1

@@ -14,13 +14,13 @@ if TYPE_CHECKING:
     from exdbsql.engine.txn.transaction import Transaction
 
 
-def _rows(txn: "Transaction", sql: str, types: list[str], expectation: str) -> list[Row]:
+def _rows(txn: Transaction, sql: str, types: list[str], expectation: str) -> list[Row]:
     from exdbsql.engine.routines.inputs import Parameters  # It imports the registry, which may import this module.
 
     host, rows = txn.given_values.host, list[Row]()
     assert host is not None, "only sessions run volatile functions"
 
-    def run(txn: "Transaction") -> None:
+    def run(txn: Transaction) -> None:
         statement = host.prepare(sql, Parameters(()), read_only=True, is_dynamic=True)
         found = statement.run(txn, ())
         if isinstance(found, int) or [kind.name for _, kind in statement.columns or ()] != types:
@@ -31,7 +31,7 @@ def _rows(txn: "Transaction", sql: str, types: list[str], expectation: str) -> l
     return rows
 
 
-def statistics(txn: "Transaction", sql: str, labels: str = "") -> list[tuple[str, int, int]]:
+def statistics(txn: Transaction, sql: str, labels: str = "") -> list[tuple[str, int, int]]:
     """For each lexeme, the number of vectors that have it and of its occurrences with one of the weights."""
     weights = {weight for weight, label in enumerate(WEIGHTS) if label in labels.upper()}
     documents, entries = Counter[str](), Counter[str]()
@@ -43,7 +43,7 @@ def statistics(txn: "Transaction", sql: str, labels: str = "") -> list[tuple[str
     return [(word, documents[word], entries[word]) for word in sorted(documents, reverse=True)]
 
 
-def rewrite_by_query(txn: "Transaction", query: TsQuery, sql: str) -> TsQuery:
+def rewrite_by_query(txn: Transaction, query: TsQuery, sql: str) -> TsQuery:
     """Apply each target and replacement that a query returns."""
     if not query.nodes:
         return query

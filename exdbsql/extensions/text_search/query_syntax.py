@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Callable, Iterable, Iterator
-from typing import Final, TypeAlias
+from typing import Final
 
 from exdbsql.extensions.text_search.characters import LETTER, classified
 from exdbsql.extensions.text_search.tsquery import (
@@ -27,7 +27,7 @@ from exdbsql.extensions.text_search.tsvector import (
 )
 from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 
-Expansion: TypeAlias = Callable[[Operand], Iterable[Node | None]]
+type Expansion = Callable[[Operand], Iterable[Node | None]]
 """Turns a written operand into a subquery in postfix order. None stands for a stop word."""
 
 _OPERAND: Final = re.compile(

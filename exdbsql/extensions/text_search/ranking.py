@@ -6,7 +6,7 @@ Intermediate results are rounded to ``real`` where PostgreSQL rounds them, so th
 import math
 from collections.abc import Iterable, Iterator
 from functools import lru_cache
-from typing import Final, TypeAlias
+from typing import Final
 
 from exdbsql.extensions.text_search.matching import Program
 from exdbsql.extensions.text_search.tsquery import AND, PHRASE, Operator, TsQuery
@@ -17,8 +17,8 @@ from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.float_digits import as_real
 
-Weights: TypeAlias = tuple[float, ...]
-_Occurrence: TypeAlias = tuple[int, int, list[int]]
+type Weights = tuple[float, ...]
+type _Occurrence = tuple[int, int, list[int]]
 """A position, its weight, and the indexes of the operands that match there."""
 
 _SUM_OF_INVERSE_SQUARES: Final = 1.64493406685

@@ -19,7 +19,7 @@ class _Tree(NamedTuple):
     """A node with its operands from right to left. Trees with the same `key` match."""
 
     node: Node
-    children: "list[_Tree]"
+    children: list[_Tree]
     key: Any
 
 

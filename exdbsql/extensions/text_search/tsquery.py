@@ -6,7 +6,7 @@ A query is a flat sequence in postfix order. Every pass over it uses a stack, so
 import struct
 import zlib
 from collections.abc import Callable, Iterable, Sequence
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
 from exdbsql.extensions.text_search.tsvector import MAX_BYTES, WEIGHTS, TsVector, checked_lexeme, quoted
 from exdbsql.schema.errors import invalid_argument, value_too_large
@@ -61,7 +61,7 @@ class Operator(NamedTuple):
         return ("!", " & ", " | ")[self.code - 1]
 
 
-Node: TypeAlias = Operand | Operator
+type Node = Operand | Operator
 NOT: Final = Operator(1)
 AND: Final = Operator(2)
 OR: Final = Operator(3)
@@ -116,7 +116,7 @@ class TsQuery(OrderedByKey):
             raise value_too_large(f"tsquery is too large (max {MAX_NODES} nodes and {MAX_BYTES} bytes)")
 
     @classmethod
-    def from_bytes(cls, data: bytes, encoding: str = "utf-8") -> "TsQuery":
+    def from_bytes(cls, data: bytes, encoding: str = "utf-8") -> TsQuery:
         """Read the binary form. Raises ValueError or `struct.error` if it is malformed."""
         nodes: list[Node] = []
         count, at, missing = struct.unpack_from("!I", data)[0], 4, 1

@@ -99,7 +99,7 @@ class TsVector(OrderedByKey):
         self.places = places
 
     @classmethod
-    def of(cls, entries: Mapping[str, str]) -> "TsVector":
+    def of(cls, entries: Mapping[str, str]) -> TsVector:
         """Build a vector from the stored places of each lexeme. Raises DataError 54000 if it is too large."""
         lexemes = sorted(entries)
         made = cls("\0".join(["", *lexemes, ""]), "\0".join([entries[lexeme] for lexeme in yielding(lexemes)]))
@@ -108,7 +108,7 @@ class TsVector(OrderedByKey):
         return made
 
     @classmethod
-    def parse(cls, text: str) -> "TsVector":
+    def parse(cls, text: str) -> TsVector:
         """Read the text form. Raises 42601 or 54000."""
         entries: dict[str, list[int]] = {}
         at = skip_blanks(text, 0)
@@ -127,7 +127,7 @@ class TsVector(OrderedByKey):
         return cls.of({lexeme: ordered_places(places) for lexeme, places in entries.items()})
 
     @classmethod
-    def from_bytes(cls, data: bytes, encoding: str = "utf-8") -> "TsVector":
+    def from_bytes(cls, data: bytes, encoding: str = "utf-8") -> TsVector:
         """Read the binary form. Raises ValueError or `struct.error` if it is malformed."""
         entries: dict[str, str] = {}
         at = 4

@@ -59,7 +59,7 @@ class TimeTz(OrderedByKey):
     def byte_size(self) -> int:
         return _LAYOUT.size
 
-    def to_python(self) -> "time | TimeTz":
+    def to_python(self) -> time | TimeTz:
         return self if self.microseconds == MICROSECONDS_PER_DAY else self.clock().replace(tzinfo=self.zone)
 
     def sort_key(self) -> tuple[int, int]:
@@ -100,7 +100,7 @@ def _read(text: str) -> TimeTz:
     except BadSpelling:
         message = f'invalid input syntax for type {NAME}: "{shortened(text)}"'
         raise DataError(message, sqlstate=sqlstate.INVALID_DATETIME_FORMAT) from None
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         message = f'date/time field value out of range: "{shortened(text)}"'
         raise DataError(message, sqlstate=sqlstate.DATETIME_FIELD_OVERFLOW) from None
     if style.spellings is not None:  # A definition keeps the offset that its author's zone gave.

@@ -9,14 +9,12 @@ from functools import reduce
 from itertools import islice, repeat
 from math import nan, sqrt
 from operator import add, mul, sub
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from exdbsql.extensions.vector.acceleration import numpy
 from exdbsql.extensions.vector.values import AnyVector, Dense, SparseVector, reals
 from exdbsql.schema.errors import DataError, beyond_range
 from exdbsql.schema.threads.preemption import give_way, preempted
-
-D = TypeVar("D", bound=Dense)
 
 _LEAST_FOR_NUMPY: Final = 48
 """Python is faster for fewer elements."""
@@ -107,14 +105,14 @@ def normalize(value: AnyVector) -> AnyVector:
     return value.of(numbers)
 
 
-def _result(like: D, numbers: Iterable[float]) -> D:
+def _result[D: Dense](like: D, numbers: Iterable[float]) -> D:
     try:
         return like.of(list(numbers))
     except DataError:
         raise beyond_range("value out of range: overflow") from None
 
 
-def combine(operation: Callable[[float, float], float], a: D, b: D) -> D:
+def combine[D: Dense](operation: Callable[[float, float], float], a: D, b: D) -> D:
     """Add, subtract or multiply element by element."""
     _check_same(a, b)
     result = _result(a, map(operation, a, b))
@@ -123,13 +121,13 @@ def combine(operation: Callable[[float, float], float], a: D, b: D) -> D:
     return result
 
 
-def concatenate(a: D, b: D) -> D:
+def concatenate[D: Dense](a: D, b: D) -> D:
     """``||``."""
     a.check_dimensions(a.dimensions + b.dimensions)
     return type(a)(a.dimensions + b.dimensions, a.data + b.data)
 
 
-def subvector(value: D, start: int, count: int) -> D:
+def subvector[D: Dense](value: D, start: int, count: int) -> D:
     """The elements that exist among `count` from position `start`, which counts from 1."""
     first, end = max(start - 1, 0), min(start - 1 + count, value.dimensions)
     value.check_dimensions(end - first)
@@ -146,7 +144,7 @@ def _running_totals(values: Sequence[Dense]) -> Iterator[Any]:
         yield totals
 
 
-def prefix_totals(values: list[D], counts: list[int], *, is_mean: bool) -> Iterator[D]:
+def prefix_totals[D: Dense](values: list[D], counts: list[int], *, is_mean: bool) -> Iterator[D]:
     """The sum or the mean of the first values, for each of the ascending `counts`."""
     running, taken = _running_totals(values), 0
     for count in counts:
@@ -154,6 +152,6 @@ def prefix_totals(values: list[D], counts: list[int], *, is_mean: bool) -> Itera
         yield _result(values[0], (total / count for total in totals) if is_mean else totals)
 
 
-def total(values: list[D], *, is_mean: bool) -> D | None:
+def total[D: Dense](values: list[D], *, is_mean: bool) -> D | None:
     """``sum`` or ``avg``."""
     return next(prefix_totals(values, [len(values)], is_mean=is_mean)) if values else None

@@ -45,14 +45,14 @@ class _Contents:
     places: Any
 
     @classmethod
-    def empty(cls) -> "_Contents":
+    def empty(cls) -> _Contents:
         return cls((), numpy().zeros(1, "u8"), numpy().full(1, _MISSING))
 
     def find(self, ids: Any) -> Any:
         at = self.ids.searchsorted(ids, "right") - 1
         return numpy().where(self.ids[at] == ids, self.places[at], _MISSING)
 
-    def extended(self, rows: list[Row], request: Request) -> "_Contents":
+    def extended(self, rows: list[Row], request: Request) -> _Contents:
         """The contents with some new rows, whose identities ascend."""
         np, parts, shape = numpy(), self.parts, shape_of(request.operand)
         start, earlier = parts[-1].end if parts else 0, list[Row]()

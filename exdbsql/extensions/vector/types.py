@@ -6,7 +6,7 @@ from contextlib import suppress
 from decimal import Decimal
 from functools import partial
 from math import inf, isinf
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from exdbsql.extensions.vector.values import (
     MAX_ELEMENTS,
@@ -28,8 +28,6 @@ from exdbsql.schema.types.value_size import (
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.conversion import Conversions, mismatch, shortened, unreadable
 from exdbsql.schema.values.float_digits import double_for_real
-
-V = TypeVar("V", bound=AnyVector)
 
 _SPACE: Final = " \t\n\r\v\f"
 _PLAIN: Final = re.compile(r"[-+0-9.e, ]*")
@@ -93,7 +91,7 @@ def _parse_sparse(text: str) -> SparseVector:
     return SparseVector.of_entries(_integer(found[2], text), [at for at, _ in entries], [x for _, x in entries])
 
 
-def from_array(kind: type[V], elements: Sequence[Any]) -> V:
+def from_array[V: AnyVector](kind: type[V], elements: Sequence[Any]) -> V:
     """The vector of an array of numbers."""
     classes = set(map(type, elements))
     if classes & {Array, list, tuple}:
@@ -106,7 +104,7 @@ def from_array(kind: type[V], elements: Sequence[Any]) -> V:
         if classes & {str, bytes, bool}:
             raise TypeError
         numbers = doubles([one if isinstance(one, int | Decimal) else float(one) for one in elements])
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         raise mismatch(kind.NAME, elements) from None
     except OverflowError:
         raise beyond_range(f"an element is out of range for type {kind.NAME}") from None
@@ -116,7 +114,7 @@ def from_array(kind: type[V], elements: Sequence[Any]) -> V:
     return kind.of(numbers)
 
 
-def converted(kind: type[V], value: AnyVector) -> V:
+def converted[V: AnyVector](kind: type[V], value: AnyVector) -> V:
     """A vector as one of another type."""
     if isinstance(value, kind):
         return value
@@ -152,7 +150,7 @@ def _conversions(kind: type[AnyVector], t: Modifiers) -> Conversions:
     return Conversions(None, None, coerce, parse, str)
 
 
-def _definition(kind: type[Dense] | type[SparseVector], oid: int) -> TypeDefinition:
+def _definition(kind: type[Dense | SparseVector], oid: int) -> TypeDefinition:
     size = slots_size("data", "index_data") if kind is SparseVector else slots_size("data")
     return TypeDefinition(
         kind.NAME, kind.NAME, oid, oid + 1, -1, "Uie", size, partial(_conversions, kind), (kind.NAME,),

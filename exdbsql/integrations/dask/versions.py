@@ -92,12 +92,12 @@ class NodeRows:
             row[1:] for page in self.pages for row in zip(range(page.count), *unpack_columns(page.data), strict=True)
         ]
 
-    def has_same_row(self, other: "NodeRows", key: Any) -> bool:
+    def has_same_row(self, other: NodeRows, key: Any) -> bool:
         """Whether the other node has returned identical values for a key of this one."""
         at = other.positions.get(key)
         return at is not None and codec.is_identical(self.rows[self.positions[key]], other.rows[at])
 
-    def returned_by(self, other: "NodeRows") -> Any:
+    def returned_by(self, other: NodeRows) -> Any:
         """For each row, whether the other node has returned the same version."""
         found = np.zeros(len(self.origins), bool)
         for origin in np.intersect1d(self.origins, other.origins):

@@ -108,7 +108,7 @@ class Dialect(PGDialect):
         return exdbsql
 
     @classmethod
-    def get_async_dialect_cls(cls, url: URL) -> type["AsyncDialect"]:
+    def get_async_dialect_cls(cls, url: URL) -> type[AsyncDialect]:
         return AsyncDialect
 
     def do_execute(self, cursor: Any, statement: str, parameters: Any, context: Any = None) -> None:

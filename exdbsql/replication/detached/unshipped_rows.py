@@ -13,7 +13,7 @@ import logging
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from itertools import chain, groupby
 from pathlib import Path
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from exdbsql.engine.builds.builder import BULK_CHANGE
 from exdbsql.engine.disk.errors import DiskError
@@ -38,7 +38,6 @@ from exdbsql.schema.threads.locks import new_lock
 
 log = logging.getLogger("exdbsql.cluster")
 
-T = TypeVar("T")
 
 MAX_HANDLED: Final = 4096
 """How many drops are remembered. The replay of an older one saves its rows again."""
@@ -156,7 +155,7 @@ class _Script:
                     yield LocalChange(store, key, None, row)
 
 
-def _paced(items: Iterable[T], pause: Callable[[], None]) -> Iterator[T]:
+def _paced[T](items: Iterable[T], pause: Callable[[], None]) -> Iterator[T]:
     for number, item in enumerate(items):
         if number % _ITEMS_PER_PAUSE == 0:
             pause()

@@ -72,7 +72,7 @@ class LocalWriteTokens:
         return codec.pack([_CHUNK, nodes])
 
     @classmethod
-    def from_chunk(cls, chunk: bytes) -> "LocalWriteTokens":
+    def from_chunk(cls, chunk: bytes) -> LocalWriteTokens:
         """From a snapshot. Raises ProtocolError."""
         made = cls()
         try:

@@ -55,7 +55,7 @@ def prepared_record(position: int, token: bytes, prepared: PreparedCommit, chang
     return pack(["prepared", position, token, changes, ddl, *more])
 
 
-def detached_records(prepared: Iterable[bytes], rows: Generator[bytes, None, None]) -> Generator[bytes, None, None]:
+def detached_records(prepared: Iterable[bytes], rows: Generator[bytes]) -> Generator[bytes]:
     """A checkpoint of a node that is alone, behind its head."""
     try:
         yield from prepared
@@ -64,9 +64,7 @@ def detached_records(prepared: Iterable[bytes], rows: Generator[bytes, None, Non
         rows.close()
 
 
-def member_records(
-    checkpoint: Checkpoint, prepared: Iterable[bytes], own: Generator[bytes, None, None]
-) -> Generator[bytes, None, None]:
+def member_records(checkpoint: Checkpoint, prepared: Iterable[bytes], own: Generator[bytes]) -> Generator[bytes]:
     """A checkpoint that has the cluster's state, behind its head."""
     try:
         place = configuration_to_wire(checkpoint.configuration)

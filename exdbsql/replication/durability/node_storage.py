@@ -540,7 +540,7 @@ class NodeStorage:
             file, records = self._capture_all()
             return file, self._head(), records
 
-    def _capture_all(self) -> tuple[CheckpointFile, Generator[bytes, None, None]]:
+    def _capture_all(self) -> tuple[CheckpointFile, Generator[bytes]]:
         """The caller has the commit lock."""
         prepared = pending_records(self.engine, self._under_way())
         file, rows = capture(self.engine, self._log, ALL, () if self._saves_disk() else None)

@@ -328,7 +328,7 @@ class Parts:
         return itertools.chain([codec.pack([PART, len(rows)])], map(codec.pack, rows))
 
     @classmethod
-    def from_chunks(cls, chunks: Iterator[bytes]) -> "Parts":
+    def from_chunks(cls, chunks: Iterator[bytes]) -> Parts:
         """What `chunks` gave, taken off the beginning of a snapshot. Raises ProtocolError."""
         made = cls()
         try:

@@ -90,7 +90,7 @@ class _MemberPreparation:
     builds: Builds
     ends_at: int | None = None
     polled: float = field(default_factory=monotonic)
-    relay: "Announcement | None" = None
+    relay: Announcement | None = None
     awaits_relay: bool = False
 
 

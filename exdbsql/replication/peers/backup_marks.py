@@ -29,7 +29,7 @@ class BackupMarks:
         self.expected: dict[bytes, Callable[[], object]] = {}
         self._engine = engine
         self._readers: dict[bytes, int] = {}
-        self._images: dict[bytes, tuple[int, Generator[list[Any], None, None]]] = {}
+        self._images: dict[bytes, tuple[int, Generator[list[Any]]]] = {}
 
     def reached(self, token: bytes) -> None:
         """Handle the log entry. A failure is reported when the snapshot is read."""
@@ -82,7 +82,7 @@ def missed_mark() -> ClusterError:
     return ClusterError("the node was reconnecting or catching up during the backup", retryable=True)
 
 
-def _pieces(chunks: Generator[bytes, None, None]) -> Generator[list[Any], None, None]:
+def _pieces(chunks: Generator[bytes]) -> Generator[list[Any]]:
     with closing(chunks):
         yield []  # from here on, closing this generator ends the snapshot
         for chunk in chunks:

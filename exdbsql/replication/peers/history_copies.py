@@ -72,5 +72,5 @@ class HistoryCopies:
     def _copy(self, peer: int, after: int) -> bool:
         try:
             return copies.copy_after(self._engine.history, after, partial(self._ask, peer))
-        except (Error, OSError):  # The next poll tries again.
+        except Error, OSError:  # The next poll tries again.
             return False

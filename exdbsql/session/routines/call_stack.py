@@ -56,7 +56,7 @@ class Activation:
         subtransactions: the number of its open exception blocks.
     """
 
-    caller: "Activation | None"
+    caller: Activation | None
     depth: int
     is_volatile: bool
     is_root = has_snapshot = may_commit = is_series = False

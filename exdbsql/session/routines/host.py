@@ -5,7 +5,7 @@ from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Seq
 from contextlib import contextmanager
 from decimal import Overflow
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from exdbsql.commands.cursor_keys import KeyedQuery
 from exdbsql.commands.declared_cursors import current_key, run_cursor
@@ -60,8 +60,6 @@ from exdbsql.session.routines.loops import LoopRows
 from exdbsql.session.routines.statements import NestedPlan, NonVolatilePlan
 from exdbsql.session.routines.utilities import NestedUtility, record_of
 from exdbsql.session.transactions.concurrency_guard import ConcurrencyGuard, as_error
-
-T = TypeVar("T")
 
 _KEPT_FUNCTIONS: Final = 1000
 
@@ -187,7 +185,7 @@ class SessionHost:
         """The session's definitions and search path."""
         return self.session.names
 
-    def shared(self, key: Hashable, size_bytes: int, compiled: Callable[[Names], T]) -> T:
+    def shared[T](self, key: Hashable, size_bytes: int, compiled: Callable[[Names], T]) -> T:
         """Compile code, unless a session with the same role and search path has done so."""
         planner = self.session.plans.statements.planner.shared
 

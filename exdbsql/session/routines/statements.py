@@ -151,7 +151,7 @@ class NestedPlan:
             )
         return self._keyed[1]
 
-    def _for_text(self, sql: str) -> "NestedPlan | None":
+    def _for_text(self, sql: str) -> NestedPlan | None:
         self._keyed = None
         other = copy(self)
         other.sql, other._bound, other._without_keys = sql, None, copy(self)  # The copy avoids a reference cycle.

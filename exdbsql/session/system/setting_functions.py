@@ -3,7 +3,6 @@
 from collections.abc import Callable
 from contextlib import AbstractContextManager
 from functools import partial
-from typing import TypeVar
 
 from exdbsql.commands.configuration.setting_definitions import OF_TRANSACTION, find_setting, shown_name
 from exdbsql.commands.configuration.setting_types import number_text
@@ -13,8 +12,6 @@ from exdbsql.schema.threads.preemption import blocking
 from exdbsql.schema.values.date_style import DateStyle
 from exdbsql.session.system.activity import Activity
 from exdbsql.session.transactions.transaction_block import TransactionBlock
-
-T = TypeVar("T")
 
 
 class SettingFunctions:
@@ -56,7 +53,7 @@ class SettingFunctions:
         if not (self._block.autocommitting or self._settings.is_restricted):  # otherwise it would end with the query
             self._block.set_modes(modes)
 
-    def run_as(self, role: str, work: Callable[[], T], restricted: bool) -> T:
+    def run_as[T](self, role: str, work: Callable[[], T], restricted: bool) -> T:
         """Call `work` as another role. A copy also switches its session, which `activity` asks for privileges."""
         session = self._block.given_values
         if session.settings is not self:
@@ -98,6 +95,6 @@ class SettingFunctions:
         """A context in which the session's thread does not count towards the limit of the server's pool."""
         return blocking()
 
-    def copy(self) -> "SettingFunctions":
+    def copy(self) -> SettingFunctions:
         """The current values, independent of the session."""
         return SettingFunctions(self._settings.copy(), self._block, self.activity)

@@ -6,15 +6,12 @@ The work is an autocommit statement, a transaction with only DDL, or an optimist
 
 import itertools
 from collections.abc import Callable
-from typing import TypeVar
 
 from exdbsql.schema.errors import ConflictError
 from exdbsql.session.locking.locks import SessionLocks
 
-T = TypeVar("T")
 
-
-def retry(locks: SessionLocks, conflict: ConflictError, again: Callable[[ConflictError, int], T]) -> T:
+def retry[T](locks: SessionLocks, conflict: ConflictError, again: Callable[[ConflictError, int], T]) -> T:
     """Call ``again(conflict, number of conflicts)`` until it succeeds. It raises that conflict to give up."""
     for attempt in itertools.count(1):
         if not locks.retries(conflict, attempt):

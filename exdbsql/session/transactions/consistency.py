@@ -86,7 +86,7 @@ class Consistency:
         "sync",
     )
 
-    def __init__(self, database: "SessionOwner", block: TransactionBlock, guard: ConcurrencyGuard) -> None:
+    def __init__(self, database: SessionOwner, block: TransactionBlock, guard: ConcurrencyGuard) -> None:
         self._database, self._block, self._guard = database, block, guard
         self.catches_up = self.lags = self.linearizable = self.is_ahead = self.everywhere = False
         self.has_only_definitions = self._shares_barriers = False

@@ -37,7 +37,7 @@ class SessionSnapshots:
             self._exported[identifier] = export_snapshot(self._engine, block.transaction)
         return identifier
 
-    def adopt(self, identifier: str, sessions: Iterable["SessionSnapshots"]) -> None:
+    def adopt(self, identifier: str, sessions: Iterable[SessionSnapshots]) -> None:
         """Execute SET TRANSACTION SNAPSHOT with a snapshot that one of `sessions` has exported.
 
         Raises:
@@ -58,7 +58,7 @@ class SessionSnapshots:
         if not block.autocommitting and not import_snapshot(self._engine, block.enter(), exported):
             raise _unknown(identifier)
 
-    def _find(self, identifier: str, sessions: Iterable["SessionSnapshots"]) -> ExportedSnapshot:
+    def _find(self, identifier: str, sessions: Iterable[SessionSnapshots]) -> ExportedSnapshot:
         modes = self._block.modes
         for other in sessions:
             exported = other._exported.get(identifier)

@@ -34,7 +34,7 @@ def run_restartable(
     position = block.position(transaction)
     try:
         outcome = run(*arguments)
-    except (ConflictError, IntegrityError):  # A check may have mixed old and new tables. A true violation recurs.
+    except ConflictError, IntegrityError:  # A check may have mixed old and new tables. A true violation recurs.
         if not _is_overtaken(block, planned, transaction, snapshot):
             raise
     else:

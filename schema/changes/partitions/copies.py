@@ -3,8 +3,6 @@
 An equivalent index or foreign key that a partition already has becomes the copy.
 """
 
-from typing import TypeAlias
-
 from exdbsql.schema import sqlstate
 from exdbsql.schema.changes.entries import with_entry
 from exdbsql.schema.changes.partitions.steps import Steps
@@ -24,7 +22,7 @@ from exdbsql.schema.model.table_rules import with_constraints
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.threads.recursion import recursive
 
-Member: TypeAlias = UniqueKey | IndexDef | ForeignKey
+type Member = UniqueKey | IndexDef | ForeignKey
 
 
 def members_of(dictionary: Dictionary, name: str) -> dict[tuple[CopyKind, str], Member]:

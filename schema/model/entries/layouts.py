@@ -46,7 +46,7 @@ class Layout(NamedTuple):
     next_column_id: int
     revisions: tuple[str, ...]
 
-    def descends_from(self, earlier: "Layout") -> bool:
+    def descends_from(self, earlier: Layout) -> bool:
         """Whether this is `earlier` or a later layout of the same rows."""
         return self.revisions[: len(earlier.revisions)] == earlier.revisions
 

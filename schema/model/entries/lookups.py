@@ -40,7 +40,7 @@ class Lookup:
         """The keys of the entries of one part that have a term, in no particular order."""
         return [key for of, key in self.entries.get(term, ()) if of == part]
 
-    def following(self, parts: tuple[Part, ...], known: Mapping[Entry, tuple[Term, ...]] = EMPTY_MAP) -> "Lookup":
+    def following(self, parts: tuple[Part, ...], known: Mapping[Entry, tuple[Term, ...]] = EMPTY_MAP) -> Lookup:
         """The lookup for other parts. `known` has terms that need not be computed."""
         if all(map(is_, self.source, parts)):
             return self

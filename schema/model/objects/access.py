@@ -178,7 +178,7 @@ class Role:
         """Whether a client can connect as this role."""
         return "login" in self.attributes
 
-    def with_settings(self, settings: Mapping[str, str], database: str | None) -> "Role":
+    def with_settings(self, settings: Mapping[str, str], database: str | None) -> Role:
         """The role with other settings for one database, or for all."""
         if database is None:
             return replace(self, settings=settings)
@@ -315,12 +315,12 @@ class Access:
             return self.objects[key]
         return initial_acl(key.kind, SUPERUSER, key.name) if key.kind == "schema" else _INITIAL[key.kind]
 
-    def with_acl(self, key: ObjectKey, acl: Acl) -> "Access":
+    def with_acl(self, key: ObjectKey, acl: Acl) -> Access:
         """A copy in which an object has another owner and list."""
         is_initial = acl == INITIAL_ACCESS.acl(key)
         return replace(self, objects=self.objects.without((key,)) if is_initial else self.objects.set(key, acl))
 
-    def with_column_moved(self, key: ObjectKey, old: str, new: str | None) -> "Access":
+    def with_column_moved(self, key: ObjectKey, old: str, new: str | None) -> Access:
         """The privileges after a column was renamed or, if `new` is None, dropped."""
         owner, grants = self.acl(key)
         moved = {one for one in grants if one.column == old}

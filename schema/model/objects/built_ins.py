@@ -23,7 +23,7 @@ class BuiltIn(NamedTuple):
         return ObjectKey(BUILT_IN, name + SIGNATURE_SEPARATOR + ", ".join(self.arguments))
 
     @classmethod
-    def of(cls, key: ObjectKey) -> "BuiltIn":
+    def of(cls, key: ObjectKey) -> BuiltIn:
         """The inverse of `key`."""
         (_, place, name), signature = split_name(key.stored_name), key.name.partition(SIGNATURE_SEPARATOR)[2]
         return cls("" if place == "pg_catalog" else place, name, tuple(filter(None, signature.split(", "))))

@@ -27,7 +27,7 @@ class PartitionKey(NamedTuple):
     strategy: Strategy
     parts: tuple[KeyPart, ...]
 
-    def rewritten(self, expression: Callable[[str], str], column: Callable[[str], str] = str) -> "PartitionKey":
+    def rewritten(self, expression: Callable[[str], str], column: Callable[[str], str] = str) -> PartitionKey:
         """The key with other texts for its expressions, and other names for its columns."""
         parts = (
             one._replace(expression=expression(one.expression))

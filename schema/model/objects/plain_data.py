@@ -10,12 +10,11 @@ from enum import Enum
 from functools import cache, partial
 from operator import attrgetter, pos
 from types import NoneType, UnionType
-from typing import Any, Final, Literal, TypeVar, cast, get_args, get_origin, get_type_hints
+from typing import Any, Final, Literal, cast, get_args, get_origin, get_type_hints
 
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.type_names import parse_type
 
-T = TypeVar("T")
 _Decoder = Callable[[Any], Any]
 _PLAIN: Final = (str, bool, NoneType, int, float)
 
@@ -40,7 +39,7 @@ def fields_to_wire(value: Any) -> list[Any]:
     return packed
 
 
-def from_wire(kind: type[T], packed: Any) -> T:
+def from_wire[T](kind: type[T], packed: Any) -> T:
     """The inverse of `to_wire` and of `fields_to_wire`. Malformed data raises KeyError, TypeError or ValueError."""
     made: T = decoder(cast(Hashable, kind))(packed)
     return made

@@ -170,7 +170,7 @@ class Routine:
         name = getattr(self.aggregation or self.operation, field)
         return ".".join(map(quote_name, filter(None, (self.qualifier(field), name))))
 
-    def with_support(self, names: Mapping[str, Any]) -> "Routine":
+    def with_support(self, names: Mapping[str, Any]) -> Routine:
         """The routine with other names in some fields of `aggregation` or `operation`."""
         return replace(
             self,

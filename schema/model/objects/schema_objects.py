@@ -1,7 +1,7 @@
 """Collations and statistics objects: members of a schema that have only a definition, an owner and a comment."""
 
 from collections.abc import Iterator
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from exdbsql.schema.lexer.identifiers import quote_name, quote_text
 from exdbsql.schema.lexer.stored_names import schema_of
@@ -61,7 +61,7 @@ class ExtendedStatistics(NamedTuple):
     comment: str | None = None
 
 
-SchemaObject: TypeAlias = Collation | ExtendedStatistics
+SchemaObject = Collation | ExtendedStatistics
 
 
 def object_terms(name: str, value: SchemaObject) -> Iterator[tuple[str, str]]:

@@ -106,7 +106,7 @@ class UniqueKey:
     is_primary: bool = False
     include: tuple[str, ...] = ()
 
-    def as_index(self, table: str) -> "IndexDef":
+    def as_index(self, table: str) -> IndexDef:
         """The index that the catalogs show for it."""
         columns, nulls_equal = tuple(map(IndexColumn, self.columns)), self.nulls_not_distinct
         return IndexDef(self.name, table, columns, True, include=self.include, nulls_not_distinct=nulls_equal)
@@ -250,7 +250,7 @@ class IndexDef:
         timing = self.exclusion or Exclusion(())
         return UniqueKey(self.name, self.column_names, timing.deferrable, timing.initially_deferred)
 
-    def with_padding(self, *, is_ignored: bool) -> "IndexDef":
+    def with_padding(self, *, is_ignored: bool) -> IndexDef:
         """The same index with `ignores_padding` set or cleared. It matters only to a unique cast to bpchar."""
         applies = is_ignored and self.unique
         columns = (
@@ -258,11 +258,11 @@ class IndexDef:
         )
         return replace(self, columns=tuple(columns))
 
-    def without_inert_collations(self) -> "IndexDef":
+    def without_inert_collations(self) -> IndexDef:
         """The same index without the collations that only the catalogs show."""
         return replace(self, columns=tuple(replace(one, inert_collation=None) for one in self.columns))
 
-    def as_btree(self) -> "IndexDef":
+    def as_btree(self) -> IndexDef:
         """The same index without its method, operator classes and options."""
         columns = tuple(
             replace(

@@ -1,7 +1,7 @@
 """Describes the differences between two dictionaries, for example for a node whose join is rejected."""
 
 from collections.abc import Callable, Mapping
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from exdbsql.schema.model.objects.routines import Routine
 from exdbsql.schema.model.objects.table import Column, CommentKey, IndexDef, Sequence, Table, UniqueKey, View
@@ -20,8 +20,6 @@ from exdbsql.schema.model.table_rules import without_includes
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.sql_types import SqlType
 
-Named = TypeVar("Named")
-
 
 class Definitions(NamedTuple):
     """The definitions of a dictionary by name, with table and sequence IDs set to 0."""
@@ -35,7 +33,7 @@ class Definitions(NamedTuple):
     routines: Mapping[str, tuple[Routine, ...]]
     triggers: Mapping[str, tuple[Trigger, ...]]
 
-    def without_skipped_clauses(self) -> "Definitions":
+    def without_skipped_clauses(self) -> Definitions:
         """The definitions without the INCLUDE of keys and the comment on public."""
         return self._replace(
             tables={name: without_includes(table) for name, table in self.tables.items()},
@@ -76,7 +74,7 @@ def _indexes(definitions: Definitions) -> dict[str, IndexDef]:
     return {name: declared(index) for name, index in definitions.indexes.items()}
 
 
-def _compare(
+def _compare[Named](
     mine: Mapping[str, Named],
     theirs: Mapping[str, Named],
     called: str,
@@ -166,7 +164,7 @@ def _describe(column: Column) -> str:
     return f"{declared}{default}{generated}{identity}{' not null' if column.not_null else ''}"
 
 
-def _printed(to_sql: Callable[[Named], str]) -> Callable[[str, Named, Named, Sides], list[str]]:
+def _printed[Named](to_sql: Callable[[Named], str]) -> Callable[[str, Named, Named, Sides], list[str]]:
     """DDL text lacks the time zone of a check, so definitions can differ and print alike."""
 
     def lines(what: str, mine: Named, theirs: Named, sides: Sides) -> list[str]:

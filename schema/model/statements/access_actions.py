@@ -1,7 +1,7 @@
 """The parsed statements on roles, owners and privileges."""
 
 from collections.abc import Mapping
-from typing import Any, TypeAlias
+from typing import Any
 
 from exdbsql.schema.model.objects.access import Access
 from exdbsql.schema.model.objects.admissions import Admission
@@ -128,7 +128,7 @@ class RemoveSite:
     node_id: int
 
 
-AccessAction: TypeAlias = (
+AccessAction = (
     GrantRoles
     | DefineRole
     | RenameRole

@@ -7,7 +7,7 @@
 import re
 from collections.abc import Mapping
 from dataclasses import field
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from exdbsql.schema.model.objects.access import SUPERUSER
 from exdbsql.schema.model.objects.event_triggers import EventTrigger
@@ -639,15 +639,13 @@ class CommentOnTrigger(DdlStatement):
     text: str | None
 
 
-RoutineStatement: TypeAlias = CreateRoutine | AlterRoutine | DropRoutine | CommentOnRoutine
-PolicyStatement: TypeAlias = CreatePolicy | AlterPolicy | DropPolicy | CommentOnPolicy
-TriggerStatement: TypeAlias = CreateTrigger | AlterTrigger | DropTrigger | CommentOnTrigger
-ObjectStatement: TypeAlias = CreateObject | AlterObject | DropObject
-ExtensionStatement: TypeAlias = CreateExtension | AlterExtension | DropExtension | CommentOnExtension
-Drop: TypeAlias = DropTable | DropIndex | DropSequence | DropView
-NamespaceStatement: TypeAlias = (
-    CreateSchema | AlterSchema | DropSchema | SetSchema | CreateDatabase | AlterDatabase | DropDatabase
-)
+RoutineStatement = CreateRoutine | AlterRoutine | DropRoutine | CommentOnRoutine
+PolicyStatement = CreatePolicy | AlterPolicy | DropPolicy | CommentOnPolicy
+TriggerStatement = CreateTrigger | AlterTrigger | DropTrigger | CommentOnTrigger
+ObjectStatement = CreateObject | AlterObject | DropObject
+ExtensionStatement = CreateExtension | AlterExtension | DropExtension | CommentOnExtension
+Drop = DropTable | DropIndex | DropSequence | DropView
+NamespaceStatement = CreateSchema | AlterSchema | DropSchema | SetSchema | CreateDatabase | AlterDatabase | DropDatabase
 
 
 def command_tag(stmt: DdlStatement) -> str:

@@ -66,7 +66,7 @@ class Reference(NamedTuple):
         )
         return self.spelled(f"{PUBLIC_SCHEMA}." * needs_schema + quote_name(stored))
 
-    def shifted(self, offset: int) -> "Reference":
+    def shifted(self, offset: int) -> Reference:
         """The reference in a text that has `offset` more characters before it."""
         return self._replace(start=offset + self.start, end=offset + self.end)
 

@@ -35,7 +35,7 @@ _decode_strings: Final = msgspec.json.Decoder(str | None).decode_lines
 _decode_array: Final = msgspec.json.Decoder(list[msgspec.Raw]).decode
 
 
-def read_arrays(file: TextFile, options: Options, notes: list[Omission]) -> dict[str, "JsonFile"]:
+def read_arrays(file: TextFile, options: Options, notes: list[Omission]) -> dict[str, JsonFile]:
     """The outermost arrays of objects in a wrapping object, by their keys, or else the whole file."""
     has_rows = options.format == "jsonl" or {".jsonl", ".ndjson"} & set(file.path.suffixes)
     members = [] if has_rows and options.sheet is None else find_members(file)

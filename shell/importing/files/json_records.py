@@ -60,7 +60,7 @@ def read_batches(file: TextFile, array: KeyPath) -> Iterator[Batch]:
     for texts, lines in _lines(file) if has_lines else _Document(file).batches(array):
         try:
             records = list(map(_decode_record, texts))
-        except (msgspec.DecodeError, UnicodeError, RecursionError):
+        except msgspec.DecodeError, UnicodeError, RecursionError:
             filled = {at: text for at, text in enumerate(texts) if text.strip()}
             records = [_record(file, text, lines[at]) for at, text in filled.items()]
             texts, lines = list(filled.values()), [lines[at] for at in filled]

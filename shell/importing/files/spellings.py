@@ -18,7 +18,7 @@ class Spelling:
     # The decimal mark or the date order. None means that COPY reads the spelling in every session.
     convention: str | None = None
     # A spelling whose values all match this one too.
-    includes: "Spelling | None" = None
+    includes: Spelling | None = None
 
     @cached_property
     def misfits(self) -> re.Pattern[str]:

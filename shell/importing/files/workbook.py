@@ -42,7 +42,7 @@ _LOSSES: Final = {
 """The notes about cells that writers such as openpyxl leave incomplete, and the XML of those cells."""
 
 
-def read_sheets(path: Path, options: Options, notes: list[Omission]) -> dict[str, "Sheet"]:
+def read_sheets(path: Path, options: Options, notes: list[Omission]) -> dict[str, Sheet]:
     """The chosen sheet, or else the visible ones, by name. Empty sheets are left out."""
     sheets = {}
     try:

@@ -69,7 +69,7 @@ class Follower:
         """Applies some of the source's transactions. Returns whether they were all that it had when this began."""
         try:
             return self._read()
-        except (DataError, IntegrityError):
+        except DataError, IntegrityError:
             self.check_definitions()  # A new label of an enum or a dropped constraint is the better explanation.
             raise
 

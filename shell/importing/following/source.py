@@ -8,7 +8,7 @@ import asyncio
 import re
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from exdbsql.schema.errors import NotSupportedError, OperationalError
 from exdbsql.shell.importing.postgresql.source import split_password
@@ -20,7 +20,6 @@ except ImportError as error:
         "following PostgreSQL needs the package asyncpg", hint="Run: pip install asyncpg"
     ) from error
 
-T = TypeVar("T")
 
 TEXT_SETTINGS: Final = {
     "DateStyle": "ISO, MDY",
@@ -109,7 +108,7 @@ class Source:
             address, password=password or None, server_settings=settings, timeout=self._timeout_s
         )
 
-    async def _watch(self, work: Awaitable[T]) -> T:
+    async def _watch[T](self, work: Awaitable[T]) -> T:
         """Raises TimeoutError if the source stays silent, and does not work on the request."""
         request = asyncio.ensure_future(work)
         doubted_at = None  # the value of `_chunks` when the last check failed
@@ -133,10 +132,10 @@ class Source:
                 other.terminate()
         except asyncpg.TooManyConnectionsError:
             return True  # The server answers, and nothing is known against the request.
-        except (OSError, asyncpg.PostgresError, asyncpg.InterfaceError):
+        except OSError, asyncpg.PostgresError, asyncpg.InterfaceError:
             return False
 
-    def _run(self, work: Awaitable[T]) -> T:
+    def _run[T](self, work: Awaitable[T]) -> T:
         try:
             return self._loop.run_until_complete(self._watch(work))
         except asyncpg.PostgresError as error:

@@ -87,7 +87,7 @@ class Clauses:
             self._index += 1
         return self._text[self._spans[first][0] : self._spans[self._index - 1][1]] if self._index > first else ""
 
-    def split(self) -> list["Clauses"]:
+    def split(self) -> list[Clauses]:
         """Takes the rest as a list with commas."""
         items = []
         while self:

@@ -4,7 +4,7 @@ import re
 from collections import Counter
 from dataclasses import dataclass
 from textwrap import shorten
-from typing import IO, Final, NamedTuple, TypeAlias
+from typing import IO, Final, NamedTuple
 
 from exdbsql.shell.importing.losses import Finding, Verdict
 from exdbsql.shell.importing.mysql.clauses import TOKEN, Clauses
@@ -16,7 +16,7 @@ from exdbsql.shell.importing.mysql.script import DumpError, Script, not_importab
 from exdbsql.shell.importing.mysql.variables import SAVED_FOR_DEFINITION, SAVED_FOR_DUMP, Variables
 from exdbsql.shell.importing.steps import Omission
 
-SourceName: TypeAlias = tuple[str, str]  # the database and the object
+type SourceName = tuple[str, str]  # the database and the object
 
 _PROGRAMS: Final = ("TRIGGER", "PROCEDURE", "FUNCTION", "EVENT", "PACKAGE")
 _INDEXES: Final = ("UNIQUE INDEX", "FULLTEXT INDEX", "SPATIAL INDEX", "INDEX")

@@ -6,7 +6,7 @@ one table.
 
 import re
 from collections.abc import Callable, Iterator, Mapping
-from typing import Final, TypeAlias
+from typing import Final
 
 from sqlglot import ErrorLevel, exp
 
@@ -57,7 +57,7 @@ _CONDITIONS: Final = {
     "join": ("on",),
 }
 
-_Column: TypeAlias = tuple[str, str]  # the alias of the table, and the name
+type _Column = tuple[str, str]  # the alias of the table, and the name
 
 
 class MySQLTranslator(Translator):

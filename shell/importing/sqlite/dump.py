@@ -93,7 +93,7 @@ def _trimmed(line: int, text: str) -> tuple[int, str]:
 def _run_inserts(database: Database, line: int, sql: str, prefix: str) -> None:
     try:
         _execute(database, sql.replace(f";\n{prefix}", ","))
-    except (sqlite3.Error, ValueError):
+    except sqlite3.Error, ValueError:
         for number, single in enumerate(sql.split("\n"), line):  # to find the line at fault
             _run_at(database, number, single)
 

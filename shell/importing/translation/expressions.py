@@ -7,7 +7,7 @@ rewrite that corrects or refuses what differs.
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 import sqlglot
 from sqlglot import exp
@@ -20,7 +20,7 @@ from sqlglot.schema import MappingSchema
 from exdbsql.shell.importing.steps import Name
 from exdbsql.shell.importing.translation.names import quote
 
-Node: TypeAlias = Any  # The base class of sqlglot's nodes differs between the supported versions.
+type Node = Any  # The base class of sqlglot's nodes differs between the supported versions.
 
 # The rewrite of a column may need the rewritten subquery that it comes from.
 _SOURCES_FIRST = {"with": -3, "from": -2, "join": -1}

@@ -30,7 +30,7 @@ from ..host_models import ModelStore
 class Line:
     """One node's way to the others: a queue of all frames, and one log of verdicts for all."""
 
-    def __init__(self, net: "Net", node_id: int) -> None:
+    def __init__(self, net: Net, node_id: int) -> None:
         self.net, self.node_id = net, node_id
 
     def send_bulk(self, node_id: int, frame: Frame) -> bool:

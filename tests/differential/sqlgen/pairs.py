@@ -40,7 +40,7 @@ class Databases:
     _open: bool = False
 
     @classmethod
-    def filled(cls, rng: Random, size: int) -> "Databases":
+    def filled(cls, rng: Random, size: int) -> Databases:
         """New databases with random rows."""
         made = cls(new_reference(), [exdbsql.connect(), exdbsql.connect()])
         for con in made.ours:

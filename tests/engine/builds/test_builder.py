@@ -102,7 +102,7 @@ def prepared(db, writer, make):
         builder = OnlineBuilder(builds, db.commit_lock, between_steps)
         make(builder)
         builder.catch_up()
-    except (Stop, Error):
+    except Stop, Error:
         pass
     writer.write()
     return outcome(make, Completion(builds))

@@ -452,12 +452,12 @@ def test_nodes_fed_one_log_end_equal(make_database: Make, seed: int) -> None:
                 putting((rng.randrange(5), rng.randrange(5)), table="here")(txn, db)
                 writing(txn).end_statement()
                 txn.commit()
-            except (IntegrityError, ConflictError):
+            except IntegrityError, ConflictError:
                 txn.rollback()
         try:
             row = (rng.randrange(12), rng.choice([None, rng.randrange(12)]), str(rng.random()))
             waiting.append(cluster.propose(node, putting(row)))
-        except (IntegrityError, ConflictError):
+        except IntegrityError, ConflictError:
             pass
         while waiting and rng.random() < 0.6:
             verdict = cluster.order(waiting.pop(rng.randrange(len(waiting))))

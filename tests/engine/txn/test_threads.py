@@ -115,7 +115,7 @@ def test_every_snapshot_adds_up(bank: Database) -> None:
                 try:
                     transfer(bank, rng).commit()
                     committed += 1
-                except (ConflictError, IntegrityError):
+                except ConflictError, IntegrityError:
                     continue
         finally:
             writers_left[0] -= 1
@@ -158,7 +158,7 @@ def test_one_unique_value_has_one_owner(bank: Database) -> None:
                 writing(txn).end_statement()
                 txn.commit()
                 wins.append(card)
-            except (ConflictError, IntegrityError):
+            except ConflictError, IntegrityError:
                 txn.rollback()
 
     for seed in range(3):
@@ -177,7 +177,7 @@ def test_indexes_made_and_dropped_under_readers_and_writers(bank: Database) -> N
             for _ in range(200):
                 try:
                     transfer(bank, rng).commit()
-                except (ConflictError, IntegrityError):
+                except ConflictError, IntegrityError:
                     continue
         finally:
             done.set()

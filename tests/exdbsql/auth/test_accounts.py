@@ -74,7 +74,7 @@ def test_both_ends_of_a_connection_have_their_account(listen, dial):
     try:
         server = socket.create_server((listen, 0), family=family(listen), dualstack_ipv6=listen == "::")
         client = socket.socket(family(dial))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         pytest.skip("no IPv6")
     with server, client:
         os.fchown(server.fileno(), STRANGER - 1, -1)

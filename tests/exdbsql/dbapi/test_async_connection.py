@@ -501,7 +501,7 @@ def test_a_task_that_was_begun_within_a_transaction_and_outlives_it_has_its_own(
             await is_over.wait()
             await con.run_transaction(insert)
 
-        async def begin(con: exdb.AsyncConnection) -> "asyncio.Task[None]":
+        async def begin(con: exdb.AsyncConnection) -> asyncio.Task[None]:
             return asyncio.create_task(later())
 
         task = await con.run_transaction(begin)

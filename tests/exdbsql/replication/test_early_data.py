@@ -210,7 +210,7 @@ class Received:
         self.parts = Parts()
         self.rows_in_parts: list[int] = []
 
-    def send_ahead(self, command: bytes) -> "Received":
+    def send_ahead(self, command: bytes) -> Received:
         kind, token, *rest = codec.unpack(command)
         if kind == PART:
             self.rows_in_parts.append(len(codec.unpack(rest[0])[1]))

@@ -52,7 +52,7 @@ def play(con: Connection, script: str) -> list[Any]:
         for sql in filter(None, script.split("; ")):
             cursor = con.execute(sql)
             answers.append(sorted(cursor.fetchall()) if cursor.description else cursor.rowcount)
-    except (ConflictError, IntegrityError):
+    except ConflictError, IntegrityError:
         con.rollback()
         return ["refused"]
     return answers

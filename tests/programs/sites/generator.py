@@ -24,7 +24,7 @@ class Table:
     policy: str
     has_counter: bool
     has_quarantine: bool
-    parent: "Table | None" = None
+    parent: Table | None = None
     types: dict = field(default_factory=dict)
     granted: list | None = None
     """The only columns that confined sites may update."""

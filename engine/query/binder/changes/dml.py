@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 from dataclasses import replace
-from typing import Any, TypeVar
+from typing import Any
 
 from exdbsql.engine.query.binder import literal_lists
 from exdbsql.engine.query.binder.changes.assignments import InsertedRows, Value, updated_row, values_of
@@ -57,8 +57,6 @@ from exdbsql.schema.model.objects.table import Table, View
 from exdbsql.schema.model.partitioning.partition_tree import subtree_of
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BOOLEAN, INTEGER, TEXT, XID
-
-C = TypeVar("C", Insert, Update, Delete, Merge)
 
 
 class ChangeBinder:
@@ -133,7 +131,9 @@ class ChangeBinder:
             return tuple(map(self.target.implicit_column, range(len(self.table.columns))))
         return key_of(self.target)
 
-    def with_triggers(self, change: C, assignments: Sequence[syntax.Assignment] = ()) -> C:
+    def with_triggers[C: (Insert, Update, Delete, Merge)](
+        self, change: C, assignments: Sequence[syntax.Assignment] = ()
+    ) -> C:
         """The change with the triggers that it may fire."""
         found = firing(self.context.dictionary, self.table, events_of(change), self.assigned(assignments))
         return change if found is None else replace(change, row=replace(change.row, firing=found))

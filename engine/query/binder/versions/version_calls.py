@@ -107,7 +107,7 @@ class _Functions:
         return result | (final[0] if len(final) == 1 else record(final))
 
     def block(
-        self, caller: VersionFlow, call: RoutineCall, block: nodes.Block, state: "_Locals", texts: Mapping[int, str]
+        self, caller: VersionFlow, call: RoutineCall, block: nodes.Block, state: _Locals, texts: Mapping[int, str]
     ) -> Value:
         """Follow the assignments of a PL/pgSQL body in the order of its text. Return the value of its RETURNs."""
 

@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from math import prod
-from typing import Final, TypeAlias
+from typing import Final
 
 from exdbsql.engine.query.ir import expressions as e
 from exdbsql.engine.query.ir import plan as p
@@ -23,7 +23,7 @@ from exdbsql.engine.query.rules.indexes.index_searches import SEARCH_SHARE, is_s
 from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.sql_types import BOOLEAN
 
-Relations: TypeAlias = Mapping[int, Plan]
+type Relations = Mapping[int, Plan]
 """The nodes that provide relations, by relation number."""
 
 OTHER_SHARE: Final = 1 / 3

@@ -14,7 +14,6 @@ from __future__ import annotations
 
 from collections import Counter
 from itertools import combinations
-from typing import TypeAlias
 
 from exdbsql.engine.query.ir.expressions import Column, Compare, Expr, conjuncts
 from exdbsql.engine.query.ir.immutable import immutable
@@ -26,7 +25,7 @@ from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.sql_types import BOOLEAN
 
-_Place: TypeAlias = tuple[int, int]
+type _Place = tuple[int, int]
 """A column by its relation and its position there."""
 
 

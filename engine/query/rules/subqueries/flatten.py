@@ -15,7 +15,7 @@ from __future__ import annotations
 
 from collections import Counter
 from dataclasses import replace
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.query.ir.expressions import (
     Call,
@@ -47,9 +47,9 @@ from exdbsql.engine.query.ir.plan import (
     used_rels,
     walk,
 )
-from exdbsql.engine.query.ir.statements import STATEMENT_FIELDS, Delete, Merge, Update, as_tuple, map_children
+from exdbsql.engine.query.ir.statements import STATEMENT_FIELDS, Change, Delete, Merge, Update, as_tuple, map_children
 from exdbsql.engine.query.ir.volatility import called_routines, may_move, needs_guard
-from exdbsql.engine.query.rules.common import Part, Statistics, map_part
+from exdbsql.engine.query.rules.common import Statistics, map_part
 from exdbsql.engine.query.rules.conditions.guarantees import without_conditions_on
 from exdbsql.engine.query.semantics.scope import table_source
 from exdbsql.schema.threads.recursion import recursive
@@ -67,11 +67,11 @@ class _Output(NamedTuple):
     extended: Expr
 
 
-_Outputs: TypeAlias = dict[tuple[int, int], _Output]
+type _Outputs = dict[tuple[int, int], _Output]
 """By relation and position."""
 
 
-def apply(part: Part, statistics: Statistics) -> Part:
+def apply[Part: Plan | Change](part: Part, statistics: Statistics) -> Part:
     """Flatten a whole query or change, the innermost subqueries first."""
 
     def flattened(query: Any, field: str) -> Any:

@@ -27,8 +27,9 @@ from exdbsql.engine.query.ir.plan import (
     used_rels,
     walk,
 )
+from exdbsql.engine.query.ir.statements import Change
 from exdbsql.engine.query.ir.volatility import may_move
-from exdbsql.engine.query.rules.common import Part, map_part
+from exdbsql.engine.query.rules.common import map_part
 from exdbsql.engine.query.rules.subqueries import single_use_tables
 from exdbsql.engine.query.semantics.collation_keys import collate_statement
 from exdbsql.engine.query.semantics.context import StatementContext
@@ -48,7 +49,7 @@ from exdbsql.schema.types.sql_types import SqlType
 _MAX_DEPTH: Final = 4
 
 
-def apply(part: Part, context: StatementContext, callers: tuple[Routine, ...] = ()) -> Part:
+def apply[Part: Plan | Change](part: Part, context: StatementContext, callers: tuple[Routine, ...] = ()) -> Part:
     """Inline the functions of a whole query or change. It is the body of the last of `callers`, if there are any."""
 
     def change(node: Plan) -> Plan:

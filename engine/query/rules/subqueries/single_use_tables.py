@@ -13,16 +13,18 @@ from typing import Final
 
 from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.ir.plan import RELATIONS, CteScan, Derived, Plan, Recursive, With, rewrite, walk
-from exdbsql.engine.query.ir.statements import as_tuple
+from exdbsql.engine.query.ir.statements import Change, as_tuple
 from exdbsql.engine.query.ir.volatility import has_effects, may_move
-from exdbsql.engine.query.rules.common import Part, map_part, map_plans
+from exdbsql.engine.query.rules.common import map_part, map_plans
 
 _MOST_TABLES: Final = 50
 """A longer clause stays, because the time to plan nested subqueries grows faster than their depth."""
 _MOST_COPIED_NODES: Final = 2000
 
 
-def merged_tables(tables: Mapping[int, Part], main: Part, new_rel: Callable[[], int]) -> tuple[dict[int, Part], Part]:
+def merged_tables[Part: Plan | Change](
+    tables: Mapping[int, Part], main: Part, new_rel: Callable[[], int]
+) -> tuple[dict[int, Part], Part]:
     """The remaining tables of one WITH clause by number, and its statement. A table must precede its readers."""
     if not 0 < len(tables) <= _MOST_TABLES:
         return dict(tables), main
@@ -46,7 +48,7 @@ def merged_tables(tables: Mapping[int, Part], main: Part, new_rel: Callable[[], 
     return kept, map_part(main, subquery)
 
 
-def apply(part: Part, new_rel: Callable[[], int]) -> Part:
+def apply[Part: Plan | Change](part: Part, new_rel: Callable[[], int]) -> Part:
     """Apply `merged_tables` to each WITH clause inside a query or a change."""
     changed: Part = map_part(part, lambda node: _merged(node, new_rel))
     return changed

@@ -33,13 +33,13 @@ from exdbsql.engine.query.ir.plan import (
     rewrite,
     walk,
 )
-from exdbsql.engine.query.ir.statements import as_tuple
+from exdbsql.engine.query.ir.statements import Change, as_tuple
 from exdbsql.engine.query.ir.volatility import may_move
-from exdbsql.engine.query.rules.common import Part, map_part
+from exdbsql.engine.query.rules.common import map_part
 from exdbsql.schema.threads.recursion import recursive
 
 
-def apply(plan: Part) -> Part:
+def apply[Part: Plan | Change](plan: Part) -> Part:
     """A whole query or change without such outputs."""
     nodes = list(walk(as_tuple(plan)))
     readers = Counter((node.rel, node.index) for node in nodes if type(node) is Column)

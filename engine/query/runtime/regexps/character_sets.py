@@ -138,12 +138,12 @@ def literal(code: int, flags: int) -> Character:
     return members.node()
 
 
-def compiled(source: Source, *, is_ascii: bool) -> "re.Pattern[str]":
+def compiled(source: Source, *, is_ascii: bool) -> re.Pattern[str]:
     """A leaf's pattern for a text. `is_ascii` tells whether the text has only ASCII characters."""
     return re.compile(source.narrow) if is_ascii or not source.needs_unicode else compiled_wide(source)
 
 
-def compiled_wide(source: Source) -> "re.Pattern[str]":
+def compiled_wide(source: Source) -> re.Pattern[str]:
     """The pattern in `regex`. Its searches also take the arguments ``timeout`` and ``concurrent``."""
     import regex  # The import is slow, and few programs need it.
 

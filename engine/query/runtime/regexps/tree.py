@@ -55,7 +55,7 @@ class Node:
     longest: float = 0
     size = 1
     first = 0
-    children: tuple["Node", ...] = ()
+    children: tuple[Node, ...] = ()
 
     @property
     def is_fixed(self) -> bool:

@@ -84,7 +84,7 @@ class RowFile(Sequence[Any]):
         for chunk, _ in self._area.chunks(rows):
             self.append(chunk)
 
-    def mapped(self, function: Callable[[Any], Any]) -> "RowFile":
+    def mapped(self, function: Callable[[Any], Any]) -> RowFile:
         """A new file with the results of a function."""
         return RowFile(self._area, map(function, self))
 

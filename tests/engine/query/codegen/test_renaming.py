@@ -45,7 +45,7 @@ def renamable(texts):
         places.append(found)
         try:
             tree = sqlglot.parse_one(sql, read="postgres")
-        except (sqlglot.errors.SqlglotError, RecursionError):
+        except sqlglot.errors.SqlglotError, RecursionError:
             tree = exp.Command()
         if (
             isinstance(tree, exp.Command)
