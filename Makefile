@@ -1,5 +1,6 @@
 # `make demo` and `make test` work on a fresh machine. They install the dependencies into .venv.
-PYTHON ?= python3
+# Tables on disk need the version in .python-version. With a later one, their tests are skipped.
+PYTHON ?= $(shell python$$(cat .python-version) -c 'import sys; print(sys.executable)' 2>/dev/null || echo python3)
 VENV := .venv
 BIN := $(VENV)/bin
 INSTALLED := $(VENV)/.installed
@@ -53,7 +54,7 @@ $(INSTALLED): pyproject.toml $(LOCK)
 	@$(UNLOCKED_INSTALL) $(LOCK:%=--constraint %) --upgrade pip setuptools
 	@$(PIP_INSTALL) --editable '.[dev]'
 	@$(UNLOCKED_INSTALL) --upgrade --no-warn-conflicts --target $(VENV)/released $(RELEASED_LIBRARIES)
-	@$(PIP_INSTALL) --only-binary :all: 'mpi4py>=4.0' mpich || echo "MPI has no wheels for this system; the MPI tests are skipped"
+	@$(PIP_INSTALL) --only-binary :all: 'mpi4py>=4.1' mpich || echo "MPI has no wheels for this system; the MPI tests are skipped"
 	@touch $@
 
 demo: $(INSTALLED)

@@ -25,7 +25,7 @@ def at_each_line(point: Callable[[], None]) -> Iterator[None]:
 
 @contextmanager
 def at_each_collection(point: Callable[[], None]) -> Iterator[None]:
-    """Call `point` wherever the collector may run, and with it a destructor: in Python 3.11 that is inside of calls into C too."""
+    """Call `point` wherever the collector may run, and with it a destructor."""
     hoard: list[object] = []
 
     def collected(phase: str, _: object) -> None:

@@ -37,7 +37,6 @@ jobs:
           - integrations
           - postgresql_18
           - oldest
-          - python_3_12
           - newest
           - release
           - threads
@@ -48,7 +47,7 @@ jobs:
         run: |
           apt-get update -qq
           DEBIAN_FRONTEND=noninteractive apt-get install -qq --no-install-recommends \
-            build-essential ca-certificates git iproute2 libseccomp2 netbase openssl procps python3-venv tzdata
+            build-essential ca-certificates git iproute2 libseccomp2 netbase openssl procps python3 tzdata
           git config --system --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/checkout@v5
         with:
@@ -95,7 +94,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.13"
+          python-version-file: .python-version
       - run: python -m pip install --constraint constraints.txt .
       - name: Use a durable database outside the checkout
         working-directory: ${{ runner.temp }}

@@ -10,7 +10,7 @@ from typing import Final
 from exdbsql.schema.errors import Error, NotSupportedError
 from exdbsql.schema.sqlstate import FEATURE_NOT_SUPPORTED
 
-INSTALLING: Final = 'Run "pip install rocksdict". If pip finds no build, use a 64-bit Python from 3.11 to 3.14.'
+INSTALLING: Final = 'Run "pip install rocksdict". If pip finds no build, use a 64-bit Python 3.14.'
 
 
 def _import_problem() -> str | None:

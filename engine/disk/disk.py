@@ -114,7 +114,7 @@ class Disk:
 
     @cached_property
     def rocks(self) -> Rocks:
-        """The open database. Only its opening awaits `_lock`, because Python 3.11 holds another lock in a property."""
+        """The open database. Only its opening awaits `_lock`."""
         with self._lock if self.failure is None else nullcontext():
             if (failure := self.failure) is not None:
                 raise failure.again()

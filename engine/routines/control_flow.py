@@ -203,7 +203,7 @@ class ControlFlow:
 
     def _while(self, node: nodes.While) -> None:
         builder = self._builder
-        with self._loop("while True", node):  # Python 3.11 optimizes only loops that jump back unconditionally.
+        with self._loop("while True", node):
             if node.condition is not None:
                 builder.add(f"if not {builder.condition(node.condition)}: break")
             self.body(node.body)

@@ -114,7 +114,7 @@ def paused_collections() -> Iterator[None]:
     """Suspend automatic collections while modules are imported. Their objects survive, so collections free little.
 
     Freezing and unfreezing then moves all young objects, also the program's, to the oldest generation without visiting
-    them. That step is skipped if objects are already frozen, as some always are in Python 3.12.
+    them. That step is skipped if objects are already frozen.
     """
     if not gc.isenabled():  # The program or another thread has disabled them, and decides when they resume.
         yield

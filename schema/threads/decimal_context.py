@@ -4,8 +4,7 @@ Decimal arithmetic uses the context of the current thread, and ``decimal.Context
 ``decimal.DefaultContext``. The host program may change both. Therefore every context is created by `new_context`, and
 the entry points of the database install one while they run.
 
-An entry point installs it in a copy of the caller's context variables. A finalizer may run a statement at any
-allocation, and Python 3.11 crashes if a context is changed while another change to it is in progress.
+An entry point installs it in a copy of the caller's context variables.
 
 A session has its own context variables, with an exact context and the DateStyle. Its statements copy the caller's only
 if the database has user-defined functions.

@@ -1,9 +1,8 @@
 """Deep recursion without raising Python's recursion limit.
 
-The limit applies to the whole process, and on Python 3.11 it also protects the C stacks of the host's threads. A
-function that recurses over a statement is therefore decorated with `recursive`, which divides the call stack into
-segments. Each segment is a greenlet. A greenlet inherits the recursion depth of the code that starts it, so one loop
-(a trampoline) starts all segments from the same depth.
+The limit applies to the whole process. A function that recurses over a statement is therefore decorated with
+`recursive`, which divides the call stack into segments. Each segment is a greenlet. A greenlet inherits the recursion
+depth of the code that starts it, so one loop (a trampoline) starts all segments from the same depth.
 """
 
 import threading

@@ -53,7 +53,7 @@ def check(name, cache, server):
     script, folder = JOURNEYS / name / "run.sh", cache / name
     folder.mkdir(parents=True, exist_ok=True)
     log = folder / "install.log"
-    if not succeeds(["bash", script, "install", folder], log, INSTALL_TIMEOUT_S):
+    if not succeeds(["env", f"PYTHON={sys.executable}", "bash", script, "install", folder], log, INSTALL_TIMEOUT_S):
         return "NOT INSTALLED", log
     log = folder / f"{server}.log"
     command = namespace.isolated(sys.executable, "-m", "tests.applications.inside", server, script, folder)

@@ -1,5 +1,6 @@
 """Every name, parameter, flag and configuration key of the releases is still accepted."""
 
+import inspect
 import json
 import pkgutil
 from pathlib import Path
@@ -38,6 +39,14 @@ def release(request):
         return describe(request.param, "names", "errors", "flags")
     recorded = {part: json.loads((DATA / f"{part}.json").read_text()) for part in ("names", "errors")}
     return recorded | {"flags": (DATA / "flags.txt").read_text().splitlines()}
+
+
+def test_the_public_signatures_can_be_inspected():
+    """`inspect.signature` evaluates annotations, and fails on a name that only mypy imports."""
+    names = [getattr(exdbsql, name) for name in exdbsql.__all__]
+    members = [one for cls in filter(inspect.isclass, names) for _, one in inspect.getmembers(cls)]
+    functions = [one for one in names + members if inspect.isfunction(one)]
+    assert len(list(map(inspect.signature, functions))) > 100
 
 
 CHANGED_DEFAULTS = {"is_disk", "all_nodes", "decimals", "schemas", "databases", "database_flags"}

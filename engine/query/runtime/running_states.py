@@ -93,7 +93,7 @@ class FloatSpread(RunningState):
 
     def _add_pending(self) -> None:
         self._spread = deque(running_spreads(self, self._added, self._total, self._spread), maxlen=1)[0]
-        self._total = reduce(operator.add, self, self._total)  # `sum` rounds differently from Python 3.12 on.
+        self._total = reduce(operator.add, self, self._total)  # `sum` compensates for rounding, unlike PostgreSQL.
 
     def variance(self, *, population: bool, root: bool) -> float | None:
         """The variance, or its square root."""

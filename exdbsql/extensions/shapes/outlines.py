@@ -13,7 +13,7 @@ from exdbsql.schema.threads.preemption import yielding
 
 
 def _total(numbers: Iterable[float]) -> float:
-    """`sum` rounds differently since Python 3.12."""
+    """`sum` compensates for rounding, unlike PostgreSQL."""
     return reduce(add, yielding(numbers), 0.0)
 
 

@@ -112,7 +112,7 @@ def cover_density(weights: Weights, vector: TsVector, query: TsQuery, normalizat
     for cover in _covers(Program(query.nodes), _occurrences(vector, query)):
         first, last, inverse_sum = cover[0][0], cover[-1][0], 0.0
         for _, weight, _ in cover:
-            inverse_sum += inverses[weight]  # `sum` rounds differently from Python 3.12.
+            inverse_sum += inverses[weight]  # `sum` compensates for rounding, unlike PostgreSQL.
         noise = last - first - (len(cover) - 1)
         result += len(cover) / inverse_sum / (1 + (noise if noise >= 0 else (len(cover) - 1) // 2))
         if (middle := (first + last) / 2) > previous_middle:

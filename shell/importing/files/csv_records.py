@@ -1,7 +1,7 @@
 """Rewrites CSV as COPY text, a block at a time.
 
-The `csv` module cannot tell a quoted empty field from an unquoted one before Python 3.12, and its limit on the size of
-a field is global. As in spreadsheets, a quote is special only at the start of a field.
+The `csv` module is not used, because its limit on the size of a field is global. As in spreadsheets, a quote is special
+only at the start of a field.
 """
 
 import re

@@ -1,6 +1,7 @@
 # Sourced by each NAME/run.sh, after it has set VERSION and defined the function `install`.
 #   run.sh install DIR   installs the application into DIR, unless `install` has succeeded there in its present form
 #   run.sh run DIR       continues with the rest of run.sh, in a copy of its folder; URLS lists the three nodes
+# PYTHON is the interpreter of the tests.
 # BLOCKED_BY names the missing feature of a journey that is known to fail.
 set -euo pipefail
 SOURCE=$(realpath "$(dirname "$0")") DIR=${2:?folder}
@@ -8,7 +9,7 @@ export DO_NOT_TRACK=1 NO_UPDATE_NOTIFIER=1 npm_config_update_notifier=false PIP_
 cd "$DIR"
 
 from_pypi() {
-    python3 -m venv --clear venv
+    "$PYTHON" -m venv --clear venv
     venv/bin/python -m pip install --quiet --no-compile "$@"
 }
 

@@ -27,15 +27,15 @@ def test_table_files_have_the_format_of_release_0_3_0(tmp_path):
 @pytest.mark.parametrize(
     ("python", "system", "machine", "has_wheel"),
     [
-        ("3.11", "linux", "x86_64", True),
+        ("3.14", "linux", "x86_64", True),
         ("3.14", "linux", "aarch64", True),
         ("3.14", "darwin", "arm64", True),
-        ("3.12", "darwin", "x86_64", True),
-        ("3.13", "win32", "AMD64", True),
+        ("3.14", "darwin", "x86_64", True),
+        ("3.14", "win32", "AMD64", True),
         ("3.15", "linux", "x86_64", False),
-        ("3.13", "win32", "ARM64", False),
-        ("3.11", "linux", "armv7l", False),
-        ("3.11", "freebsd14", "amd64", False),
+        ("3.14", "win32", "ARM64", False),
+        ("3.14", "linux", "armv7l", False),
+        ("3.14", "freebsd14", "amd64", False),
     ],
 )
 def test_rocksdict_is_required_where_it_has_a_wheel(python, system, machine, has_wheel):
