@@ -119,8 +119,8 @@ class SqlService(BaseService):
 
     async def _listen(self) -> asyncio.Server:
         if isinstance(self.address, SharedName):
-            return await self.loop.create_unix_server(
-                lambda: Login(self), sock=listen_as(self.address), backlog=BACKLOG
+            return await self.loop.create_unix_server(  # Only the holder of the name's lock removes its socket.
+                lambda: Login(self), sock=listen_as(self.address), backlog=BACKLOG, cleanup_socket=False
             )
         host, port = self.address.host, self.address.port
         try:
