@@ -6,8 +6,6 @@ application never gets an in-memory database instead of a durable one.
 Transaction managers other than MVCC raise NotSupportedError.
 """
 
-from __future__ import annotations  # `inspect.signature` would fail on the names that only mypy imports
-
 import os
 from dataclasses import dataclass
 from datetime import datetime
@@ -67,6 +65,7 @@ from exdbsql.schema.errors import (
     NotSupportedError,
     OperationalError,
 )
+from exdbsql.schema.files import strict_paths
 from exdbsql.schema.files.local_paths import local_path, refuse_url
 from exdbsql.schema.model import dictionary as model
 from exdbsql.schema.model.objects.table import StorageOption, TableKind
@@ -409,7 +408,7 @@ def archive_marker(
     if node is None and state_dir is None:
         return None
     path = state_folder(name, state_dir) / ("archived" if node is None else f"archived-{node.nodeId}")
-    return None if is_disk and not path.exists() else path
+    return None if is_disk and not strict_paths.exists(path) else path
 
 
 def _memory_limit(db_segment_size: int | None) -> int | None:
@@ -565,7 +564,7 @@ def verify(
     replay: bool = True,
     progress: Progress | None = None,
     identity: PathName | None = None,
-) -> Verification:
+) -> "Verification":  # noqa: UP037 - `inspect.signature` cannot evaluate it
     """Check a backup file, an archive, a data directory or a node's state directory, without changing it.
 
     Args:

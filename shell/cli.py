@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from exdbsql.daemon.signals import exit_on_stop_signals
+from exdbsql.schema.files import strict_paths
 from exdbsql.shell.render.settings import FORMATS
 from exdbsql.shell.subcommands.backup import backup, restore, salvage, verify, without_archive_option
 from exdbsql.shell.subcommands.confine import confine
@@ -86,7 +87,11 @@ def certs(
             click.echo(f"wrote {path}")
         click.echo("Copy all files but ca.key to each node. Keep ca.key private: renewals need it.")
         return
-    if (folder / "ca.key").exists() and (folder / "node.crt").exists() and not is_deployment(folder):
+    if (
+        strict_paths.exists(folder / "ca.key")
+        and strict_paths.exists(folder / "node.crt")
+        and not is_deployment(folder)
+    ):
         if host or alt_names:
             raise click.UsageError(f"all nodes share the certificate in {folder}; give further names with --add")
         _say_renewed(or_exit(lambda: certificate_folder.renew(folder, [add] if add else [], days)))

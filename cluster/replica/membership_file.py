@@ -22,6 +22,7 @@ from exdbsql.cluster.core.messages import Watermark
 from exdbsql.cluster.core.ready import Marker
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ClusterError
+from exdbsql.schema.files import strict_paths
 from exdbsql.schema.files.disk_sync import make_folder, sync_file, sync_folder
 from exdbsql.schema.files.faults import file_sqlstate
 
@@ -93,7 +94,7 @@ class MembershipFile:
         if marker.backs_long_leases:
             content["backs_long_leases"] = True
         try:
-            if not self.path.exists():
+            if not strict_paths.exists(self.path):
                 make_folder(self.path.parent)
             with aside.open("w", encoding="utf-8") as file:
                 json.dump(content, file, indent=2)
@@ -110,7 +111,7 @@ class MembershipFile:
         """Forget the cluster; nothing happens where there is no marker."""
         try:
             self.path.unlink(missing_ok=True)
-            if self.path.parent.exists():
+            if strict_paths.exists(self.path.parent):
                 sync_folder(self.path.parent)
         except OSError as error:
             raise self._unusable(error) from error

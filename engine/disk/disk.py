@@ -35,6 +35,7 @@ from exdbsql.engine.disk.saved_files import TABLE_FILE, Files, Inventory, list_f
 from exdbsql.engine.disk.scrub import FIRST_PASS_S, Scrub
 from exdbsql.engine.disk.temporary_files import TemporaryFiles
 from exdbsql.engine.disk.ticker import Ticker
+from exdbsql.schema.files import strict_paths
 from exdbsql.schema.files.faults import Fault, classify
 from exdbsql.schema.files.loads import wait_in_commits_of
 from exdbsql.schema.files.shortages import RETRY_S, awaiting_descriptors
@@ -114,7 +115,7 @@ class Disk:
 
     @cached_property
     def rocks(self) -> Rocks:
-        """The open database. Only its opening awaits `_lock`."""
+        """The open database. The first use opens it under `_lock`."""
         with self._lock if self.failure is None else nullcontext():
             if (failure := self.failure) is not None:
                 raise failure.again()
@@ -160,7 +161,7 @@ class Disk:
             self._files, self._process = Path(tempfile.mkdtemp(prefix="", dir=folder.absolute())), os.getpid()
             self._remove = weakref.finalize(self, _remove, self._files, self._process)
             restore_files(saved, files, self._files, is_reader)
-            has_symlinks = any(map(Path.is_symlink, self._files.iterdir()))
+            has_symlinks = any(map(strict_paths.is_symlink, self._files.iterdir()))
         except OSError as problem:
             raise disk_error(problem) from None
         self._rocks = Rocks(self._files, self.memory_bytes // 2, has_symlinks, self.damaged_files)
@@ -459,7 +460,7 @@ class Disk:
 
     def _manifest_bytes(self) -> int:
         with suppress(OSError):
-            return sum(path.stat().st_size for path in self._files.glob("MANIFEST-*"))
+            return sum(path.stat().st_size for path in strict_paths.glob(self._files, "MANIFEST-*"))
         return 0
 
     def restore(self, folder: Path, inventory: Inventory, *, is_reader: bool = False) -> None:

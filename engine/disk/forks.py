@@ -16,6 +16,7 @@ from typing import Final, Protocol
 from weakref import WeakSet
 
 from exdbsql.engine.disk.errors import DiskError
+from exdbsql.schema.files import strict_paths
 from exdbsql.schema.sqlstate import OBJECT_NOT_IN_PREREQUISITE_STATE
 from exdbsql.schema.threads.locks import new_lock
 from exdbsql.schema.threads.preemption import unpatched
@@ -63,7 +64,7 @@ def _end_pool() -> bool:
     pool = rocksdict.Env()
     pool.set_low_priority_background_threads(0)
     pool.set_high_priority_background_threads(0)
-    for _ in range(_POLLS if _THREADS.is_dir() else 0):
+    for _ in range(_POLLS if strict_paths.is_dir(_THREADS) else 0):
         with suppress(OSError):  # a thread has just ended
             if not any((thread / "comm").read_bytes().startswith(b"rocksdb:") for thread in _THREADS.iterdir()):
                 return True

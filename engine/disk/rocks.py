@@ -29,6 +29,7 @@ from exdbsql.engine.disk.errors import DiskError, disk_error, is_damage
 from exdbsql.engine.disk.manifest import Listed, write_manifest, write_sequences
 from exdbsql.engine.disk.memtables import Memtables
 from exdbsql.engine.disk.saved_files import TABLE_FILE, copy_files, link_file, restore_files
+from exdbsql.schema.files import strict_paths
 from exdbsql.schema.files.faults import DAMAGE, Fault, classify
 from exdbsql.schema.sqlstate import IO_ERROR
 from exdbsql.schema.threads.locks import new_lock, new_reentrant_lock
@@ -295,7 +296,7 @@ class Rocks:
             for file in files:
                 source, target = self.folder / file.name, folder / file.name
                 with suppress(FileNotFoundError):  # if it is still current, the cursor reports it
-                    if not (target.exists() or link_file(source, target, source.is_symlink())):
+                    if not (strict_paths.exists(target) or link_file(source, target, strict_paths.is_symlink(source))):
                         shutil.copyfile(source, target)
             sequences = _sequences(self._database)
             if {file.name for file in files} <= sequences.keys():

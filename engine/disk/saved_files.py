@@ -15,6 +15,7 @@ from typing import Final, NamedTuple
 
 from exdbsql.engine.disk.errors import damaged
 from exdbsql.engine.disk.manifest import SEQUENCES
+from exdbsql.schema.files import strict_paths
 from exdbsql.schema.files.disk_sync import sync_file, sync_folder
 from exdbsql.schema.files.faults import DAMAGE, classify
 from exdbsql.schema.files.uncached_reads import open_uncached
@@ -51,14 +52,14 @@ def copy_files(working: Path, names: Collection[str], target: Path) -> None:
     (target / manifest.name).write_bytes(edits)
     (target / "CURRENT").write_bytes(current)
     for name in names:
-        if not ((target / name).exists() or link_file(working / name, target / name, False)):
+        if not (strict_paths.exists(target / name) or link_file(working / name, target / name, False)):
             shutil.copyfile(working / name, target / name)
             _sync(target / name)
 
 
 def sync_copy(folder: Path) -> None:
     """Make a result of `copy_files` durable. Its table files are synced already."""
-    for file in [*folder.glob("MANIFEST-*"), folder / "CURRENT", *folder.glob(SEQUENCES)]:
+    for file in [*strict_paths.glob(folder, "MANIFEST-*"), folder / "CURRENT", *strict_paths.glob(folder, SEQUENCES)]:
         _sync(file)
     sync_folder(folder)
 
@@ -70,7 +71,7 @@ def _sync(file: Path) -> None:
 
 def list_files(folder: Path) -> Files:
     """List the files that a restore needs."""
-    files = [*folder.glob(f"*{TABLE_FILE}"), *folder.glob("MANIFEST-*"), folder / "CURRENT"]
+    files = [*strict_paths.glob(folder, f"*{TABLE_FILE}"), *strict_paths.glob(folder, "MANIFEST-*"), folder / "CURRENT"]
     return [(file.name, file.stat().st_size, _checksum(file)) for file in sorted(files)]
 
 
@@ -85,7 +86,7 @@ def restore_files(saved: Path, files: Files, target: Path, is_reader: bool) -> N
 
 def check_file(file: Path, size: int, checksum: int = 0) -> None:
     """Raise DiskError unless a file matches its entry in the inventory."""
-    if not file.exists():
+    if not strict_paths.exists(file):
         raise damaged(f"{file} is missing")
     if (found := file.stat().st_size) != size:
         raise damaged(f"{file} has {found} bytes instead of {size}")

@@ -19,6 +19,7 @@ from exdbsql.engine.disk.key_space import BATCH_KEYS
 from exdbsql.engine.disk.rocks import BEYOND_KEYS, Rocks, file_cursor
 from exdbsql.engine.disk.saved_files import check_file, reading
 from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.files import strict_paths
 from exdbsql.schema.files.faults import DAMAGE, classify
 from exdbsql.schema.files.uncached_reads import open_uncached
 from exdbsql.schema.threads.jobs import IDLE, PROCESS_JOBS, Scheduler
@@ -79,7 +80,7 @@ class Scrub:
                 self._damaged.replace_by_checkpoint([check.path])
         for check in () if rocks is None else self._current(rocks):
             yield from self._finds_damage(check)
-        self._checksums = {path: checksum for path, checksum in self._checksums.items() if path.exists()}
+        self._checksums = {path: checksum for path, checksum in self._checksums.items() if strict_paths.exists(path)}
 
     def _finds_damage(self, check: Check) -> Generator[int, None, bool]:
         try:

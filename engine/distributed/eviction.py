@@ -163,7 +163,7 @@ class Eviction:
         return True
 
 
-type _Member = tuple["_TableEviction", Key]
+type _Member = tuple[_TableEviction, Key]
 
 
 class _Family:

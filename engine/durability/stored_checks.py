@@ -14,6 +14,7 @@ from exdbsql.engine.disk.scrub import STEP_BYTES, Check, Steps
 from exdbsql.engine.log.damaged_records import verify_file
 from exdbsql.engine.log.wal import WriteAheadLog
 from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.files import strict_paths
 from exdbsql.schema.sqlstate import DATA_CORRUPTED
 from exdbsql.schema.types.codec import unpack_tuples
 
@@ -40,7 +41,7 @@ def stored_checks(disk: Disk, log: WriteAheadLog) -> Iterator[Check]:
 
 
 def _records(path: Path, format_version: int, size: int) -> Steps:
-    if not path.exists():
+    if not strict_paths.exists(path):
         raise OperationalError(f"{path} is missing", sqlstate=DATA_CORRUPTED)
     yield from verify_file(path, format_version, size, _RECORDS_BYTES)
 

@@ -46,6 +46,7 @@ from exdbsql.engine.log.features import Features
 from exdbsql.engine.log.redo import LoggedChanges, LoggedDatabase, Merge, dots_to_wire, merges_to_wire
 from exdbsql.engine.mvcc.tables.commit_dots import TableDots
 from exdbsql.schema.errors import BusyError, Error
+from exdbsql.schema.files import strict_paths
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.objects.system_tables import SLOTS
 from exdbsql.schema.model.objects.table import REPLICATED
@@ -476,7 +477,7 @@ class History:
     def _remember_settings(self) -> None:
         if self.limit_bytes != _stored_limit(self.files.path("")):
             self.files.create("limit", [b"%d" % self.limit_bytes])
-        if self.is_archived and not self.files.path(ARCHIVE).exists():
+        if self.is_archived and not strict_paths.exists(self.files.path(ARCHIVE)):
             self.files.create(ARCHIVE, ())
 
     def close(self) -> None:

@@ -22,6 +22,7 @@ from exdbsql.engine.history.weights import NO_WEIGHTS, Weights
 from exdbsql.engine.log import lock_file
 from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.errors import Error
+from exdbsql.schema.files import strict_paths
 from exdbsql.schema.files.bad_sectors import BadSectors, Retries
 from exdbsql.schema.files.disk_sync import make_folder, sync_file, sync_folder
 from exdbsql.schema.files.faults import Fault, classify
@@ -107,7 +108,7 @@ class SegmentFiles:
         sectors = BadSectors(Retries().wait)
         self.folder, self.is_durable = folder, True
         with _unless_damaged():
-            paths = sorted(folder.glob("*.segment"), reverse=True)
+            paths = sorted(strict_paths.glob(folder, "*.segment"), reverse=True)
             for age, path in enumerate(paths):
                 if int(path.stem) + age != int(paths[0].stem):
                     break
@@ -116,9 +117,9 @@ class SegmentFiles:
                     *self.own,
                 )
         with _unless_damaged():
-            self.copies = tuple(_read_copy(path, sectors) for path in sorted(folder.glob("*.copy")))
+            self.copies = tuple(_read_copy(path, sectors) for path in sorted(strict_paths.glob(folder, "*.copy")))
         with suppress(OSError):
-            for path in set(folder.glob("*.*")).difference(one.path for one in self.own + self.copies):
+            for path in set(strict_paths.glob(folder, "*.*")).difference(one.path for one in self.own + self.copies):
                 path.unlink()
 
     def path(self, name: str) -> Path:
@@ -127,7 +128,7 @@ class SegmentFiles:
             self.folder = Path(mkdtemp(prefix=_PREFIX))
             self._locks.callback(os.close, lock_file.lock(self.folder))
             _remove_abandoned_folders(self.folder)
-        if not self.folder.exists():
+        if not strict_paths.exists(self.folder):
             make_folder(self.folder)
         return self.folder / name
 
@@ -209,9 +210,9 @@ class SegmentFiles:
 
 def _remove_abandoned_folders(own: Path) -> None:
     """Delete the temporary folders of this user's killed processes. A folder is locked before it gets a segment."""
-    for folder in own.parent.glob(f"{_PREFIX}*"):
+    for folder in strict_paths.glob(own.parent, f"{_PREFIX}*"):
         with suppress(OSError, Error):
-            if folder.lstat().st_uid == own.stat().st_uid and any(folder.glob("*.segment")):
+            if folder.lstat().st_uid == own.stat().st_uid and any(strict_paths.glob(folder, "*.segment")):
                 os.close(lock_file.lock(folder))
                 shutil.rmtree(folder)
 

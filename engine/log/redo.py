@@ -57,9 +57,9 @@ SPILLED: Final = 3
 _UNSYNCED_PARTS: Final = 32
 """The sync of another commit must not have to write more."""
 
-type LoggedChanges = "Sequence[tuple[StoredTable, Mapping[Key, Row | None]]]"
+type LoggedChanges = Sequence[tuple[StoredTable, Mapping[Key, Row | None]]]
 type Vector = Mapping[int, int]
-type Merge = "tuple[StoredTable, Knowledge, Vector, Sequence[Key], ConflictLog]"
+type Merge = tuple[StoredTable, Knowledge, Vector, Sequence[Key], ConflictLog]
 """The arguments of `take_in` for a table."""
 
 

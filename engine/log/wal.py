@@ -64,6 +64,7 @@ from exdbsql.engine.log.records import (
 )
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.files import strict_paths
 from exdbsql.schema.files.bad_sectors import BadSectors, Retries
 from exdbsql.schema.files.disk_sync import make_folder, open_folder, sync_data, sync_file, sync_folder
 from exdbsql.schema.files.faults import Fault, classify
@@ -153,10 +154,10 @@ class WriteAheadLog:
     def _acquire(self) -> None:
         folder = self.folder
         try:
-            if not any(folder.glob(f"*{_CHECKPOINT}")):
+            if not any(strict_paths.glob(folder, f"*{_CHECKPOINT}")):
                 make_folder(folder)
             self._lock = lock_file.lock(folder)
-            for unfinished in folder.glob(f"*{_UNFINISHED}"):
+            for unfinished in strict_paths.glob(folder, f"*{_UNFINISHED}"):
                 unfinished.unlink()
             shutil.rmtree(folder / WORKING_TABLES, ignore_errors=True)
         except OSError as problem:
@@ -167,7 +168,7 @@ class WriteAheadLog:
         """Delete the folders of table files that belong to no checkpoint."""
         for path in self.folder.iterdir():
             is_ours = re.fullmatch(r"\d{12}\.tables(\.tmp)?", path.name)
-            if is_ours and not path.with_suffix(_CHECKPOINT).exists():
+            if is_ours and not strict_paths.exists(path.with_suffix(_CHECKPOINT)):
                 shutil.rmtree(path, ignore_errors=True)
 
     # ---- what a start reads ----
@@ -216,7 +217,7 @@ class WriteAheadLog:
         synced.setdefault(self._number, HEADER.size)  # The segment precedes its checkpoint.
         newest = max([*synced, *self._numbers(_SEGMENT)])
         for number in range(self._number, newest + 1):
-            if (path := self._path(number, _SEGMENT)).exists():
+            if strict_paths.exists(path := self._path(number, _SEGMENT)):
                 yield from self._read_segment(path, synced.get(number, 0), is_last=number == newest)
             else:
                 yield self._gap(path, "log segment is missing")
@@ -413,7 +414,7 @@ class WriteAheadLog:
     def _refuse_where_removed(self) -> None:
         """The segment has no name, as far as the file system counts them, which some do not."""
         path = self._path(self._number, _SEGMENT)
-        if path.exists() and os.path.samestat(path.stat(), os.fstat(self._file)):
+        if strict_paths.exists(path) and os.path.samestat(path.stat(), os.fstat(self._file)):
             return
         way = (
             "All rows are still in memory. Export them with COPY ... TO before this process exits."
@@ -567,7 +568,7 @@ class WriteAheadLog:
 
     def _open_segment(self, number: int, sync_names: Callable[[], object]) -> None:
         path = self._path(number, _SEGMENT)
-        file, is_new = -1, not path.exists()
+        file, is_new = -1, not strict_paths.exists(path)
         try:
             file = os.open(path, lock_file.OPEN_FLAGS, 0o600)
             length = os.fstat(file).st_size
@@ -581,7 +582,7 @@ class WriteAheadLog:
         except BaseException as problem:
             if file >= 0:
                 os.close(file)
-            if is_new and path.exists():
+            if is_new and strict_paths.exists(path):
                 self._remove_segment(path, sync_names)
             if isinstance(problem, OSError):
                 raise io_error(path, problem) from problem
@@ -633,7 +634,7 @@ class LogReader(WriteAheadLog):
     @property
     def table_bytes(self) -> int:
         """The size of the checkpoint's table files."""
-        return sum(path.stat().st_size for path in self.checkpoint_path.with_suffix(_TABLES).glob("*"))
+        return sum(path.stat().st_size for path in strict_paths.glob(self.checkpoint_path.with_suffix(_TABLES), "*"))
 
     @property
     def stored_bytes(self) -> int:
@@ -796,7 +797,7 @@ def is_left(folder: Path) -> bool:
     try:
         os.kill(process, 0)
     except ProcessLookupError:
-        return any(folder.glob(f"*{_CHECKPOINT}"))
+        return any(strict_paths.glob(folder, f"*{_CHECKPOINT}"))
     except OverflowError, OSError:
         pass  # it belongs to another user
     return False

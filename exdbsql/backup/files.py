@@ -13,6 +13,7 @@ from typing import Any, BinaryIO, Final
 from exdbsql.backup.information import PathName
 from exdbsql.engine.log.io_errors import io_error
 from exdbsql.schema.errors import InvalidParameterError, NotSupportedError
+from exdbsql.schema.files import strict_paths
 from exdbsql.schema.files.disk_sync import sync_data, sync_file, sync_folder
 from exdbsql.schema.files.local_paths import local_path, refuse_url
 
@@ -78,7 +79,7 @@ def atomic_file(path: Path, *, replace: bool = True) -> Iterator[Callable[[bytes
 
     try:
         with file_errors(path):
-            if path.exists() and not path.is_file():
+            if strict_paths.exists(path) and not strict_paths.is_file(path):
                 raise OSError(errno.EINVAL, "not a regular file")
             with open(temporary, "xb", buffering=0, opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
                 yield write
@@ -97,7 +98,7 @@ def _linked(temporary: Path, final: Path) -> bool:
     try:
         os.link(temporary, final)
     except OSError:
-        if final.exists():
+        if strict_paths.exists(final):
             raise FileExistsError(errno.EEXIST, "File exists") from None
         return False
     temporary.unlink()

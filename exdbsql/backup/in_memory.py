@@ -26,6 +26,7 @@ from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.files import strict_paths
 from exdbsql.schema.files.disk_sync import sync_folder
 
 BACKUP: Final = "backup"
@@ -105,7 +106,7 @@ def open_staged(state_dir: Path, params: ClusterParams | None) -> Iterator[Stage
     if settings is None:
         yield None
         return
-    if params is not None and MembershipFile(state_dir, params.nodeId).path.exists():
+    if params is not None and strict_paths.exists(MembershipFile(state_dir, params.nodeId).path):
         raise OperationalError(
             f"node {params.nodeId} was restored in memory, but stopped before its cluster had formed",
             sqlstate=sqlstate.OBJECT_NOT_IN_PREREQUISITE_STATE,

@@ -12,6 +12,7 @@ from exdbsql.backup.files import as_path, atomic_file, blocks, file_errors, writ
 from exdbsql.backup.information import Place
 from exdbsql.backup.stores import ObjectStore, is_url, open_store, spooled
 from exdbsql.schema.errors import InvalidParameterError, OperationalError
+from exdbsql.schema.files import strict_paths
 from exdbsql.schema.sqlstate import UNDEFINED_FILE
 
 
@@ -31,7 +32,7 @@ def save(place: Place, chunks: Iterable[bytes], keys: Keys, check_replaced: Call
     name = name_of(place)
     if isinstance(name, Path):
         with atomic_file(name) as write:
-            if name.exists():
+            if strict_paths.exists(name):
                 with name.open("rb") as old:
                     check_replaced(next(blocks(old), b""))
             keys.encrypt(chunks, write)

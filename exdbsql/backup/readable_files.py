@@ -24,6 +24,7 @@ from exdbsql.engine.mvcc.encoding.layouts import Layouts
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.integrity.constraints import key_text
 from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.files import strict_paths
 from exdbsql.schema.sqlstate import DATA_CORRUPTED
 from exdbsql.schema.types.codec import pack, unpack_tuples
 from exdbsql.schema.types.column_batches import count_rows
@@ -61,10 +62,12 @@ class ReadableFiles:
         """Yield the records after the checkpoint, and None where some are lost."""
         folder, first = self._checkpoint.parent, int(self._checkpoint.stem)
         synced = read_synced_lengths(folder)
-        last = max([first, *synced, *(int(one.stem) for one in folder.glob("*.wal") if one.stem.isdigit())])
+        last = max(
+            [first, *synced, *(int(one.stem) for one in strict_paths.glob(folder, "*.wal") if one.stem.isdigit())]
+        )
         effect = "; any commits there are lost, so rows may be missing, outdated or not deleted"
         for number in range(first, last + 1):
-            if not (path := folder / f"{number:012}.wal").exists():
+            if not strict_paths.exists(path := folder / f"{number:012}.wal"):
                 self._losses.append(f"{path} is missing{effect}")
                 yield None
                 continue
@@ -182,7 +185,9 @@ class ReadableFiles:
     def _open(self, scratch: Path) -> Rocks:
         saved = self._checkpoint.with_suffix(".tables")
         require_rocksdb(f"opening the tables on disk in {saved.parent}", "The stored data is unchanged.")
-        files = self._files or [(path.name, path.stat().st_size, 0) for path in sorted(saved.glob(f"*{TABLE_FILE}"))]
+        files = self._files or [
+            (path.name, path.stat().st_size, 0) for path in sorted(strict_paths.glob(saved, f"*{TABLE_FILE}"))
+        ]
         self._has_manifest = bool(self._files)
         for file in files:
             try:

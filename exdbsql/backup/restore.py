@@ -20,6 +20,7 @@ from exdbsql.engine.log.wal import FORMAT, NODE_FORMAT, RESTORING, WriteAheadLog
 from exdbsql.engine.query.dictionary import new_dictionary
 from exdbsql.schema.ddl.files import canonical
 from exdbsql.schema.errors import InvalidParameterError, OperationalError
+from exdbsql.schema.files import strict_paths
 from exdbsql.schema.files.disk_sync import make_folder, sync_folder
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.sqlstate import OBJECT_NOT_IN_PREREQUISITE_STATE
@@ -110,12 +111,12 @@ def _require_all_rows(backup: BackupFile, destinations: Sequence[Destination]) -
 def warn_of_unused_data(state_dir: Path, params: ClusterParams, *, is_disk: bool) -> None:
     """Log if a node without a cluster ignores data that may have been restored for it in the wrong form."""
     with suppress(OSError):
-        if MembershipFile(state_dir, params.nodeId).path.exists():
+        if strict_paths.exists(MembershipFile(state_dir, params.nodeId).path):
             return
         advice = "to start a cluster from a backup, run exdbsql restore FILE -c with this node's configuration"
-        if any(state_dir.glob("*.checkpoint")):
+        if any(strict_paths.glob(state_dir, "*.checkpoint")):
             log.warning("this node ignores the standalone database in %s; %s", state_dir, advice)
-        elif (other := Destination(state_dir, None, params, not is_disk).folder).exists():
+        elif strict_paths.exists(other := Destination(state_dir, None, params, not is_disk).folder):
             log.warning("this node ignores %s, which was written for another value of is_disk; %s", other, advice)
 
 
@@ -133,14 +134,14 @@ def check_destination(destination: Destination, token: str, node: int | None) ->
         raise InvalidParameterError("a restored node cannot start detached")
     marker = MembershipFile(destination.state_dir, params.nodeId).path
     with file_errors(marker):
-        if marker.exists():
+        if strict_paths.exists(marker):
             raise _occupied(f"{marker} exists, so node {params.nodeId} belongs to a cluster")
 
 
 def _require_empty(folder: Path) -> None:
     with file_errors(folder):
         refuse_unfinished_restore(folder)
-        if folder.exists() and _contents(folder):
+        if strict_paths.exists(folder) and _contents(folder):
             raise _occupied(f"directory {folder} is not empty")
 
 
@@ -159,7 +160,7 @@ def _new_folder(folder: Path) -> Iterator[None]:
     marker = folder / RESTORING
     with file_errors(folder):
         _require_empty(folder)
-        is_new = not folder.exists()
+        is_new = not strict_paths.exists(folder)
         make_folder(folder)
         marker.touch(0o600, exist_ok=False)
         if _contents(folder) != [marker]:  # a database was opened there meanwhile

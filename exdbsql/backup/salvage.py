@@ -29,6 +29,7 @@ from exdbsql.engine.log.wal import NODE_FORMAT, LogReader
 from exdbsql.engine.query.dictionary import new_dictionary
 from exdbsql.replication.durability.node_storage import NodeStorage
 from exdbsql.schema.errors import ClusterError, OperationalError
+from exdbsql.schema.files import strict_paths
 from exdbsql.schema.files.faults import DAMAGE, classify
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.sqlstate import DATA_CORRUPTED, UNDEFINED_FILE
@@ -130,7 +131,9 @@ def _members(reader: LogReader, losses: list[str]) -> list[int]:
 
 
 def _data_directory(path: Path) -> Path:
-    found = [one for one in (path, *sorted(path.glob("node-*"))) if any(one.glob("*.checkpoint"))]
+    found = [
+        one for one in (path, *sorted(strict_paths.glob(path, "node-*"))) if any(strict_paths.glob(one, "*.checkpoint"))
+    ]
     if len(found) != 1:
         raise OperationalError(
             f"directory {path} contains {'several databases' if found else 'no database'}",

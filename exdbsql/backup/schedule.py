@@ -28,6 +28,7 @@ from exdbsql.backup.source import BackupSource
 from exdbsql.backup.writer import write_backup
 from exdbsql.common.schedule import Schedule
 from exdbsql.schema.errors import ClusterError, Error
+from exdbsql.schema.files import strict_paths
 from exdbsql.schema.files.disk_sync import make_folder, sync_folder
 
 log = logging.getLogger("exdbsql.backup")
@@ -131,14 +132,14 @@ class BackupSchedule(Schedule):
 
     def _write(self, *, is_partial: bool) -> tuple[Path, BackupInfo]:
         make_folder(self._folder)
-        for leftover in self._folder.glob(f"{self._name}{UNFINISHED}*"):
+        for leftover in strict_paths.glob(self._folder, f"{self._name}{UNFINISHED}*"):
             leftover.unlink()
         unnamed = self._folder / f"{self._name}{UNFINISHED}"
         step, all_nodes = partial(self._source.step, self), self._all_nodes and not is_partial
         info = write_backup(step, unnamed, self._check_stop, all_nodes=all_nodes, allow_stale=is_partial)
         suffix = _PARTIAL if is_partial else _COMPLETE
         made = info.created_at
-        while (path := self._folder / f"{self._name}-{made:{_TIME}}-{info.source_id:016x}{suffix}").exists():
+        while strict_paths.exists(path := self._folder / f"{self._name}-{made:{_TIME}}-{info.source_id:016x}{suffix}"):
             made += timedelta(microseconds=1)  # A clock can repeat a time.
         unnamed.replace(path)
         sync_folder(self._folder)

@@ -22,6 +22,7 @@ from exdbsql.backup.encryption import AGE_MAGIC, Keys
 from exdbsql.backup.files import BLOCK_BYTES, UNFINISHED, Write, as_path, atomic_file, blocks, extra, file_errors
 from exdbsql.backup.information import PathName
 from exdbsql.schema.errors import Error, InvalidParameterError, OperationalError
+from exdbsql.schema.files import strict_paths
 from exdbsql.schema.files.disk_sync import make_folder, sync_folder
 from exdbsql.schema.sqlstate import DUPLICATE_FILE, IO_ERROR, UNDEFINED_FILE
 
@@ -168,7 +169,7 @@ class _Folder(ObjectStore):
             path.unlink()
             sync_folder(path.parent)
             with suppress(OSError):  # not empty
-                for leftover in path.parent.glob(f"*{UNFINISHED}"):  # of a crash
+                for leftover in strict_paths.glob(path.parent, f"*{UNFINISHED}"):  # of a crash
                     if time.time() - leftover.stat().st_mtime > timedelta(days=1).total_seconds():
                         leftover.unlink()
                 for parent in path.parents[: name.count("/")]:
@@ -177,7 +178,7 @@ class _Folder(ObjectStore):
     @contextmanager
     def _writing(self, name: str, create: bool) -> Iterator[Write]:
         with file_errors(path := Path(self.location, name)):
-            if not path.parent.is_dir():
+            if not strict_paths.is_dir(path.parent):
                 make_folder(path.parent)
         try:
             with atomic_file(path, replace=not create) as write:

@@ -21,6 +21,7 @@ from exdbsql.engine.log.wal import NODE_FORMAT, LogReader
 from exdbsql.engine.placement.settings import SMALLEST_CACHE
 from exdbsql.engine.query.runtime.digests import digest_text, hash_sum
 from exdbsql.schema.errors import Error, OperationalError, ProtocolError
+from exdbsql.schema.files import strict_paths
 from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, split_name
 from exdbsql.schema.model.objects.system_tables import SYSTEM_TABLES
 from exdbsql.schema.model.objects.table import Table, TableKind
@@ -50,7 +51,7 @@ def verify_place(path: Place, digests: bool, replay: bool, progress: Progress | 
     """Implement :func:`exdbsql.verify` for all but an archive."""
     if isinstance(name := name_of(path), Path):
         with file_errors(name):
-            if name.is_dir():
+            if strict_paths.is_dir(name):
                 return _verify_folder(name, replay, progress)
     return _verify_backup(path, digests, progress, keys)
 

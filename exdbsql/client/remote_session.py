@@ -10,6 +10,8 @@ sent in full. In a cluster, the error carries a commit ID that another node can 
 not to be replicated. `resume` starts a new session on another host of the target.
 """
 
+from __future__ import annotations
+
 import itertools
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, suppress

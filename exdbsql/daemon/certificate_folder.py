@@ -7,6 +7,7 @@ from typing import Any, Final
 
 from exdbsql.daemon.generated_files import create_files, invalid, replace_file
 from exdbsql.daemon.host_names import HOST_NAME, checked_host
+from exdbsql.schema.files import strict_paths
 
 _PAIRS: Final = (("node.crt", "node.key"), ("tls.crt", "tls.key"))
 """The second pair has the names in a TLS secret of Kubernetes."""
@@ -15,9 +16,9 @@ _PAIRS: Final = (("node.crt", "node.key"), ("tls.crt", "tls.key"))
 def use_certificates(values: dict[str, Any], folder: Path) -> None:
     """Fill the keys of a configuration that are still unset from the folder. Raises InterfaceError."""
     folder = folder.absolute()
-    pair = next((pair for pair in _PAIRS if (folder / pair[0]).exists()), _PAIRS[0])
+    pair = next((pair for pair in _PAIRS if strict_paths.exists(folder / pair[0])), _PAIRS[0])
     authority, certificate, key = files = [folder / name for name in ("ca.crt", *pair)]
-    if missing := [path.name for path in files if not path.is_file()]:
+    if missing := [path.name for path in files if not strict_paths.is_file(path)]:
         raise invalid(
             f"the certificate folder {folder} lacks {', '.join(missing)}",
             "It needs ca.crt, and node.crt and node.key or tls.crt and tls.key. exdbsql certs DIR --create writes them.",
@@ -28,7 +29,7 @@ def use_certificates(values: dict[str, Any], folder: Path) -> None:
     network = cluster.setdefault("nwparams", {})
     network["ssl_params"] = tls | {"check_hostname": True} | network.get("ssl_params", {})
     for section, name, file in (cluster, "secret", "cluster.secret"), (sql, "admin_password", "admin.password"):
-        if name not in section and (folder / file).exists():
+        if name not in section and strict_paths.exists(folder / file):
             section.setdefault(f"{name}_file", str(folder / file))
 
 
@@ -69,7 +70,7 @@ def renew(folder: Path, more_names: Sequence[str], days: int) -> dict[Path, date
     from exdbsql.daemon.deployment import read_text
 
     certificate, key = folder / "node.crt", folder / "node.key"
-    files = {} if key.exists() else {key: new_key()}
+    files = {} if strict_paths.exists(key) else {key: new_key()}
     try:
         names = [*dict.fromkeys([*names_of(read_text(certificate)), *_checked(more_names)])]
         authority = Authority(read_text(folder / "ca.crt"), read_text(folder / "ca.key"))

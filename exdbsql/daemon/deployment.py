@@ -27,6 +27,7 @@ from exdbsql.daemon.new_node import with_settings_of
 from exdbsql.daemon.ports import LOOPBACK
 from exdbsql.daemon.site_roles import ADMIT_SCRIPT, GROUP, SAMPLE_GRANTS, SAMPLE_POLICIES, admit_script
 from exdbsql.daemon.site_schedules import SAMPLE_SCHEMA, hub_schedules, read_schedules, sample_schedules
+from exdbsql.schema.files import strict_paths
 
 CERTIFICATE_DAYS: Final = 365
 
@@ -243,7 +244,7 @@ def site_identity(manifest: Manifest, host: str, authority: Authority, days: int
 
 def is_deployment(folder: Path) -> bool:
     """Whether ``exdbsql init --hosts`` wrote the folder."""
-    return (folder / MANIFEST).exists()
+    return strict_paths.exists(folder / MANIFEST)
 
 
 def sql_addresses(folder: Path) -> dict[Path, Address]:
@@ -272,18 +273,19 @@ def add_host(
     manifest.set_alt_names(host, [*dict.fromkeys([*common_names, *alt_names])])
     shared = {name: read_text(folder / name) for name in _SHARED}
     if is_site:
-        if schedules is None and not (folder / _SCHEDULES).exists():
+        if schedules is None and not strict_paths.exists(folder / _SCHEDULES):
             raise invalid(f"{folder / _SCHEDULES} does not exist", "Give the site's schedules with --schedules.")
         shared[_SCHEDULES] = read_schedules(schedules or folder / _SCHEDULES, manifest.voters)
-    elif (folder / _SCHEDULES).exists():
+    elif strict_paths.exists(folder / _SCHEDULES):
         shared[_SCHEDULES] = read_schedules(folder / _SCHEDULES, manifest.voters)
     voters = [folder / manifest.hosts[voter] / "node.toml" for voter in manifest.voters]
-    model = None if is_site else next(filter(Path.exists, reversed(voters[:-1])), None)
+    model = None if is_site else next(filter(strict_paths.exists, reversed(voters[:-1])), None)
     files = _host_files(manifest, host, authority, shared, days, model)
     config = f"{host}/node.toml"
-    if (folder / config).is_file() and read_text(folder / config).partition("\n")[0] == files[config].partition("\n")[
-        0
-    ]:
+    if (
+        strict_paths.is_file(folder / config)
+        and read_text(folder / config).partition("\n")[0] == files[config].partition("\n")[0]
+    ):
         for name, text in files.items():  # an interrupted call wrote them for the same host and id
             replace_file(folder / name, text)
     else:
@@ -307,7 +309,7 @@ def renew(folder: Path, host: str | None, alt_names: Sequence[str], days: int) -
         if host is not None or not manifest.confines(name):  # A confined site must not pass for the hub's proxy.
             manifest.set_alt_names(name, alt_names)
         key_path = folder / name / "node.key"
-        if key_path.exists():
+        if strict_paths.exists(key_path):
             key = read_text(key_path)
         else:
             key = files[key_path] = new_key()

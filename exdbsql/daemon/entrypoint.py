@@ -9,6 +9,7 @@ from exdbsql.daemon.initdb import Account, Initdb
 from exdbsql.daemon.standalone import serve_folder
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import InterfaceError
+from exdbsql.schema.files import strict_paths
 from exdbsql.schema.files.encodings import decode_file
 
 log = logging.getLogger("exdbsql.server")
@@ -52,7 +53,7 @@ def _value(name: str) -> str:
 
 def _check_volumes(folder: Path) -> None:
     """After a change of only the image's name, the rows would go to an anonymous volume and be lost with it."""
-    if not (folder.is_relative_to(_POSTGRESQL_VOLUMES[0]) or folder.exists()):
+    if not (folder.is_relative_to(_POSTGRESQL_VOLUMES[0]) or strict_paths.exists(folder)):
         for path in filter(os.path.ismount, _POSTGRESQL_VOLUMES):
             raise _error(
                 f"a volume is mounted at {path}, but the database would be created in {folder}",

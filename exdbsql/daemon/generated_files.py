@@ -9,6 +9,7 @@ from typing import Final
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import InterfaceError
+from exdbsql.schema.files import strict_paths
 from exdbsql.schema.files.disk_sync import sync_file
 
 _SECRET_SUFFIXES: Final = (".key", ".secret", ".password")
@@ -22,7 +23,7 @@ def create_files(folder: Path, files: Mapping[str, str], mode: int = 0o666) -> l
     Raises:
         InterfaceError: a file exists or cannot be written, or the folder holds a database.
     """
-    if any(folder.glob("*.wal")):  # `exdbsql serve DIR` would no longer accept it
+    if any(strict_paths.glob(folder, "*.wal")):  # `exdbsql serve DIR` would no longer accept it
         raise InterfaceError(
             f"{folder} holds a standalone database", sqlstate=sqlstate.DUPLICATE_OBJECT, hint="choose another folder"
         )

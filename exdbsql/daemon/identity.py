@@ -22,6 +22,7 @@ from exdbsql.cluster.transport.discover import Discovery, ask_who_is_there
 from exdbsql.common.address import Address
 from exdbsql.daemon.generated_files import invalid
 from exdbsql.schema.errors import Error
+from exdbsql.schema.files import strict_paths
 from exdbsql.schema.threads.supervisor import PROCESS
 
 _ANSWER_MS: Final = 3000
@@ -61,7 +62,9 @@ class Identity:
 
 def stored_identity(folder: Path) -> Identity | None:
     """Rule 1. Raises Error if the directory has the files of several nodes, or an unreadable one."""
-    names = (re.fullmatch(r"node-(\d+)\.marker\.json", path.name, re.ASCII) for path in folder.glob("node-*"))
+    names = (
+        re.fullmatch(r"node-(\d+)\.marker\.json", path.name, re.ASCII) for path in strict_paths.glob(folder, "node-*")
+    )
     node_ids = sorted(int(name[1]) for name in names if name)
     if len(node_ids) > 1:
         raise invalid(f"directory {folder} belongs to the nodes {node_ids}", "Each node needs a directory of its own.")

@@ -16,6 +16,7 @@ from exdbsql.engine.log.lock_file import is_locked
 from exdbsql.engine.log.wal import GAP, LogReader
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import Error, OperationalError
+from exdbsql.schema.files import strict_paths
 from exdbsql.schema.types.codec import unpack
 
 
@@ -86,7 +87,7 @@ def _ignored_by_node(folder: Path, node_id: int, is_disk: bool) -> tuple[str, st
         for other, path in _nodes_in(folder).items()
         if other != node_id and _is_staged(path) != _has_joined(folder, other)  # With both, it runs in memory.
     }
-    if len(others) == 1 and not durable.exists():
+    if len(others) == 1 and not strict_paths.exists(durable):
         ((other, path),) = others.items()
         if not is_locked(path):
             return (
@@ -110,22 +111,23 @@ def _needs_memory(path: Path) -> tuple[str, str]:
 def _nodes_in(folder: Path) -> dict[int, Path]:
     """The directories with the data of a node, by its ID."""
     names = (
-        (re.fullmatch(r"(?:node|restored)-(\d+)", path.name, re.ASCII), path) for path in sorted(folder.glob("*-*"))
+        (re.fullmatch(r"(?:node|restored)-(\d+)", path.name, re.ASCII), path)
+        for path in sorted(strict_paths.glob(folder, "*-*"))
     )
     return {int(name[1]): path for name, path in names if name and (_has_checkpoint(path) or _is_staged(path))}
 
 
 def _has_checkpoint(folder: Path) -> bool:
-    return any(folder.glob("[0-9]*.checkpoint"))
+    return any(strict_paths.glob(folder, "[0-9]*.checkpoint"))
 
 
 def _is_staged(folder: Path) -> bool:
-    return (folder / SETTINGS).exists()
+    return strict_paths.exists(folder / SETTINGS)
 
 
 def _has_joined(folder: Path, node_id: int) -> bool:
     """Whether a node has a cluster's state. One that was restored, or has only run detached, has no membership file."""
-    if MembershipFile(folder, node_id).path.exists():
+    if strict_paths.exists(MembershipFile(folder, node_id).path):
         return True
     if not _has_checkpoint(data := folder / f"node-{node_id}"):
         return False

@@ -33,6 +33,7 @@ from exdbsql.engine.durability import progress
 from exdbsql.schema import sqlstate
 from exdbsql.schema.credentials.passwords import make_verifier
 from exdbsql.schema.errors import Error, InterfaceError, OperationalError
+from exdbsql.schema.files import strict_paths
 from exdbsql.schema.lexer.identifiers import quote_name, quote_text
 from exdbsql.schema.model.objects.access import SUPERUSER
 from exdbsql.schema.model.system_databases import is_initial
@@ -98,7 +99,7 @@ class Initdb:
         return False
 
     def _initialize(self, session: Session) -> None:
-        if not self._address.is_loopback and any(self._scripts.glob("[!.]*")):
+        if not self._address.is_loopback and any(strict_paths.glob(self._scripts, "[!.]*")):
             raise InterfaceError(
                 f"initialization scripts need loopback, but SQL listens only at {self._address}",
                 sqlstate=sqlstate.CONFIG_FILE_ERROR,
@@ -174,7 +175,7 @@ def _run_scripts(folder: Path, environment: Mapping[str, str], check: Callable[[
         OperationalError: a script has failed.
     """
     # Kubernetes keeps the files of a volume in hidden folders.
-    paths = [path for path in folder.iterdir() if not path.name.startswith(".")] if folder.exists() else []
+    paths = [path for path in folder.iterdir() if not path.name.startswith(".")] if strict_paths.exists(folder) else []
     for path in sorted(paths, key=_dictionary_order):
         command = next((command for suffix, command in _COMMANDS.items() if path.name.endswith(suffix)), None)
         if command is None:

@@ -23,6 +23,7 @@ from exdbsql.daemon.initialize import InitPlan, write_cluster
 from exdbsql.daemon.ports import reserve_ports
 from exdbsql.dbapi.connection import Connection
 from exdbsql.schema.errors import Error
+from exdbsql.schema.files import strict_paths
 from exdbsql.schema.files.local_paths import local_path
 
 START_TIMEOUT_S: Final = 60.0
@@ -91,7 +92,7 @@ class LocalCluster:
     def nodes(self) -> range:
         """The IDs of all configured nodes."""
         count = 0
-        while self._file(count, "toml").exists():
+        while strict_paths.exists(self._file(count, "toml")):
             count += 1
         return range(count)
 
@@ -136,7 +137,7 @@ class LocalCluster:
 
     def start(self, node: int) -> subprocess.Popen[bytes]:
         """Start a node without waiting for it. Raises NodeError if it is unknown or running."""
-        if not self._file(node, "toml").exists():
+        if not strict_paths.exists(self._file(node, "toml")):
             raise NodeError(f"the cluster has no node {node}")
         if self.is_running(node):
             raise NodeError(f"node {node} is already running")
@@ -198,7 +199,7 @@ class LocalCluster:
     def log(self, node: int, lines: int = 15) -> str:
         """The end of a node's log."""
         path = self._file(node, "log")
-        text = path.read_text(encoding="utf-8", errors="replace") if path.exists() else ""
+        text = path.read_text(encoding="utf-8", errors="replace") if strict_paths.exists(path) else ""
         return "\n".join(text.splitlines()[-lines:])
 
     # ---- stopping; each method for one node raises NodeError if that node was not started ----

@@ -18,6 +18,7 @@ from exdbsql.common.address import Address, parse_address
 from exdbsql.daemon.config import NodeConfig, check_config, read_config
 from exdbsql.daemon.generated_files import create_files, invalid
 from exdbsql.daemon.ports import ports_free
+from exdbsql.schema.files import strict_paths
 
 _HEADER: Final = """\
 # Node {node_id}, with the settings of {model}. Start it with:  exdbsql serve -c node{node_id}.toml
@@ -38,7 +39,7 @@ def add_local_node(folder: Path) -> Path:
     Raises:
         InterfaceError: the folder holds no cluster on TCP, or a file is invalid or cannot be written. Nothing changes.
     """
-    paths = [path for path in sorted(folder.glob("node*.toml")) if re.fullmatch(r"node\d+", path.stem)]
+    paths = [path for path in sorted(strict_paths.glob(folder, "node*.toml")) if re.fullmatch(r"node\d+", path.stem)]
     configs = [check_config(read_config(path), path) for path in paths]
     sections = [(config.cluster, config) for config in configs if config.cluster is not None]
     if not sections:
@@ -64,7 +65,7 @@ def add_local_node(folder: Path) -> Path:
     if model.database.state_dir is not None:
         parent = os.path.dirname(model.database.state_dir.rstrip("/"))  # pathlib would drop the "./" of "./s3:/"
         state = values["database"]["state_dir"] = os.path.join(parent, f"state{node_id}")
-        if any(model.resolve(state).glob("*")):
+        if any(strict_paths.glob(model.resolve(state), "*")):
             raise invalid(f"{model.resolve(state)} is not empty", "A new node starts without data. Move it away.")
 
     name = f"node{node_id}.toml"

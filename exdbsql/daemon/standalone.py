@@ -30,6 +30,7 @@ from exdbsql.daemon.serve import Initializer, serve
 from exdbsql.database.folders import checked_folder
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DuplicateNodeIdError, Error, InterfaceError, OperationalError
+from exdbsql.schema.files import strict_paths
 from exdbsql.schema.files.local_paths import local_path
 
 log = logging.getLogger("exdbsql.server")
@@ -98,17 +99,19 @@ def _run(config: NodeConfig, *, initialize: Initializer | None, until_eof: bool)
 
 def _node_directory(folder: Path) -> Path:
     path = local_path("DIR", folder).expanduser().resolve()
-    if any(path.glob("*.checkpoint")):  # The check of the opening would come only after the wait for an ID.
+    if any(
+        strict_paths.glob(path, "*.checkpoint")
+    ):  # The check of the opening would come only after the wait for an ID.
         refuse_ignored_data(path, 0, is_disk=True, is_named=True)
     return path if _has_node(path) and not _has_configuration(path) else _data_directory(folder)
 
 
 def _has_node(folder: Path) -> bool:
-    return any(folder.glob("node-*.marker.json")) or any(folder.glob("node-[0-9]*/"))
+    return any(strict_paths.glob(folder, "node-*.marker.json")) or any(strict_paths.glob(folder, "node-[0-9]*/"))
 
 
 def _has_configuration(folder: Path) -> bool:
-    return any(any(folder.glob(pattern)) for pattern in _CONFIGURATIONS)
+    return any(any(strict_paths.glob(folder, pattern)) for pattern in _CONFIGURATIONS)
 
 
 def _data_directory(folder: Path) -> Path:
@@ -122,7 +125,7 @@ def _data_directory(folder: Path) -> Path:
     except InterfaceError as error:
         error.hint = (
             f"To use a configuration file, run: exdbsql serve -c {folder}"
-            if folder.is_file()
+            if strict_paths.is_file(folder)
             else "Give a new or empty directory, such as ./data, or one that holds a database."
         )
         raise

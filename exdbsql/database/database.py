@@ -43,6 +43,7 @@ from exdbsql.schema.errors import (
     NoQuorumError,
     OperationalError,
 )
+from exdbsql.schema.files import strict_paths
 from exdbsql.schema.files.disk_sync import make_folder, sync_folder
 from exdbsql.schema.model.names.search_path import SearchPath
 from exdbsql.schema.model.objects.access import SUPERUSER
@@ -477,7 +478,7 @@ def _update_marker(path: Path, name: str, params: ArchiveParams | None, without_
         sync_folder(path.parent)
     elif without_archive == "end":
         path.unlink(missing_ok=True)
-    elif without_archive is None and path.exists():
+    elif without_archive is None and strict_paths.exists(path):
         raise _lacks_archive(name)
 
 

@@ -14,6 +14,7 @@ from exdbsql.engine.durability.storage import Storage
 from exdbsql.engine.log.wal import is_free
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import InterfaceError, OperationalError
+from exdbsql.schema.files import strict_paths
 from exdbsql.schema.files.local_paths import database_folder
 from exdbsql.schema.threads.locks import new_reentrant_lock
 
@@ -76,12 +77,12 @@ def checked_folder(target: str | Path) -> Path:
         raise InterfaceError("the target is empty", hint=TARGETS)
     try:
         path = database_folder("target", target).expanduser().resolve()
-        if not path.exists():
+        if not strict_paths.exists(path):
             if target == "memory":  # the shell's word for a database without storage
                 hint = "connect() opens a database in memory. Write a folder as ./memory."
                 raise InterfaceError("directory 'memory' does not exist", hint=hint)
             return path
-        if not path.is_dir():
+        if not strict_paths.is_dir(path):
             raise InterfaceError(f"{text!r} is a file, not a database directory", hint=TARGETS)
         if not is_free(path):
             raise InterfaceError(

@@ -1,6 +1,6 @@
 """The cursor of an :class:`~exdbsql.dbapi.async_connection.AsyncConnection`."""
 
-from __future__ import annotations  # `inspect.signature` would fail on the names that only mypy imports
+from __future__ import annotations
 
 from asyncio import CancelledError
 from collections.abc import AsyncIterator, Callable, Sequence

@@ -4,7 +4,7 @@ An embedded statement can take about a microsecond, so `execute` makes one call 
 description, row count and iterator are computed on demand. Rows are the engine's tuples, unless they have typed values.
 """
 
-from __future__ import annotations  # `inspect.signature` would fail on the names that only mypy imports
+from __future__ import annotations
 
 import io
 from collections.abc import Iterator, Sequence

@@ -3,6 +3,8 @@
 A separate class keeps row factories out of the plain cursor's hot path.
 """
 
+from __future__ import annotations
+
 from typing import TYPE_CHECKING, Any, Self
 
 from exdbsql.common.result import Parameters

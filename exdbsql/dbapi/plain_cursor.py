@@ -1,5 +1,7 @@
 """The cursor of a connection with `plain_values`, which returns standard classes in place of the database's own."""
 
+from __future__ import annotations
+
 import json
 from collections.abc import Callable
 from datetime import timedelta

@@ -18,6 +18,7 @@ from typing import Any, Final, NamedTuple
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.files import strict_paths
 
 _CREDENTIALS: Final = struct.Struct("iII")
 """struct ucred: the process, the user and the group."""
@@ -112,7 +113,7 @@ def account_password() -> str:
     """
     path = account_password_file()
     try:
-        if not path.exists():
+        if not strict_paths.exists(path):
             with tempfile.TemporaryDirectory(dir=path.parent) as folder, suppress(FileExistsError):
                 new = Path(folder, path.name)
                 new.touch(0o600)

@@ -12,6 +12,8 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
+from exdbsql.schema.files import strict_paths
+
 try:
     import fcntl
 except ImportError:
@@ -63,7 +65,7 @@ def make_folder(folder: Path) -> None:
 
 
 def _create(folder: Path) -> None:
-    if not folder.is_dir():
+    if not strict_paths.is_dir(folder):
         _create(folder.parent)
         try:
             folder.mkdir(exist_ok=True)

@@ -15,6 +15,7 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import Final
 
+from exdbsql.schema.files import strict_paths
 from exdbsql.schema.files.faults import Fault, classify
 from exdbsql.schema.files.loads import cached_load, exposing_shortage
 
@@ -33,7 +34,7 @@ def zone(key: str) -> zoneinfo.ZoneInfo:
     """The zone with an IANA name. It raises the errors of `ZoneInfo`."""
     found = zoneinfo.ZoneInfo.no_cache(key)
     files = (Path(folder, key) for folder in zoneinfo.TZPATH)
-    file = next(filter(Path.is_file, files), None) or resources.files("tzdata.zoneinfo").joinpath(key)
+    file = next(filter(strict_paths.is_file, files), None) or resources.files("tzdata.zoneinfo").joinpath(key)
     _versions[f"zone {key}"] = hashlib.sha256(file.read_bytes()).hexdigest()
     return found
 
@@ -57,7 +58,7 @@ def note_library(name: str) -> None:
     """Record the code of a package, without importing it. Call this when the package is first used."""
     spec, digest = find_spec(name), hashlib.sha256()
     for folder in (spec and spec.submodule_search_locations) or ():
-        for file in sorted(Path(folder).glob("*.py")):
+        for file in sorted(strict_paths.glob(Path(folder), "*.py")):
             digest.update(file.read_bytes())
     _versions[f"library {name}"] = digest.hexdigest()
 

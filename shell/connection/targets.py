@@ -31,6 +31,7 @@ from exdbsql.common.address import (
     split_url,
 )
 from exdbsql.schema.errors import InterfaceError
+from exdbsql.schema.files import strict_paths
 from exdbsql.schema.files.local_paths import database_folder
 from exdbsql.schema.model.objects.access import SUPERUSER
 from exdbsql.shell.connection.database import Connection
@@ -159,7 +160,7 @@ def connect_to(place: str, database: str | None, without_archive: WithoutArchive
     from exdbsql.session.databases import unknown_database
 
     folder = checked_folder(place)
-    is_new = all(path.name == "lost+found" for path in folder.glob("*"))
+    is_new = all(path.name == "lost+found" for path in strict_paths.glob(folder, "*"))
     if is_new and database not in (folder.name, "postgres", "template1"):  # Connecting would create the files.
         raise unknown_database(folder.name, database)
     with closing(exdbsql.connect(place, without_archive=without_archive)) as first:

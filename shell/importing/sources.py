@@ -15,6 +15,7 @@ from tempfile import TemporaryDirectory
 from typing import Final
 
 from exdbsql.schema.errors import DataError, Error, InterfaceError
+from exdbsql.schema.files import strict_paths
 from exdbsql.schema.files.encodings import BYTE_ORDER_MARK, marked_encoding
 from exdbsql.schema.files.local_paths import refuse_url
 from exdbsql.shell.importing.collation import collated
@@ -64,8 +65,8 @@ def open_plan(source: str, options: Options) -> Iterator[Plan]:
 
 def detect_format(path: Path) -> str:
     """Returns the name of a format, or "files" for a folder of data files."""
-    if path.is_dir():
-        return "postgresql" if (path / "toc.dat").is_file() else "files"
+    if strict_paths.is_dir(path):
+        return "postgresql" if strict_paths.is_file(path / "toc.dat") else "files"
     head = _head(path)
     for found, magic in (("sqlite", b"SQLite format 3\0"), ("postgresql", (b"PGDMP\1", b"toc.dat\0"))):
         if head.startswith(magic):
@@ -102,11 +103,11 @@ def _plain_file(source: str) -> Iterator[Path]:
     """Copies a pipe or a gzip file to a temporary file, because sources read their input more than once."""
     with ExitStack() as stack:
         path = given = Path(os.path.expanduser(source))
-        if source == "-" or not (path.is_file() or path.is_dir()):
+        if source == "-" or not (strict_paths.is_file(path) or strict_paths.is_dir(path)):
             path = Path(stack.enter_context(TemporaryDirectory()), "stdin" if source == "-" else given.name)
             with nullcontext(sys.stdin.buffer) if source == "-" else given.open("rb") as pipe, path.open("wb") as copy:
                 shutil.copyfileobj(pipe, copy)
-        if path.is_file() and _head(path).startswith(b"\x1f\x8b"):
+        if strict_paths.is_file(path) and _head(path).startswith(b"\x1f\x8b"):
             path = _decompress(path, Path(stack.enter_context(TemporaryDirectory())), source)
         try:
             yield path

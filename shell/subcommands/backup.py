@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from exdbsql.schema.files import strict_paths
 from exdbsql.shell.subcommands.exits import or_exit
 from exdbsql.shell.subcommands.join_options import join_options
 from exdbsql.shell.subcommands.paths import BackupPlace, LocalPath
@@ -83,7 +84,7 @@ def locate(target: str) -> str:
     link = link_to(target)
     try:
         if link.embedded:
-            if not any(Path(target).expanduser().glob("*.checkpoint")):
+            if not any(strict_paths.glob(Path(target).expanduser(), "*.checkpoint")):
                 hint = "For a cluster node, start it and give its address."
                 raise OperationalError(f"{target} is not the directory of a standalone database", hint=hint)
             return target
@@ -233,7 +234,7 @@ def verify(path: Place, digests: bool, no_replay: bool, identity: Path | None) -
     """
     import exdbsql
 
-    is_folder = isinstance(path, Path) and path.is_dir()
+    is_folder = isinstance(path, Path) and strict_paths.is_dir(path)
     if digests and is_folder:
         raise click.UsageError("--digests needs a backup file")
     result = run_with_progress(

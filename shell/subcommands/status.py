@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
+from exdbsql.schema.files import strict_paths
 from exdbsql.shell.subcommands.exits import or_exit
 from exdbsql.shell.subcommands.server_options import ConnectingCommand
 
@@ -43,7 +44,7 @@ def status(target: str, as_json: bool, watch: bool, interval: float) -> None:
 
     with closing(or_exit(lambda: link_to(target, without_archive="pause"))) as link:
         try:
-            if link.embedded and not any(Path(target).expanduser().glob("*")):  # connecting would create one
+            if link.embedded and not strict_paths.glob(Path(target).expanduser(), "*"):  # connecting would create one
                 raise _Unavailable(f"there is no database in {target}", NO_CONNECTION)
             if watch:
                 with suppress(KeyboardInterrupt):

@@ -1,8 +1,8 @@
 """Copies of containers that another thread may modify.
 
-Threads switch only between instructions, so a slice, and ``list(x)`` of a list, set or dict, are atomic. An iterator that
-one call creates and another consumes is not. ``reversed(d)`` then overruns the hash table if that has shrunk while the
-length is unchanged. The functions here therefore create their iterators inside the call that consumes them.
+Under the GIL, a slice is atomic, and so is ``list(x)`` of a list, set or dict. An iterator that one call creates and
+another consumes is not. ``reversed(d)`` then overruns the hash table if that has shrunk while the length is unchanged.
+The functions here therefore create their iterators inside the call that consumes them.
 """
 
 from collections.abc import Iterable, Reversible

@@ -173,7 +173,8 @@ class MemoryStore(MemoryRows):
             for index in self.table._all_indexes():
                 index.add_many(inserted)
             rows.update(inserted)
-            untrack(rows)  # `update` tracks an empty dict again
+            if type(rows) is dict:
+                untrack(rows)  # `update` tracks an empty dict again
         growth += self.table.size_of_rows(writes.values())
         self.table.size += growth
         self.note_growth()

@@ -4,13 +4,15 @@ These rules of PostgreSQL also hold for running and window aggregates:
 
 1. min and max keep an earlier value only if it is strictly better. Of 1.0 and 1.00, they return the last.
 2. A sum of floats starts at -0, which changes no value. An average starts at 0.
+3. Floats are added one by one. Python's `sum` compensates for rounding, and would give another total.
 """
 
 import math
 from collections import defaultdict, deque
 from collections.abc import Callable, Iterator, Sequence
 from decimal import Decimal, getcontext, localcontext
-from operator import mul, ne
+from functools import reduce
+from operator import add, mul, ne
 from typing import Any, AnyStr, Final
 
 from exdbsql.engine.query.runtime.arithmetic import (
@@ -84,7 +86,7 @@ def sum_float(values: Sequence[float], start: float = -0.0) -> float | None:
     """Sum of floats, added to `start`."""
     if not values:
         return None
-    total = sum(values, start)
+    total = reduce(add, values, start)
     return total if math.isfinite(total) else check_float(total, start, *values)
 
 

@@ -33,7 +33,7 @@ _LEAST_ATTEMPT_S: Final = 0.002
 _ATTEMPT_S_PER_CHARACTER: Final = 1e-6
 _LONGEST_ATTEMPT_S: Final = 0.2
 
-type Match = "re.Match[str] | DissectedMatch"
+type Match = re.Match[str] | DissectedMatch
 
 
 class Matcher(Protocol):

@@ -11,7 +11,7 @@ from decimal import Decimal, localcontext
 from functools import partial
 from itertools import accumulate, count, islice, repeat
 from math import isfinite, isinf, sqrt
-from operator import mul, sub, truediv
+from operator import add, mul, sub, truediv
 from typing import Any, Final, NamedTuple, Protocol
 
 from exdbsql.engine.query.runtime.arithmetic import (
@@ -163,11 +163,14 @@ def sliding(mine: Sequence[Any], start: int, end: int, aggregation: Aggregation)
 
 
 def _sliding_sums(shifted: list[Iterator[Any]], width: int, start: float = 0) -> list[Any]:
-    return list(map(sum, yielding(zip(*shifted, strict=True)), repeat(start)))
+    totals: Iterator[Any] = repeat(start)
+    for values in shifted:
+        totals = map(add, totals, values)
+    return list(yielding(totals))
 
 
 def _sliding_means(shifted: list[Iterator[Any]], width: int) -> list[Any]:
-    return list(map(truediv, map(sum, yielding(zip(*shifted, strict=True))), repeat(width)))
+    return list(map(truediv, _sliding_sums(shifted, width), repeat(width)))
 
 
 def _sliding_by(function: Callable[..., Any]) -> Callable[[list[Iterator[Any]], int], list[Any]]:

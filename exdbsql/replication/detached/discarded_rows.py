@@ -25,6 +25,7 @@ from exdbsql.replication.detached.local_changes import LocalChange, StreamedChan
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.bound.dump_script import large_object_script
 from exdbsql.schema.errors import ClusterError, Error, NotSupportedError, OperationalError
+from exdbsql.schema.files import strict_paths
 from exdbsql.schema.files.disk_sync import make_folder, sync_file, sync_folder
 from exdbsql.schema.lexer.stored_names import without_prefixes
 from exdbsql.schema.model.dictionary import Dictionary
@@ -216,7 +217,7 @@ def write_durably(path: Path, lines: Iterable[str]) -> None:
 
 def saved_scripts(folder: Path | None) -> tuple[str, ...]:
     """The names of the scripts that the operator has not removed yet."""
-    return () if folder is None else tuple(sorted(path.name for path in folder.glob("discarded-*.sql")))
+    return () if folder is None else tuple(sorted(path.name for path in strict_paths.glob(folder, "discarded-*.sql")))
 
 
 def _unused(folder: Path, name: str) -> Path:

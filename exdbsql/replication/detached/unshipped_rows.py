@@ -30,6 +30,7 @@ from exdbsql.replication.detached.discarded_rows import timestamp, write_durably
 from exdbsql.replication.detached.local_changes import LocalChange, script_of_insertions
 from exdbsql.schema.distribution.dot_set import DotSet
 from exdbsql.schema.distribution.knowledge import Knowledge
+from exdbsql.schema.files import strict_paths
 from exdbsql.schema.lexer.stored_names import split_name, without_prefixes
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.sqlstate import IO_ERROR
@@ -134,9 +135,12 @@ class _Script:
 
     def _write(self, pause: Callable[[], None]) -> None:
         folder, changes = self._record.parent, self._changes(pause)
-        for unfinished in folder.glob(f"discarded-rows-*-{self._name}.tmp"):  # from a crash
+        for unfinished in strict_paths.glob(folder, f"discarded-rows-*-{self._name}.tmp"):  # from a crash
             unfinished.unlink(missing_ok=True)
-        if not any(folder.glob(f"discarded-rows-*-{self._name}.sql")) and (first := next(changes, None)) is not None:
+        if (
+            not any(strict_paths.glob(folder, f"discarded-rows-*-{self._name}.sql"))
+            and (first := next(changes, None)) is not None
+        ):
             path = folder / f"discarded-rows-{timestamp()}-{self._name}.sql"
             database, causes = _database_of(self._tables[0].of), dict.fromkeys(_cause(one.of) for one in self._tables)
             head = [f"-- Rows that this node may not have shipped{f', of database {database!r}' if database else ''}."]
@@ -167,7 +171,7 @@ def _row_bytes(store: StoredTable) -> int:
 
 
 def _handled(record: Path) -> list[str]:
-    return record.read_text("ascii", "ignore").split() if record.exists() else []
+    return record.read_text("ascii", "ignore").split() if strict_paths.exists(record) else []
 
 
 def _database_of(rows: DoubtfulRows) -> str:

@@ -54,6 +54,7 @@ from exdbsql.replication.durability.node_records import (
 from exdbsql.replication.durability.node_recovery import Joined, NodeRecovery
 from exdbsql.schema.dictionary_wire import dictionary_to_wire
 from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.files import strict_paths
 from exdbsql.schema.files.shortages import SHORTAGES
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.sqlstate import IO_ERROR, OBJECT_NOT_IN_PREREQUISITE_STATE
@@ -611,7 +612,11 @@ class NodeStorage:
 def _tell_of_others(folder: Path) -> None:
     """A node that begins with nothing where another one has kept what it has, and does not run, may have been given a wrong id: then the
     cluster waits for what lies here, or begins anew without it."""
-    others = [other.name for other in sorted(folder.parent.glob("node-*/")) if other != folder and is_left(other)]
+    others = [
+        other.name
+        for other in sorted(strict_paths.glob(folder.parent, "node-*/"))
+        if other != folder and is_left(other)
+    ]
     if others:
         log.warning(
             "data directory %s is new, but %s exists next to it; check this node's id", folder, ", ".join(others)

@@ -11,6 +11,7 @@ from typing import Any, Final
 from zlib import crc32
 
 from exdbsql.engine.log.io_errors import io_error
+from exdbsql.schema.files import strict_paths
 from exdbsql.schema.files.bad_sectors import BadSectors
 from exdbsql.schema.files.disk_sync import sync_file, sync_folder
 from exdbsql.schema.types import codec
@@ -62,7 +63,7 @@ class RangeFile:
             raise self._noted(io_error(self._path, problem)) from problem
 
     def _identity(self) -> str:
-        if not self._anchor.exists():
+        if not strict_paths.exists(self._anchor):
             self._anchor.touch(0o600)
         status = self._anchor.stat()
         return f"{status.st_ino} {status.st_ctime_ns}"

@@ -13,7 +13,9 @@ from functools import cache
 from pathlib import Path
 from typing import Final
 
-IS_MEASURABLE: Final = hasattr(os, "sysconf") and Path("/proc/self/statm").exists()
+from exdbsql.schema.files import strict_paths
+
+IS_MEASURABLE: Final = hasattr(os, "sysconf") and strict_paths.exists(Path("/proc/self/statm"))
 
 _LINE_BYTES: Final = 512
 _MINOR_FAULTS: Final = 7

@@ -12,6 +12,7 @@ from exdbsql.backup.files import file_errors
 from exdbsql.engine.query.catalog.oids import TABLESPACE
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.files import strict_paths
 from exdbsql.session.session import Session, SessionRegistry
 from exdbsql.session.system.statistics_views import Rows
 
@@ -26,7 +27,7 @@ class FileListings:
     def log_segments(self) -> Rows:
         """``pg_ls_waldir``."""
         if (storage := self._database.storage) is not None:
-            yield from _segments(storage.folder, ((path, "") for path in storage.folder.glob("*.wal")))
+            yield from _segments(storage.folder, ((path, "") for path in strict_paths.glob(storage.folder, "*.wal")))
 
     def archive_states(self) -> Rows:
         """``pg_ls_archive_statusdir``: the segments of the history, if the node has an archive."""

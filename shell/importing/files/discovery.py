@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from exdbsql.schema.files import strict_paths
 from exdbsql.shell.importing.files.text_file import bad_file, open_bytes
 from exdbsql.shell.importing.losses import Finding
 from exdbsql.shell.importing.steps import Omission
@@ -40,7 +41,7 @@ class Input(NamedTuple):
 
 def find_inputs(path: Path, chosen_format: str | None) -> Iterator[Input | Omission]:
     """Yields the tables at `path`, and the entries of a folder that are skipped."""
-    if not path.is_dir():
+    if not strict_paths.is_dir(path):
         yield Input(path, format_of(path, chosen_format), [path])
     elif parts := _parts(path):
         yield Input(path, "parquet", parts)
@@ -50,7 +51,7 @@ def find_inputs(path: Path, chosen_format: str | None) -> Iterator[Input | Omiss
 
 def _folder_entry(path: Path, chosen_format: str | None) -> Input | Omission:
     suffix = _plain_name(path).suffix.lower()
-    if path.is_dir():
+    if strict_paths.is_dir(path):
         parts = _parts(path)
         return (
             Input(path, "parquet", parts)
@@ -58,9 +59,10 @@ def _folder_entry(path: Path, chosen_format: str | None) -> Input | Omission:
             else Omission(str(path), "skipped, because it is a folder", Finding.SKIPPED_PART)
         )
     found = _FORMATS.get(suffix, chosen_format if suffix in (".txt", ".dat", "") else None)
-    if found is None or chosen_format not in (None, found) or not path.is_file():
+    if found is None or chosen_format not in (None, found) or not strict_paths.is_file(path):
         reason = f"skipped, because it is not a {chosen_format or 'CSV, JSON, Parquet or Excel'} file"
-        is_excluded = path.is_file() and (found or _COMPANION.fullmatch(path.name))  # by --format, or by its name
+        # by --format, or by its name
+        is_excluded = strict_paths.is_file(path) and (found or _COMPANION.fullmatch(path.name))
         return Omission(str(path), reason, Finding.NO_DATA if is_excluded else Finding.SKIPPED_PART)
     return Input(path, format_of(path, chosen_format), [path])
 
@@ -82,16 +84,21 @@ def format_of(path: Path, chosen_format: str | None) -> str:
 
 def _parts(folder: Path, *, any_name: bool = False) -> list[Path]:
     """The Parquet files of a folder that holds one table and nothing else."""
-    any_name = any_name or _is_parquet(folder) or (folder / "_SUCCESS").exists() or (folder / "_metadata").exists()
-    if (folder / "_delta_log").exists():
+    any_name = (
+        any_name
+        or _is_parquet(folder)
+        or strict_paths.exists(folder / "_SUCCESS")
+        or strict_paths.exists(folder / "_metadata")
+    )
+    if strict_paths.exists(folder / "_delta_log"):
         raise bad_file(folder, "the parts of a Delta table can include deleted rows", "Export it as plain Parquet.")
     parts = []
     for entry in _entries(folder):
-        if entry.is_dir() and "=" in entry.name:
+        if strict_paths.is_dir(entry) and "=" in entry.name:
             if not (inner := _parts(entry, any_name=True)) and _entries(entry):
                 return []
             parts += inner
-        elif entry.is_file() and _is_parquet(entry) and (any_name or _PART.match(entry.name)):
+        elif strict_paths.is_file(entry) and _is_parquet(entry) and (any_name or _PART.match(entry.name)):
             parts.append(entry)
         elif not _COMPANION.fullmatch(entry.name):
             return []

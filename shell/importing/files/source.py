@@ -5,6 +5,7 @@ from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 
+from exdbsql.schema.files import strict_paths
 from exdbsql.shell.importing.files.csv_file import CsvFile
 from exdbsql.shell.importing.files.discovery import Input, find_inputs
 from exdbsql.shell.importing.files.json_file import read_arrays
@@ -45,7 +46,7 @@ class _Planner:
                 self._notes.append(Omission(str(entry.path), "skipped, because it is empty", Finding.NO_DATA))
         if not tables:
             hint: str | None = "For .txt files, set --format."
-            if any(entry.is_dir() for entry in path.iterdir()):
+            if any(strict_paths.is_dir(entry) for entry in path.iterdir()):
                 hint = "A subfolder is read only if it has Parquet parts, directly or in folders named column=value."
             raise bad_file(path, "the folder has no CSV, JSON, Parquet or Excel file with data", hint)
         if self._unused_types:

@@ -12,6 +12,7 @@ from tempfile import TemporaryFile
 from urllib.parse import unquote
 
 from exdbsql.schema.errors import InterfaceError, OperationalError
+from exdbsql.schema.files import strict_paths
 from exdbsql.shell.importing.postgresql.script import read_script
 from exdbsql.shell.importing.steps import Options, Plan
 from exdbsql.shell.importing.translation.values import noting_losses
@@ -68,7 +69,7 @@ def split_password(url: str) -> tuple[str, str]:
 
 
 def _is_archive(path: Path) -> bool:
-    if path.is_dir():
+    if strict_paths.is_dir(path):
         return True
     with path.open("rb") as file:
         return file.read(8).startswith((b"PGDMP", b"toc.dat\0"))

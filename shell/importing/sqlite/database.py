@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.files import strict_paths
 from exdbsql.shell.importing.sqlite.syntax import fold
 
 _COLLATION: Final = re.compile(r"""\bCOLLATE\s+["'`\[]?([\w-]+)""", re.IGNORECASE)
@@ -81,7 +82,9 @@ def open_file(path: Path) -> Database:
     except sqlite3.OperationalError as error:
         # In a read-only folder, SQLite cannot create the log of a WAL database. Without a log, the file is complete.
         unwritable = error.sqlite_errorname in ("SQLITE_CANTOPEN", "SQLITE_READONLY_DIRECTORY")
-        if not unwritable or any(Path(f"{path.resolve()}-{suffix}").exists() for suffix in ("wal", "journal")):
+        if not unwritable or any(
+            strict_paths.exists(Path(f"{path.resolve()}-{suffix}")) for suffix in ("wal", "journal")
+        ):
             raise
         return _snapshot(Database(path, f"{uri}?mode=ro&immutable=1"))
 

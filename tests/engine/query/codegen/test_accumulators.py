@@ -80,3 +80,14 @@ def test_float_sums_overflow_only_from_finite_values(con):
     with pytest.raises(exdbsql.DataError, match="overflow"):
         con.execute(sql.format("1e308"))
     con.rollback()
+
+
+@pytest.mark.parametrize("window", ["", "OVER ()", "OVER (ORDER BY n)", "OVER (ORDER BY n ROWS 9 PRECEDING)"])
+def test_floats_are_added_one_by_one(window):
+    """These are PostgreSQL's results. Python's `sum` gives 1.0."""
+    rows = "(SELECT n, 0.1::float8 AS x FROM generate_series(1, 12) n) t"
+    with exdbsql.connect() as con:
+        found = con.execute(
+            f"SELECT sum(x) {window}, avg(x) {window} FROM {rows} WHERE n <= {12 if 'ROWS' in window else 10}"
+        )
+        assert found.fetchall()[-1] == (0.9999999999999999, 0.09999999999999999)
