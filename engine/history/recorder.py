@@ -43,6 +43,7 @@ from exdbsql.engine.history.segments import Mark, Segment, SegmentFiles
 from exdbsql.engine.history.weights import LSN_SHIFT, LogWeights, Weights
 from exdbsql.engine.history.writer import MOST_QUEUED_BYTES, Item, Owner, Writer
 from exdbsql.engine.log.features import Features
+from exdbsql.engine.log.io_errors import io_error
 from exdbsql.engine.log.redo import LoggedChanges, LoggedDatabase, Merge, dots_to_wire, merges_to_wire
 from exdbsql.engine.mvcc.tables.commit_dots import TableDots
 from exdbsql.schema.errors import BusyError, Error
@@ -425,8 +426,11 @@ class History:
         self.limit_bytes = _stored_limit(folder)
         for last in self.files.own[-1:]:
             self.place = Mark(last.run, last.cluster, last.end, last.end_us, last.end_weights)
-        if os.path.exists(folder / ARCHIVE):
-            self._readers[ARCHIVE] = None
+        try:
+            if strict_paths.exists(folder / ARCHIVE):
+                self._readers[ARCHIVE] = None
+        except OSError as problem:
+            raise io_error(folder, problem) from problem
 
     def replay_place(self, run: str, entry: int, serial: int) -> None:
         """Replay a "history" record (rule 4)."""

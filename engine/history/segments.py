@@ -210,11 +210,12 @@ class SegmentFiles:
 
 def _remove_abandoned_folders(own: Path) -> None:
     """Delete the temporary folders of this user's killed processes. A folder is locked before it gets a segment."""
-    for folder in strict_paths.glob(own.parent, f"{_PREFIX}*"):
-        with suppress(OSError, Error):
-            if folder.lstat().st_uid == own.stat().st_uid and any(strict_paths.glob(folder, "*.segment")):
-                os.close(lock_file.lock(folder))
-                shutil.rmtree(folder)
+    with suppress(PermissionError):  # Some systems let nobody list the temporary folders.
+        for folder in strict_paths.glob(own.parent, f"{_PREFIX}*"):
+            with suppress(OSError, Error):
+                if folder.lstat().st_uid == own.stat().st_uid and any(strict_paths.glob(folder, "*.segment")):
+                    os.close(lock_file.lock(folder))
+                    shutil.rmtree(folder)
 
 
 @contextmanager

@@ -557,7 +557,11 @@ class WriteAheadLog:
     def _is_unused(self) -> bool:
         """Whether only a failed checkpoint has used the segment. Repeated attempts must not fill the disk."""
         paths = [self._path(self._number, kind) for kind in (_CHECKPOINT, _CHECKPOINT + _UNFINISHED, _TABLES)]
-        return self._checkpoint is not None and self._length == HEADER.size and not any(map(os.path.exists, paths))
+        try:
+            has_files = any(map(strict_paths.exists, paths))
+        except OSError:  # They may be those of a valid checkpoint.
+            return False
+        return self._checkpoint is not None and self._length == HEADER.size and not has_files
 
     def _continue(self, number: int) -> None:
         try:
@@ -771,7 +775,11 @@ class CheckpointFile:
 
 def refuse_unfinished_restore(folder: Path) -> None:
     """Raise OperationalError (55000) if a restore into the directory is running or was interrupted."""
-    if os.path.exists(folder / RESTORING):
+    try:
+        is_unfinished = strict_paths.exists(folder / RESTORING)
+    except OSError as problem:
+        raise _unusable(folder, problem) from problem
+    if is_unfinished:
         raise OperationalError(
             f"directory {folder} contains an unfinished restore",
             sqlstate=states.OBJECT_NOT_IN_PREREQUISITE_STATE,

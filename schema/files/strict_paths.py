@@ -6,11 +6,13 @@ a checkpoint delete or omit its table files. Here only a path that leads nowhere
 
 import errno
 import stat
+import sys
 from fnmatch import fnmatch
 from pathlib import Path
 from typing import Final
 
-_ABSENT: Final = (errno.ENOENT, errno.ENOTDIR, errno.ELOOP)
+_ABSENT: Final = (errno.ENOENT, errno.ENOTDIR, errno.ELOOP, *[errno.EINVAL] * (sys.platform == "win32"))
+"""Windows reports a name that it does not allow with EINVAL."""
 
 
 def exists(path: Path) -> bool:
@@ -34,14 +36,11 @@ def is_symlink(path: Path) -> bool:
 
 
 def glob(folder: Path, pattern: str) -> list[Path]:
-    """Like `Path.glob` for the names in one folder. A final slash selects folders.
-
-    A folder that the process may not read gives nothing. That state lasts, so the caller's next access reports it.
-    """
+    """Like `Path.glob` for the names in one folder. A final slash selects folders."""
     try:
         found = [path for path in folder.iterdir() if fnmatch(path.name, pattern.removesuffix("/"))]
-    except OSError as error:
-        if error.errno not in (*_ABSENT, errno.EACCES):
+    except (OSError, ValueError) as error:
+        if not _means_absence(error):
             raise
         return []
     return list(filter(is_dir, found)) if pattern.endswith("/") else found
@@ -50,9 +49,11 @@ def glob(folder: Path, pattern: str) -> list[Path]:
 def _mode(path: Path, *, follow_symlinks: bool = True) -> int | None:
     try:
         return path.stat(follow_symlinks=follow_symlinks).st_mode
-    except ValueError:  # No file can have this name.
-        return None
-    except OSError as error:
-        if error.errno not in _ABSENT:
+    except (OSError, ValueError) as error:
+        if not _means_absence(error):
             raise
         return None
+
+
+def _means_absence(error: OSError | ValueError) -> bool:
+    return isinstance(error, ValueError) or error.errno in _ABSENT  # No file can have a name with a NUL.

@@ -44,8 +44,8 @@ def status(target: str, as_json: bool, watch: bool, interval: float) -> None:
 
     with closing(or_exit(lambda: link_to(target, without_archive="pause"))) as link:
         try:
-            if link.embedded and not strict_paths.glob(Path(target).expanduser(), "*"):  # connecting would create one
-                raise _Unavailable(f"there is no database in {target}", NO_CONNECTION)
+            if link.embedded:
+                _require_database(target)
             if watch:
                 with suppress(KeyboardInterrupt):
                     _watch(link, as_json, interval)
@@ -55,6 +55,16 @@ def status(target: str, as_json: bool, watch: bool, interval: float) -> None:
         except _Unavailable as problem:
             click.echo(f"exdbsql: {problem.args[0]}", err=True)
             sys.exit(problem.args[1])
+
+
+def _require_database(target: str) -> None:
+    """Refuse an empty or missing folder, in which a connection would create a database."""
+    try:
+        is_empty = not strict_paths.glob(Path(target).expanduser(), "*")
+    except OSError as problem:
+        raise _Unavailable(f"cannot read {target}: {problem.strerror}", NO_CONNECTION) from problem
+    if is_empty:
+        raise _Unavailable(f"there is no database in {target}", NO_CONNECTION)
 
 
 def _read(link: Link) -> Any:

@@ -4,7 +4,7 @@ These rules of PostgreSQL also hold for running and window aggregates:
 
 1. min and max keep an earlier value only if it is strictly better. Of 1.0 and 1.00, they return the last.
 2. A sum of floats starts at -0, which changes no value. An average starts at 0.
-3. Floats are added one by one. Python's `sum` compensates for rounding, and would give another total.
+3. Floats are added with `+`, because Python's `sum` compensates for rounding. Wide frames add them in another order.
 """
 
 import math

@@ -12,7 +12,7 @@ from decimal import Decimal, localcontext
 from fractions import Fraction
 from functools import partial
 from itertools import accumulate
-from math import inf, isfinite
+from math import inf, isfinite, isinf
 from operator import add
 from sys import float_info
 from typing import Any, Final
@@ -28,7 +28,7 @@ from exdbsql.engine.query.runtime.arithmetic import (
 from exdbsql.engine.query.runtime.real_sums import sum_real
 from exdbsql.engine.query.runtime.variances import variance_of_sums
 from exdbsql.schema.threads.preemption import yielding
-from exdbsql.schema.values.special_numbers import SpecialNumeric, ordered_float
+from exdbsql.schema.values.special_numbers import SpecialNumeric
 
 
 class Skipped:
@@ -156,6 +156,11 @@ def _tree_reader(combine: Callable[[Any, Any], Any], finish: Callable[[Any, int]
     return read
 
 
+def _float_sum_reader(mine: Sequence[Any], *, is_mean: bool) -> Reader:
+    infinite = next((v for v in yielding(mine) if type(v) is float and isinf(v)), 0.0)
+    return _tree_reader(add, lambda total, n: check_float((total or 0.0) / n if is_mean else total, infinite), mine)
+
+
 def _spread_reader(mine: Sequence[Any], *, root: bool, population: bool, exact: bool) -> Reader:
     """Variance and standard deviation, from exact sums of the values and of their squares."""
     counts = counts_of(mine)
@@ -201,8 +206,8 @@ OVER_RANGES: Final[dict[str, Callable[[Sequence[Any]], Reader]]] = {
     "sum_numeric": partial(_sum_reader, "sum_numeric"),
     "avg_numeric": partial(_sum_reader, "avg_numeric"),
     "sum_real": partial(_tree_reader, add, lambda total, n: sum_real([total])),
-    "sum_float": partial(_tree_reader, add, lambda total, n: ordered_float(total)),
-    "avg_float": partial(_tree_reader, add, lambda total, n: ordered_float((total or 0.0) / n)),
+    "sum_float": partial(_float_sum_reader, is_mean=False),
+    "avg_float": partial(_float_sum_reader, is_mean=True),
     "min_value": partial(_tree_reader, smaller, lambda found, n: found),
     "max_value": partial(_tree_reader, larger, lambda found, n: found),
     "bool_and": partial(_tree_reader, lambda a, b: a and b, lambda found, n: found),

@@ -27,7 +27,9 @@ class FileListings:
     def log_segments(self) -> Rows:
         """``pg_ls_waldir``."""
         if (storage := self._database.storage) is not None:
-            yield from _segments(storage.folder, ((path, "") for path in strict_paths.glob(storage.folder, "*.wal")))
+            with file_errors(storage.folder):
+                paths = strict_paths.glob(storage.folder, "*.wal")
+            yield from _segments(storage.folder, ((path, "") for path in paths))
 
     def archive_states(self) -> Rows:
         """``pg_ls_archive_statusdir``: the segments of the history, if the node has an archive."""

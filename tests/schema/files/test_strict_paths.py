@@ -26,7 +26,7 @@ def test_the_answers_are_those_of_pathlib(tmp_path):
             assert set(strict_paths.glob(path, pattern)) == set(path.glob(pattern)), (name, pattern)
 
 
-@pytest.mark.parametrize("number", [errno.EIO, errno.EMFILE])
+@pytest.mark.parametrize("number", [errno.EIO, errno.EMFILE, errno.EACCES])
 def test_a_failed_call_is_raised(tmp_path, monkeypatch, number):
     with monkeypatch.context() as patch:
         for call in ("stat", "scandir"):
@@ -38,7 +38,9 @@ def test_a_failed_call_is_raised(tmp_path, monkeypatch, number):
 
 
 def test_the_source_avoids_the_methods_that_hide_errors():
-    hiding = re.compile(r"(?<!strict_paths)(?<!entry)\.((exists|is_file|is_dir|is_symlink)\(\)|r?glob\()")
+    hiding = re.compile(
+        r"(?<!strict_paths)(?<!entry)\.((exists|is_file|is_dir|is_symlink)\(\)|r?glob\()|Path\.(exists|is_\w+),"
+    )
     files = [
         file for layer in ("exdbsql", "engine", "cluster", "schema", "shell") for file in ROOT.glob(f"{layer}/**/*.py")
     ]

@@ -91,3 +91,11 @@ def test_floats_are_added_one_by_one(window):
             f"SELECT sum(x) {window}, avg(x) {window} FROM {rows} WHERE n <= {12 if 'ROWS' in window else 10}"
         )
         assert found.fetchall()[-1] == (0.9999999999999999, 0.09999999999999999)
+
+
+@pytest.mark.parametrize("aggregate", ["sum", "avg"])
+def test_a_wide_frame_reports_an_overflow(aggregate):
+    with pytest.raises(exdbsql.DataError, match="overflow"), exdbsql.connect() as con:
+        con.execute(
+            f"SELECT {aggregate}(1e308::float8) OVER (ORDER BY n ROWS 40 PRECEDING) FROM generate_series(1, 80) n"
+        )
