@@ -43,7 +43,8 @@ class Image:
         words = shlex.split(lines["ENV"][0].replace("$PATH", SYSTEM_PATH))
         self.environment = dict(word.split("=", 1) for word in words)
         prefix = lines["COPY"][-1].split()[-1]
-        self.mounts = {path: path for path in (*SYSTEM_FILES, sys.base_prefix, LIBRARIES) if os.path.exists(path)}
+        paths = (*SYSTEM_FILES, os.path.realpath(sys.base_prefix), LIBRARIES)
+        self.mounts = {path: path for path in paths if os.path.exists(path)}
         self.mounts[prefix] = folder / "environment"
         # The libraries have no bytecode, and compiling all of it would take longer than this shared cache.
         self.bytecode = volume(folder / "bytecode", self.user)
