@@ -14,7 +14,7 @@ import gc
 from collections.abc import Callable, Collection, Iterable, Mapping
 from datetime import UTC, date, datetime, time
 from decimal import Decimal
-from itertools import islice
+from itertools import chain, islice
 from operator import itemgetter
 from typing import Any, Final
 from uuid import UUID
@@ -168,11 +168,12 @@ class Sharing:
                     if document._layout is None:
                         documents.compact(document)
         rows = list(zip(*columns, strict=True))
-        for at in self._object_positions:
-            untrack_each(columns[at])
-        if self._has_objects:
-            untrack_each(rows)
+        self._untrack(rows, [columns[at] for at in self._object_positions])
         return keys, rows
+
+    def _untrack(self, rows: Iterable[Row], object_columns: list[Iterable[Any]]) -> None:
+        if self._has_objects:
+            untrack_each(chain(*object_columns, rows))
 
     def _examine_columns(self, columns: list[Column]) -> None:
         samples = [column[-self._passed % SAMPLE_EVERY :: SAMPLE_EVERY] for column in columns]
@@ -200,8 +201,11 @@ class Sharing:
         return 4 * changed > len(sample)
 
     def writes(self, writes: Mapping[Key, Row], are_updates: bool) -> Mapping[Key, Row]:
-        """Return the same writes with shared values. Updates keep most values, so only their objects need a pass."""
-        if (are_updates and not self._has_objects) or not self.is_wanted(writes.values()):
+        """Return the same writes with shared values. Updates keep most values, so only documents need the pools."""
+        if are_updates and not self._documents:
+            self._untrack(writes.values(), [map(itemgetter(at), writes.values()) for at in self._object_positions])
+            return writes
+        if not self.is_wanted(writes.values()):
             return writes
         rows = self.many(writes.values())
         return writes if self.one is None else dict(zip(writes, rows, strict=True))
