@@ -7,7 +7,7 @@ the reader's snapshot after the transaction has ended or moved to a newer one.
 from collections.abc import Collection
 
 from exdbsql.engine.mvcc.tables.overlay import Overlay
-from exdbsql.engine.mvcc.tables.scan_state import scan_state
+from exdbsql.engine.mvcc.tables.storage import scan_state
 from exdbsql.engine.txn.serializable import SerializableTransaction
 from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction

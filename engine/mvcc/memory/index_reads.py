@@ -28,8 +28,7 @@ from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex, SearchedE
 from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.inverted_scan import Branch, overlap_probe, own_candidates
 from exdbsql.engine.mvcc.tables.overlay import Overlay
-from exdbsql.engine.mvcc.tables.scan_state import scan_state
-from exdbsql.engine.mvcc.tables.storage import NEWEST, View, Writes
+from exdbsql.engine.mvcc.tables.storage import NEWEST, View, Writes, scan_state
 from exdbsql.schema.memory.gc_untracking import untrack
 from exdbsql.schema.threads.preemption import yielding
 

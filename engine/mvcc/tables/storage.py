@@ -305,3 +305,10 @@ class Storage(Shortcuts, Protocol):
         while store._predecessor is not None and store.table.rebuilt_at > floor:
             store = store._predecessor
         store._predecessor = None
+
+
+def scan_state(view: View) -> dict[object, Any]:
+    """Return a dict that keeps data between reads, for as long as the snapshot stays the same."""
+    if not hasattr(view, "scan_state") or view.scan_state[0] != view.snapshot:
+        view.scan_state = view.snapshot, {}
+    return view.scan_state[1]

@@ -23,9 +23,8 @@ from exdbsql.engine.mvcc.memory_account import MemoryAccount
 from exdbsql.engine.mvcc.tables.index import ALL_GROUPS, Index
 from exdbsql.engine.mvcc.tables.inverted_scan import Branch
 from exdbsql.engine.mvcc.tables.overlay import Overlay
-from exdbsql.engine.mvcc.tables.scan_state import scan_state
 from exdbsql.engine.mvcc.tables.shortcuts import SHORT_RANGE
-from exdbsql.engine.mvcc.tables.storage import NEWEST, View
+from exdbsql.engine.mvcc.tables.storage import NEWEST, View, scan_state
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.reading.index_scan import (
     by_keys,
