@@ -19,7 +19,7 @@ PIP_INSTALL := $(UNLOCKED_INSTALL) $(LOCK:%=--constraint %) $(LOCK:%=--build-con
 export PYTHONDONTWRITEBYTECODE :=
 export PYTHONPYCACHEPREFIX := $(abspath $(VENV))/pycache
 
-.PHONY: demo docs check test lint types layers unit test-slow test-simulator test-disk test-matrix test-threads install-clients test-clients test-postgresql-18 test-object-store test-debezium test-containers test-applications test-integrations conformance compiled test-compiled soak bench bench-compare bench-cluster lock release clean help
+.PHONY: demo docs check test lint types layers unit test-slow test-simulator test-disk test-matrix test-threads install-clients test-clients test-postgresql-18 test-object-store test-debezium test-containers test-applications test-integrations conformance soak bench bench-compare bench-cluster lock release clean help
 
 help:
 	@echo "make demo           start three nodes and show SQL, replication, SCATTER and GATHER"
@@ -38,7 +38,7 @@ help:
 	@echo "make test-applications  install third-party applications and run them on three nodes; APPLICATIONS selects some"
 	@echo "make test-integrations  test Dask, Arrow, pandas, polars and the status page; needs Chromium and promtool"
 	@echo "make conformance    run Django's, SQLAlchemy's, psycopg2's and PostgreSQL's own test suites (docs/reference/conformance.md)"
-	@echo "make soak           run the soak tests, then randomized tests with new seeds until Ctrl-C"
+	@echo "make soak           run long and randomized tests for SOAK_MINUTES (60); the next run continues where this one stops"
 	@echo "make bench          compare with PostgreSQL, Galera and sqlite3, and rewrite docs/reference/performance.md; SECTIONS selects some"
 	@echo "make bench-compare  print the speed relative to the latest release, or to the commit BASE; SECTIONS selects some"
 	@echo "make bench-cluster  compare the commit rate of three nodes with other stores"
@@ -150,7 +150,7 @@ $(VENV)/containers: | $(INSTALLED)
 # The PID namespace ends every container with the tests.
 test-containers: $(VENV)/containers
 	PYTHONPATH=$(abspath $<) unshare --net --pid --fork --kill-child --mount-proc \
-		sh -c 'ip link set lo up && "$$@"' sh $(BIN)/python -m pytest -q $(PYTEST_OPTIONS) tests/containers
+		sh -c 'ip link set lo up && "$$@"' sh $(BIN)/python -m pytest -q tests/containers
 
 test-applications: $(INSTALLED)
 	$(BIN)/python -m tests.applications $(APPLICATIONS)
@@ -162,16 +162,10 @@ test-integrations: $(INSTALLED)
 conformance: $(INSTALLED)
 	$(BIN)/python -m tests.conformance
 
-# These targets remain for scripts that call them.
-compiled test-compiled:
-	@echo "exdbsql has no compiled build; there is nothing to do"
+SOAK_MINUTES ?= 60
 
 soak: $(INSTALLED)
-	$(BIN)/python -m pytest -q -n 2 --dist worksteal -m "slow or soak"
-	test -z "$$EXDBSQL_POSTGRESQL" || $(MAKE) test-matrix
-	if command -v javac && command -v pgbench && unshare --net true; then $(MAKE) test-debezium; fi
-	if command -v kube-apiserver && unshare --net true; then $(MAKE) test-containers PYTEST_OPTIONS='-s -m soak'; fi
-	$(BIN)/python -m tests.soak
+	$(BIN)/python -m tests.soak $(SOAK_MINUTES)
 
 bench: $(INSTALLED)
 	@$(PIP_INSTALL) --editable '.[bench]' || echo "continuing without the drivers of other databases"

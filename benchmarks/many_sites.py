@@ -66,7 +66,7 @@ class Site:
         self.con.execute(f"CREATE ROLE site{node_id}")
         admission = AccessChange("ALTER CLUSTER", Admission(node_id, "unused", f"site{node_id}"))
         self.con.session.perform(lambda transaction: transaction.execute_ddl(admission))
-        engine.origin, engine.features.sends_keys = 1 << 16 | node_id, True
+        engine.origin = 1 << 16 | node_id
         self._exchanges = ExchangeCoordinator(node_id, 1, EngineTables(engine.exchange, None), self)
 
     async def exchange(self, command: str) -> int:

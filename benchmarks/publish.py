@@ -40,6 +40,7 @@ STALLS = (
 SITE_STALLS = "ddl_stalls.py --nodes 2 --sites 1 --disk --storage disk --memory 512MB --only index update enum purge"
 BRIEFLY = "--scale 1 --rounds 1 --seconds 1"
 SECTIONS = {
+    "application": Section("in_application.py", "--rows 200 --rounds 1 --seconds 0.2 --only 20"),
     "pgbench": Section("pgbench.py", f"{BRIEFLY} --clients 8"),
     "flushed": Section("pgbench.py --flush", f"{BRIEFLY} --clients 1"),
     "single": Section("pgbench.py --nodes 1 --cluster --standalone --scripts TPC-B", f"{BRIEFLY} --clients 8"),
@@ -105,6 +106,9 @@ class Headline(NamedTuple):
 
 
 HEADLINES = [
+    Headline("In the application, pages", "PostgreSQL with standbys", "application", ": The driver, only pages"),
+    Headline("The same with 20 % orders", "PostgreSQL with standbys", "application", ": The driver, 20 %"),
+    Headline("The same with only orders", "PostgreSQL with standbys", "application", ": The driver, only orders"),
     Headline("pgbench, select-only", "PostgreSQL", "pgbench", ": Select-only", "Reads by key (pgbench)"),
     Headline("pgbench, TPC-B", "PostgreSQL", "pgbench", ": TPC-B"),
     Headline("pgbench, TPC-B on a cluster of one", "A standalone server", "single", ": TPC-B"),
@@ -237,6 +241,17 @@ def readme_table(page: Path) -> Iterator[str]:
     )
 
 
+def application_table(page: Path) -> Iterator[str]:
+    """The ratios of the section "application", with a row for each client that has run all mixes of requests."""
+    clients: dict[str, dict[str, str]] = {}
+    for name, _, value in ratios(read_block(page, "application")):
+        client, mix = name.partition(": ")[2].split(", ")
+        clients.setdefault(client, {})[mix] = ratio(value)
+    mixes = max(clients.values(), key=len)
+    yield from (row("Speed relative to PostgreSQL", *map(str.capitalize, mixes)), "|---" + "|--:" * len(mixes) + "|")
+    yield from (row(client, *cells.values()) for client, cells in clients.items() if len(cells) == len(mixes))
+
+
 def write_summary(root: Path) -> None:
     summary = list(summarize(root / PAGE))
     lines = [row("Work", "Relative to", *SERIES), "|---|---|---|---|"]
@@ -247,6 +262,7 @@ def write_summary(root: Path) -> None:
         )
     write_block(root / PAGE, "summary", "\n".join(lines))
     write_block(root / README, "summary", "\n".join(readme_table(root / PAGE)))
+    write_block(root / README, "application", "\n".join(application_table(root / PAGE)))
     chart = draw([(headline.title, headline.peer, spreads) for headline, spreads in summary], SERIES)
     (root / CHART).write_text(chart, encoding="utf-8")
 

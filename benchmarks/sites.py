@@ -205,7 +205,7 @@ def confined_chain(voters: int, interval_s: float, stack: ExitStack) -> Deployed
     ports = reserve_ports(2 * voters + 2, stack)
     schedule = f'tables = {SCHEDULED_TABLES}\nnodes = {[*range(voters)]}\ninterval = "{interval_s:g}s"\n'
     (folder / "schedules.toml").write_text(f"[[scatter]]\n{schedule}[[gather]]\n{schedule}")
-    options = f"--nodes={voters} --sites=site --confined --sql-port={ports[0]} --cluster-port={ports[voters + 1]}"
+    options = f"--nodes={voters} --sites=site --sql-port={ports[0]} --cluster-port={ports[voters + 1]}"
     command = [EXDBSQL, "init", "chain", "--schedules=schedules.toml", *options.split()]
     subprocess.run(command, cwd=folder, check=True, stdout=subprocess.DEVNULL)
     return DeployedCluster(folder / "chain")

@@ -8,72 +8,24 @@ A log starts at level 0, and no node is ready below `LOWEST_LEVEL` (:mod:`exdbsq
 
 import json
 import logging
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
 from exdbsql.schema.errors import NotSupportedError
+from exdbsql.schema.files.disk_sync import atomic_write
 from exdbsql.schema.versioning.version import PACKAGE_VERSION
 
 log = logging.getLogger("exdbsql.cluster")
 
-LOWEST_LEVEL: Final = 2
-"""The lowest level of a peer, and of a cluster in which this node is ready."""
+LOWEST_LEVEL: Final = 5
+"""The level of the previous release. No peer has a lower one, and no node is ready in a cluster below it."""
 
-COLUMN_BATCHES: Final = 2
-"""Snapshots that store rows by column."""
-
-LEVEL_3_DDL: Final = 3
-"""Definitions that a node of level 2 cannot read or applies differently."""
-
-ENTRY_INDEX_KEYS: Final = 3
-"""Entries that carry the computed index keys and former primary keys of rows, and snapshots with recent index keys."""
-
-LOCK_EPOCHS: Final = 3
-"""Commits that name the epoch of their locks, and the entries that end epochs."""
+PREVIOUS_RELEASE: Final = "0.5.0"
 
 OUTCOME_HASHES: Final = 3
-"""The hash of outcomes in messages, snapshots and the saved log."""
-
-STAGED_COMMITS: Final = 3
-"""Commits that travel in parts, and the summary of the certification history."""
-
-REFUSES_OLD_PEERS: Final = 3
-"""A node that supports this level serves no peer below `LOWEST_LEVEL`."""
-
-SITE_LINKS: Final = 3
-"""Connections with a node that cannot be dialled. Only the peer needs this level."""
-
-STORED_READS: Final = 3
-"""Records of pending SERIALIZABLE commits that list their node-local reads."""
-
-PARTIAL_REPLICAS: Final = 3
-"""The level of row filters and EVICT, after which a node holds only a part of a DISTRIBUTED table."""
-
-SYSTEM_ROWS: Final = 3
-"""Entries and snapshots may have rows of the system tables."""
-
-LEVEL_4_DDL: Final = 4
-"""Definitions that a node of level 3 cannot read or applies differently (:mod:`exdbsql.engine.compat.level_3`)."""
-
-LEVEL_4_ROWS: Final = 4
-"""Dots after an eviction have a provenance, foreign keys convert their values, and a staged commit can list its keys."""
-
-HEALTH_REPORTS: Final = 4
-"""The messages about the health of nodes. Only the peer needs this level."""
-
-CONFINED_SITES: Final = 4
-"""The admissions of confined sites."""
-
-RELAYED_BUILDS: Final = 4
-"""Members fetch the plan of a preparation, and the leader acts for the origin towards sites."""
-
-LEVEL_5_FORMS: Final = 5
-"""Definitions, values and records that a node of level 4 cannot read or applies differently."""
-
-QUIET_SITES: Final = 5
-"""Notices of changes for sites, and rare heartbeats for confined ones. Only the peer needs this level."""
+"""From this level, the applied entries count towards the hash of outcomes."""
 
 LEVEL_6_FORMS: Final = 6
 """Definitions, values and records that a node of level 5 cannot read or applies differently."""
@@ -108,30 +60,35 @@ class MemberLevels:
             self.known = known
             self._write()
 
-    def lacking(self, level: int, members: Iterable[int]) -> list[int]:
-        """The members that are not known to support `level`."""
-        return sorted(member for member in members if self.known.get(member, 0) < level)
+    def is_outdated(self, node_id: int) -> bool:
+        """Whether a node is known to run an earlier release."""
+        return self.known.get(node_id, SUPPORTED_LEVEL) < SUPPORTED_LEVEL
 
-    def below(self, level: int, members: Iterable[int]) -> list[int]:
-        """The members that are known not to support `level`."""
-        return sorted(member for member in members if self.known.get(member, level) < level)
+    def check_upgrade(self, members: Iterable[int], absent_sites: Collection[int], *, skips_them: bool) -> list[int]:
+        """Return the sites that the activation of `SUPPORTED_LEVEL` leaves behind.
 
-    def lowest(self, members: Iterable[int]) -> int:
-        """The highest level of this version that no member is known to lack."""
-        return min([SUPPORTED_LEVEL, *(self.known.get(member, SUPPORTED_LEVEL) for member in members)])
-
-    def require(self, level: int, members: Iterable[int], feature: str) -> None:
-        """Raise NotSupportedError unless all members support `level`."""
-        reasons = [
-            f"Node {member} runs an older version." if member in self.known else f"Node {member} has not connected yet."
-            for member in self.lacking(level, members)
-        ]
-        if reasons:
+        Raises:
+            NotSupportedError: a member that is not skipped may lack the level.
+        """
+        lacking = sorted(member for member in members if self.known.get(member, 0) < SUPPORTED_LEVEL)
+        sites = [member for member in lacking if member in absent_sites]
+        if lacking != (sites if skips_them else []):
+            hint = "Start these nodes with this version of exdbsql, or remove them from the cluster."
+            if sites and not skips_them:
+                hint += (
+                    " With ALTER CLUSTER UPGRADE SKIP ABSENT SITES, durable sites work offline until they are upgraded."
+                )
             raise NotSupportedError(
-                f"{feature} requires feature level {level} on every member of the cluster",
-                detail=" ".join(reasons),
-                hint="Start these nodes with this version of exdbsql, or remove them from the cluster.",
+                f"ALTER CLUSTER UPGRADE requires feature level {SUPPORTED_LEVEL} on every member of the cluster",
+                detail=" ".join(self._describe(one) for one in lacking if not (skips_them and one in sites)),
+                hint=hint,
             )
+        return sites
+
+    def _describe(self, node_id: int) -> str:
+        if (level := self.known.get(node_id)) is None:
+            return f"Node {node_id} has not connected yet."
+        return f"Node {node_id} runs {PREVIOUS_RELEASE if level == LOWEST_LEVEL else 'an earlier release'}."
 
     def _read(self) -> dict[int, int]:
         if self._path is not None:
@@ -142,9 +99,8 @@ class MemberLevels:
     def _write(self) -> None:
         if self._path is None:
             return
-        temporary = self._path.with_suffix(".new")
         try:
-            temporary.write_text(json.dumps(sorted(self.known.items())), encoding="utf-8")
-            temporary.replace(self._path)
+            with atomic_write(self._path, self._path.with_suffix(".new"), mode=0o666, durable=False) as file:
+                file.write(json.dumps(sorted(self.known.items())).encode())
         except OSError as error:
             log.warning("cannot save the feature levels of the members in %s: %s", self._path, error)

@@ -254,9 +254,11 @@ class DistributedTables(Protocol):
         conditions: Mapping[str, Condition | None],
         senders: Collection[int] | None,
         keep: str | None,
+        forbidden: Collection[str],
     ) -> Steps[tuple[dict[str, int], dict[str, int]]]:
         """Like `prepare`, for the quarantined changes that match now. With "discard" as `keep`, this node's rows win.
 
+        A discard fails (42501) if deletes in a `forbidden` table wait for its changes.
         The steps count by table the changes that will leave the quarantine, and those that stay.
         """
 

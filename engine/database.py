@@ -304,8 +304,7 @@ class Database(EngineState):
             indexes = [store.functional_indexes for store, _ in changes]
             costly = prepared.costly = CostlyKeys(changes)
             for table, (store, writes) in zip(prepared.write_set.tables, replicated, strict=True):
-                has_keys = self.features.sends_keys and store.functional_indexes
-                table.keys = costly.for_entry(store, writes, self.features.has_level_5()) if has_keys else None
+                table.keys = costly.for_entry(store, writes) if store.functional_indexes else None
             with costly, self.commit_lock:
                 if indexes == [store.functional_indexes for store, _ in changes]:
                     self._prepare(transaction, prepared, changes)

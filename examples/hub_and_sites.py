@@ -31,7 +31,7 @@ class Chain(DeployedCluster):
 
     def __init__(self, folder: Path, *options: str) -> None:
         super().__init__(folder)
-        init = [EXDBSQL, "init", str(folder), "--confined", f"--schedules={FILES / 'schedules.toml'}", *options]
+        init = [EXDBSQL, "init", str(folder), f"--schedules={FILES / 'schedules.toml'}", *options]
         subprocess.run(init, check=True, stdout=subprocess.DEVNULL)
         self.passwords = {shop: secrets.token_hex(16) for shop in SHOPS}
         self.receipts: dict[int, list[str]] = {shop: [] for shop in SHOPS}

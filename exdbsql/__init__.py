@@ -21,11 +21,11 @@ if TYPE_CHECKING:
     from exdbsql.common.notifications import Notification
     from exdbsql.common.result import ColumnInfo, Result
     from exdbsql.connecting import connect, connect_async
-    from exdbsql.database.database import Database
     from exdbsql.dbapi.async_connection import AsyncConnection
     from exdbsql.dbapi.async_cursor import AsyncCursor
     from exdbsql.dbapi.connection import Connection
     from exdbsql.dbapi.cursor import Cursor
+    from exdbsql.dbapi.database import Database
     from exdbsql.dbapi.row_factories import RowFactory, dict_row, namedtuple_row, tuple_row
     from exdbsql.dbapi.type_objects import (
         BINARY,
@@ -45,6 +45,7 @@ if TYPE_CHECKING:
         threadsafety,
     )
     from exdbsql.engine.query.dictionary import Dictionary
+    from exdbsql.opening import open
     from exdbsql.schema.errors import (
         BusyError,
         ClusterError,
@@ -70,7 +71,7 @@ if TYPE_CHECKING:
         SyncError,
         Warning,
     )
-    from exdbsql.server.shared_database import SharedDatabase
+    from exdbsql.sharing.shared_database import SharedDatabase
 
     DEBUG_OUTPUT = ModeMask.DEBUG_OUTPUT
     EARLY_DATA_SEND = ModeMask.EARLY_DATA_SEND
@@ -146,6 +147,7 @@ __all__ = [
     "init_runtime",
     "load_dictionary",
     "namedtuple_row",
+    "open",
     "open_database",
     "paramstyle",
     "restore",
@@ -166,6 +168,9 @@ _MODULES = (
     "dbapi.type_objects",
     "dbapi.cursor",
     "connecting",
+    "dbapi.database",
+    "sharing.shared_database",
+    "opening",
     "dbapi.async_cursor",
     "dbapi.async_connection",
     "api",

@@ -27,6 +27,7 @@ from exdbsql.backup.information import (
     WithoutArchive,
     archive_params,
     check_without_archive,
+    with_absolute_url,
 )
 from exdbsql.backup.restore import Destination, warn_of_unused_data
 from exdbsql.cluster.host.duplicate_id import refuse_duplicate_id
@@ -38,6 +39,8 @@ from exdbsql.cluster.parameters import ClusterParams, ModeMask, SslParameters, c
 from exdbsql.cluster.threads import callbacks
 from exdbsql.cluster.transport.discover import discover as discover_members
 from exdbsql.cluster.transport.exposure import require_protection
+from exdbsql.common import shared_socket
+from exdbsql.common.address import SharedName
 from exdbsql.database.database import Database
 from exdbsql.database.startup_schema import load_startup_schema, split_seed
 from exdbsql.engine.database import Database as Engine
@@ -69,8 +72,8 @@ from exdbsql.schema.files import strict_paths
 from exdbsql.schema.files.local_paths import local_path, refuse_url
 from exdbsql.schema.model import dictionary as model
 from exdbsql.schema.model.objects.table import StorageOption, TableKind
-from exdbsql.server import name_lock
-from exdbsql.server.shared_database import SharedDatabase, Wanted, open_shared
+from exdbsql.sharing.named_recipe import NamedRecipe, open_shared
+from exdbsql.sharing.shared_database import SharedDatabase
 
 if TYPE_CHECKING:
     from exdbsql.backup.verify import Verification
@@ -116,7 +119,7 @@ def init_runtime(
         raise InvalidParameterError(f'tmgr: cluster=True requires "mvcc", not {tmgr!r}')
     if tmgr != "mvcc":
         raise NotSupportedError(f'the transaction manager {tmgr!r} is not supported; use "mvcc"')
-    if is_shm and not name_lock.IS_SUPPORTED:
+    if is_shm and not shared_socket.IS_SUPPORTED:
         raise NotSupportedError("databases cannot be shared between processes (is_shm=True) on this system")
     _runtime = Runtime(is_disk, is_shm, is_debug, cluster)
 
@@ -224,7 +227,7 @@ def open_database(
             `state_dir` the value must be given.
         is_shm: let other processes of this user open the database by `dbname`. The first process holds the data and
             serves the others from background threads. Later processes use only `dictionary`, `is_disk` and the node ID,
-            which must match. See :mod:`exdbsql.server.shared_database`.
+            which must match. A durable database outlasts any of them, as with `open`.
         db_segment_size: the limit in bytes for rows in memory and scan caches. A statement may use twice as much in
             addition, unless `work_mem` is set. None or 0 means no limit.
         state_dir: the directory for the membership file and durable data. The default is named after `dbname`, under
@@ -282,24 +285,46 @@ def open_database(
         refuse_url("dbname", dbname)
     check_without_archive(without_archive)
     memory_limit, archive = _memory_limit(db_segment_size), archive_params(archive)
-    if is_shm:
-        if not runtime.is_shm:
-            raise InvalidParameterError("is_shm: init_runtime() was called without is_shm=True")
-        wanted = Wanted(dictionary, None if clusterParams is None else clusterParams.nodeId, is_disk)
-        private = partial(open_database, dbname, dictionary, clusterParams, is_disk, False, db_segment_size, state_dir)
-        return open_shared(
-            dbname,
-            wanted,
-            partial(
-                private, check_node_id=check_node_id, storage=storage, archive=archive, without_archive=without_archive
-            ),
-        )
-    if check_node_id and clusterParams is not None:
-        refuse_duplicate_id(clusterParams)
+    options: dict[str, Any] = {
+        "state_dir": state_dir,
+        "limit": memory_limit,
+        "debug": runtime.is_debug,
+        "check_node_id": check_node_id,
+        "storage": storage,
+        "archive": archive,
+        "without_archive": without_archive,
+    }
+    if not is_shm:
+        return _open_privately(dbname, dictionary, clusterParams, is_disk, **options)
+    if not runtime.is_shm:
+        raise InvalidParameterError("is_shm: init_runtime() was called without is_shm=True")
+    if is_disk:  # A successor may have another home or working directory.
+        options["state_dir"] = state_folder(dbname, state_dir).absolute()
+        options["archive"] = archive and with_absolute_url(archive)
+    recipe = NamedRecipe(SharedName(dbname), dictionary, clusterParams, is_disk, _open_privately, options)
+    return open_shared(recipe, dictionary)
+
+
+def _open_privately(
+    dbname: str,
+    dictionary: Dictionary,
+    params: ClusterParams | None,
+    is_disk: bool,
+    *,
+    state_dir: Path | None,
+    limit: int | None,
+    debug: bool,
+    check_node_id: bool,
+    storage: StorageOption,
+    archive: ArchiveParams | None,
+    without_archive: WithoutArchive | None,
+) -> Database:
+    if check_node_id and params is not None:
+        refuse_duplicate_id(params)
     open_it = open_durable if is_disk else open_in_memory
     settings = None if storage == "auto" else StorageSettings(storage)
-    database = open_it(dbname, dictionary, clusterParams, state_dir, memory_limit, runtime.is_debug, settings)
-    database.start_archive(archive, without_archive, archive_marker(dbname, state_dir, clusterParams, is_disk=is_disk))
+    database = open_it(dbname, dictionary, params, state_dir, limit, debug, settings)
+    database.finish_opening(archive, without_archive, archive_marker(dbname, state_dir, params, is_disk=is_disk))
     return database
 
 
@@ -475,7 +500,7 @@ def join_cluster(
         disk=storage,
         synchronised=synchronised,
         diverged=replication.diverged,
-        confinement=SiteCommands(engine, lambda: replication.log.stages.by_id.copy().values()),
+        confinement=SiteCommands(engine, replication.log),
         has_little_memory=engine.placement.has_little_memory,
         definitions=lambda: packed_definitions(engine),
         schema=StartingSchema(refusal, lambda: is_from_earlier_release(engine), definitions_text),

@@ -35,7 +35,7 @@ def connect(
             to a server, and ``exdb://h1:p1,h2:p2/`` to the first that responds; :mod:`exdbsql.client.options` lists the
             URL options. A ``postgresql://`` URL of an exdbsql server takes missing parts from libpq's variables.
             ``exdb:///NAME`` connects to a database opened with ``is_shm=True``. A directory path opens a
-            durable database (:mod:`exdbsql.database.folders`).
+            durable database, which any number of processes can share, as with `open`.
         plain_values: return dict, list, str and timedelta in place of the database's own classes.
         archive: the folder or URL to which an embedded database archives backups and commits continuously.
         without_archive: needed to open a directory that has been archived without `archive`. With "pause", the commits
@@ -43,7 +43,7 @@ def connect(
 
     Raises:
         InterfaceError: the target is invalid.
-        OperationalError: no node responds (08001), or the directory is in use (55006), needs its archive (55000), is
+        OperationalError: no node responds (08001), or the directory is in use by another account (55006), needs its archive (55000), is
             damaged (XX001) or is inaccessible (58030).
     """
     check_bool("plain_values", plain_values)
@@ -68,12 +68,13 @@ def _connect(
         from exdbsql.database.private import connect_private
 
         return connect_private(archive)
-    _load("exdbsql.database.folders")
-    from exdbsql.database.folders import TARGETS, connect_folder
+    from exdbsql.common.folder_paths import folder_path
+    from exdbsql.daemon.folder_recipe import FolderRecipe
+    from exdbsql.database.folder_settings import FolderSettings
+    from exdbsql.sharing.shared_database import open_session
 
-    if not isinstance(target, str | Path):
-        raise InterfaceError(f"target: expected text or a path, got {type(target).__name__} {target!r}", hint=TARGETS)
-    return connect_folder(target, archive, without_archive)
+    settings = FolderSettings(archive=archive, without_archive=without_archive)
+    return Connection(open_session(FolderRecipe(folder_path(target), settings)))
 
 
 @cache

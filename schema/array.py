@@ -1,5 +1,5 @@
-"""Re-exports :mod:`exdbsql.schema.values.array`. Pickled rows refer to this path."""
+"""The import path that rows pickled by release 0.1.0 name."""
 
-from exdbsql.schema.values.array import MAX_DIMENSIONS, Array, too_many_dimensions
+from exdbsql.schema.values.array import Array
 
-__all__ = ["MAX_DIMENSIONS", "Array", "too_many_dimensions"]
+__all__ = ["Array"]

@@ -32,30 +32,37 @@ def dictionary_to_wire(dictionary: Dictionary) -> dict[str, Any]:
     databases = {name: dict(values) for name, values in listed if values or name not in RESERVED_DATABASES}
     column_ids = [[one, dict(ids)] for one, ids in sorted(dictionary.shared_column_ids.items())]
     packed = {
-        **visible_parts_to_wire(dictionary),
+        **_definitions_to_wire(dictionary),
         **({"references": references} if references else {}),
         **({"databases": databases} if databases != {"": {}} else {}),
         **({"aliases": sorted(dictionary.aliases)} if dictionary.aliases != _FORMER_ALIASES else {}),
         **({"access": access_to_wire(dictionary.access)} if dictionary.access != INITIAL_ACCESS else {}),
         **({} if dictionary.layouts.since is None else {"layouts": layouts_to_wire(dictionary.layouts)}),
         **({"column_ids": column_ids} if column_ids else {}),
+        **({} if dictionary.withheld is None else {"withheld": sorted(dictionary.withheld)}),
     }
     # A server that lacks an optional part must fail to read it. Otherwise it would serve tables without their policies.
     is_extended = any(part.is_definition and name in packed for name, part in OPTIONAL_PARTS.items())
     return {"extended": packed} if is_extended else packed
 
 
-def visible_parts_to_wire(dictionary: Dictionary) -> dict[str, Any]:
-    """The parts that any client may see. They have no roles, whose entries include password verifiers."""
+def dictionary_for_client(dictionary: Dictionary) -> dict[str, Any]:
+    """The definitions that any client may see. They lack the roles, with their password verifiers, and all settings."""
+    parts = "common_settings", "database_flags", "database_ctypes", "database_homes"
+    hidden: dict[str, Any] = dict.fromkeys(parts, EMPTY_MAP)
+    databases = sorted(dictionary.databases.keys() - RESERVED_DATABASES.keys())
+    return {**_definitions_to_wire(replace(dictionary, **hidden)), "databases": {name: {} for name in databases}}
+
+
+def _definitions_to_wire(dictionary: Dictionary) -> dict[str, Any]:
     code = {part: sorted(getattr(dictionary, part).items()) for part in CODE_PARTS}
     extensions = sorted(map(list, dictionary.extensions.values()))
-    # Released clients cannot read this field in a table.
+    # The stored form lists this field and the policy "newest_column" apart from the tables.
     unenforced = {
         name: replace(t, enforces_references=True) for name, t in dictionary.tables.items() if not t.enforces_references
     }
     named = {part: getattr(dictionary, part) for part in ("types", "tables", "indexes", "sequences", "views")}
     tables = dictionary.tables.updated(unenforced)
-    # Released clients cannot read the policy "newest_column".
     merging = {name: replace(t, on_conflict=NEWEST_WINS) for name, t in tables.items() if t.merges_columns}
     named["tables"] = tables.updated(merging)
     schemas = dictionary.schemas - RESERVED_SCHEMAS
@@ -79,6 +86,7 @@ def dictionary_from_wire(new: type[Dictionary], packed: Any) -> Dictionary:
     """The dictionary that `dictionary_to_wire` gave; ProtocolError where `packed` is none."""
     try:
         packed = packed.get("extended", packed)
+        # A server of 0.5.0 sends these keys and those with "declared_". Data of 0.2.0 and 0.3.0 has the latter too.
         packed = {**packed, **packed.get("newer", {}), **packed.get("newest", {}), **packed.get("latest", {})}
         types = _by_name("types", packed.get("declared_types", packed["types"]))
         tables = _by_name("tables", packed.get("declared_tables", packed["tables"]), types)
@@ -100,6 +108,7 @@ def dictionary_from_wire(new: type[Dictionary], packed: Any) -> Dictionary:
             indexes=_by_name("indexes", packed.get("declared_indexes", packed["indexes"])),
             layouts=layouts_from_wire(packed["layouts"]) if "layouts" in packed else NO_LAYOUTS,
             shared_column_ids=PersistentMap({int(one): dict(ids) for one, ids in packed.get("column_ids", ())}),
+            withheld=frozenset(map(int, packed["withheld"])) if "withheld" in packed else None,
             version=int(packed["version"]),
             next_table_id=int(packed["next_table_id"]),
             types=types,

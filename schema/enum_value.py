@@ -1,4 +1,4 @@
-"""Re-exports :mod:`exdbsql.schema.values.enum_value`. Pickled rows refer to this path."""
+"""The import path that rows pickled by release 0.1.0 name."""
 
 from exdbsql.schema.values.enum_value import EnumValue
 

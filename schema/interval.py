@@ -1,19 +1,5 @@
-"""Re-exports :mod:`exdbsql.schema.values.interval`. Pickled rows refer to this path."""
+"""The import path that rows pickled by release 0.1.0 name."""
 
-from exdbsql.schema.values.interval import (
-    DAYS_PER_MONTH,
-    MICROSECONDS_PER_DAY,
-    MICROSECONDS_PER_SECOND,
-    MONTHS_PER_YEAR,
-    Interval,
-    interval_out_of_range,
-)
+from exdbsql.schema.values.interval import Interval
 
-__all__ = [
-    "DAYS_PER_MONTH",
-    "MICROSECONDS_PER_DAY",
-    "MICROSECONDS_PER_SECOND",
-    "MONTHS_PER_YEAR",
-    "Interval",
-    "interval_out_of_range",
-]
+__all__ = ["Interval"]

@@ -1,5 +1,5 @@
-"""Re-exports :mod:`exdbsql.schema.values.jsonb`. Pickled rows refer to this path."""
+"""The import path that rows pickled by release 0.1.0 name."""
 
-from exdbsql.schema.values.jsonb import Jsonb, kind
+from exdbsql.schema.values.jsonb import Jsonb
 
-__all__ = ["Jsonb", "kind"]
+__all__ = ["Jsonb"]

@@ -1,23 +1,5 @@
-"""Re-exports :mod:`exdbsql.schema.values.special_numbers`. Pickled rows refer to this path."""
+"""The import path that rows pickled by release 0.1.0 name."""
 
-from exdbsql.schema.values.special_numbers import (
-    DECIMAL_INFINITY,
-    DECIMAL_MINUS_INFINITY,
-    DECIMAL_NAN,
-    NAN,
-    NotANumber,
-    SpecialNumeric,
-    ordered_float,
-    special,
-)
+from exdbsql.schema.values.special_numbers import ordered_float, special
 
-__all__ = [
-    "DECIMAL_INFINITY",
-    "DECIMAL_MINUS_INFINITY",
-    "DECIMAL_NAN",
-    "NAN",
-    "NotANumber",
-    "SpecialNumeric",
-    "ordered_float",
-    "special",
-]
+__all__ = ["ordered_float", "special"]

@@ -175,7 +175,7 @@ def _run_input(context: Context, dispatcher: Dispatcher) -> int:
 def greeting(link: Link) -> str:
     """Return the interactive start-up message."""
     database, node = link.description
-    if link.embedded:
+    if link.is_in_process:
         where = "an in-memory database in this process" if link.target == "memory" else f'database "{database}" here'
     else:
         where = f'database "{database}"' + ("" if node is None else f" on node {node}") + f" at {link.target}"

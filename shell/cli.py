@@ -9,6 +9,7 @@ import io
 import os
 import shlex
 import sys
+from dataclasses import replace
 from functools import partial
 from importlib.metadata import version
 from pathlib import Path
@@ -16,7 +17,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from exdbsql.daemon.signals import exit_on_stop_signals
+from exdbsql.common.signals import exit_on_stop_signals
 from exdbsql.schema.files import strict_paths
 from exdbsql.shell.render.settings import FORMATS
 from exdbsql.shell.subcommands.backup import backup, restore, salvage, verify, without_archive_option
@@ -27,7 +28,7 @@ from exdbsql.shell.subcommands.exits import or_exit
 from exdbsql.shell.subcommands.history import history
 from exdbsql.shell.subcommands.importing import import_
 from exdbsql.shell.subcommands.init import init
-from exdbsql.shell.subcommands.join_options import join_options
+from exdbsql.shell.subcommands.join_options import join_options, join_settings
 from exdbsql.shell.subcommands.paths import LocalPath
 from exdbsql.shell.subcommands.server_options import ConnectingCommand
 from exdbsql.shell.subcommands.status import status
@@ -204,24 +205,21 @@ def serve(
         raise click.UsageError("with -c, set url in the [archive] section, or EXDBSQL_ARCHIVE_URL")
     if config is None and folder is None:
         raise click.UsageError("give a directory (exdbsql serve ./data) or a configuration (exdbsql serve -c FILE)")
-    from exdbsql.daemon.join import JoinOptions
+    from exdbsql.backup.information import archive_params
     from exdbsql.daemon.standalone import serve_folder
 
     if config is not None:
         _serve_node(config, until_eof=until_eof, without_archive=without_archive)
     elif folder is not None:
-        or_exit(
-            lambda: serve_folder(
-                folder,
-                port,
-                schema,
-                listen=listen,
-                archive=archive,
-                without_archive=without_archive,
-                join=JoinOptions(**join),
-                until_eof=until_eof,
-            )
+        settings = replace(
+            join_settings(join),
+            schema_file=str(schema.absolute()) if schema else None,
+            listen=listen,
+            port=port,
+            archive=or_exit(lambda: archive_params(archive)),
+            without_archive=without_archive,
         )
+        or_exit(lambda: serve_folder(folder, settings, until_eof=until_eof))
 
 
 def _serve_node(config: Path, *, until_eof: bool = False, without_archive: WithoutArchive | None = None) -> None:

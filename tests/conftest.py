@@ -51,18 +51,20 @@ SYSTEM_TESTS = (
     "tests/exdbsql/auth/test_login_in_cluster.py",
     "tests/exdbsql/client/test_failover.py",
     "tests/exdbsql/replication/",
-    "tests/exdbsql/server/test_shared_database.py",
+    "tests/exdbsql/sharing/test_shared_folders.py",
+    "tests/exdbsql/sharing/test_shared_names.py",
     "tests/exdbsql/test_mpi.py",
     "tests/exdbsql/testing/",
     "tests/isolation/",
     "tests/schedules/",
     "tests/shell/",
 )
-# `make test` runs these all the same, to cover the releases' programs and data, a cluster and the shell.
+# `make test` runs these all the same, to cover the releases' programs and data, the manual, a cluster and the shell.
 QUICK_SYSTEM_TESTS = (
     "tests/compatibility/test_containment.py",
     "tests/compatibility/test_public_interface.py",
     "tests/compatibility/test_stored_data.py",
+    "tests/e2e/test_reference_pages.py",
     "tests/exdbsql/replication/test_three_nodes.py",
     "tests/shell/render/",
     "tests/shell/test_cli.py",

@@ -15,7 +15,7 @@ class Host:
     def __init__(self, network, node_id, engine, sync):
         self.network, self.id, self.engine = network, node_id, engine
         incarnation = next(network.incarnations)
-        engine.origin, engine.features.sends_keys = incarnation << 16 | node_id, True
+        engine.origin = incarnation << 16 | node_id
         self.coordinator = ExchangeCoordinator(node_id, incarnation, EngineTables(engine.exchange, sync), self)
         self.coordinator.take_up()
 

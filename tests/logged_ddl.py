@@ -1,9 +1,9 @@
 """DDL as a log applies it, for tests that drive engines without a cluster."""
 
 import exdbsql.engine.query.prepare  # noqa: F401  # registers the compiler of definitions
-from exdbsql.engine.compat import text_ddl
 from exdbsql.engine.txn.altering.resolved_ddl import ResolvedDdl
 from exdbsql.engine.txn.certifying.write_set import WriteSet
+from exdbsql.engine.upgrade import text_ddl
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error
 from exdbsql.schema.types import codec

@@ -1,8 +1,12 @@
-"""Runs programs and nodes with the released version of exdbsql, which is extracted from the git history."""
+"""Runs programs and nodes with a release of exdbsql, which is extracted from the git history.
+
+The default is the latest release, the only one beside which a node runs.
+"""
 
 import functools
 import json
 import os
+import re
 import subprocess
 import sys
 import tempfile
@@ -16,12 +20,6 @@ import loopback
 from local_cluster import EXDBSQL, LocalCluster
 from waiting import eventually
 
-COMMIT = "e820670"
-LEVEL_1_COMMIT = "2b5eeb6c"
-"""The release of feature level 1, which has row locks but no weak table locks."""
-LEVEL_2_COMMIT = "9c5b04e6"
-LEVEL_3_COMMIT = "c407822d"
-LEVEL_4_COMMIT = "8b4e2471"
 LEVEL_5_COMMIT = "43e79f8a3"
 LATEST_COMMIT, LATEST_VERSION = LEVEL_5_COMMIT, "0.5.0+level5"
 ROOT = Path(__file__).parent.parent
@@ -32,9 +30,9 @@ SOURCES = Path(sys.prefix, "released-sources")
 
 
 @functools.cache
-def source(commit=COMMIT):
+def source(commit=LATEST_COMMIT):
     """The folder with the released source. Outside CI, the test is skipped if the history lacks the commit."""
-    if commit in (LEVEL_3_COMMIT, LEVEL_4_COMMIT, LEVEL_5_COMMIT):
+    if commit == LATEST_COMMIT:
         pytest.importorskip("rocksdict")
     folder = SOURCES / commit
     if folder.exists():
@@ -54,7 +52,7 @@ def source(commit=COMMIT):
     return str(folder)
 
 
-def python(code, commit=COMMIT):
+def python(code, commit=LATEST_COMMIT):
     """The command that runs `code` with the released package."""
     select = f"import sys; sys.path[:0] = {[source(commit), str(LIBRARIES)]!r}"
     select += "; import exdbsql; assert exdbsql.__file__.startswith(sys.path[0])"
@@ -62,7 +60,7 @@ def python(code, commit=COMMIT):
     return [sys.executable, "-c", f"{select}\n{code}"]
 
 
-def run(code, *arguments, commit=COMMIT):
+def run(code, *arguments, commit=LATEST_COMMIT):
     """Run `code` with the released package and return its output."""
     done = forked.run([*python(code, commit), *map(str, arguments)], timeout=None)
     assert done.returncode == 0, done.stderr
@@ -73,14 +71,18 @@ class MixedCluster(LocalCluster):
     """Three nodes that the release configured. The nodes in `upgraded` start with the current code."""
 
     upgraded = frozenset()
-    commit = LEVEL_4_COMMIT
+    commit = LATEST_COMMIT
 
     def initialize(self, first_port, schema, is_disk):
         run(CLI, "init", self.folder, "--sql-port", first_port, "--cluster-port", first_port + 3, commit=self.commit)
         (self.folder / "schema.sql").write_text(schema, encoding="utf-8")
-        if is_disk:
-            for path in self.folder.glob("node*.toml"):
-                path.write_text(path.read_text().replace("is_disk = false", "is_disk = true"))
+        for path in self.folder.glob("node*.toml"):
+            path.write_text(re.sub(r"is_disk = \w+", f"is_disk = {json.dumps(is_disk)}", path.read_text()))
+
+    def edit(self, node, old, new):
+        path = self._file(node, "toml")
+        assert old in path.read_text()
+        path.write_text(path.read_text().replace(old, new))
 
     def command(self, node):
         current = super().command(node)
@@ -100,6 +102,13 @@ class MixedCluster(LocalCluster):
     def upgrade(self, node):
         assert self.terminate(node) == 0, self.log(node)
         self.upgraded |= {node}
+        self.start(node)
+        self.wait_ready(node)
+
+    def change_version(self, node):
+        """Kill a node, so that it replays its log, and start it with the other version."""
+        self.kill(node)
+        self.upgraded ^= {node}
         self.start(node)
         self.wait_ready(node)
 
@@ -131,6 +140,13 @@ class MixedCluster(LocalCluster):
         connection.execute("SET synchronous_commit = all")
         return connection
 
+    def query(self, node, *statements):
+        """Run statements on a consistent connection, and return the rows of the last one."""
+        with self.connect_consistent(node) as connection:
+            for statement in statements:
+                cursor = connection.execute(statement)
+            return cursor.fetchall() if cursor.description else None
+
     def cli(self, *arguments, code=0):
         """Run the current `exdbsql` command in the cluster's folder and return its output."""
         pipes = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
@@ -144,11 +160,14 @@ class MixedCluster(LocalCluster):
 
 
 @contextmanager
-def running(folder, schema, *, is_disk=False, upgraded=(), commit=LEVEL_4_COMMIT):
+def running(folder, schema, *, is_disk=False, upgraded=(), commit=LATEST_COMMIT, keys=""):
+    """Yield three ready nodes. `keys` has more lines for the section [database] of each."""
     cluster = MixedCluster(folder)
     cluster.commit = commit
     cluster.initialize(loopback.free_ports(6).start, schema, is_disk)
     cluster.upgraded = frozenset(upgraded)
+    for node in cluster.nodes:
+        cluster.edit(node, "[database]\n", f"[database]\n{keys}\n")
     try:
         cluster.start_all()
         yield cluster

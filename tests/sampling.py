@@ -1,7 +1,8 @@
-"""A pytest plugin that marks four fifths of the cases of each `sampled` test as `deferred`.
+"""A pytest plugin that takes two samples. The seed is the abbreviated commit, so each commit has other ones.
 
-The seed is the abbreviated commit, so each commit has another sample, and `make test` and `make test-slow` divide its
-cases between them. The size of the sample does not depend on the seed.
+1. It marks four fifths of the cases of each `sampled` test as `deferred`. `make test` and `make test-slow` divide the
+   cases between them. The size of this sample does not depend on the seed.
+2. With `STRIDE_VARIABLE` set to n, it runs only every nth `slow` or `deferred` test of each file. That shortens CI.
 """
 
 import os
@@ -13,6 +14,7 @@ from pathlib import Path
 import pytest
 
 VARIABLE = "EXDBSQL_TEST_SEED"
+STRIDE_VARIABLE = "EXDBSQL_TEST_STRIDE"
 STEP = 5
 
 
@@ -30,7 +32,28 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 @pytest.hookimpl(tryfirst=True)  # before -m selects by the marker
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    defer_cases(items)
+    if omitted := omitted_tests(items, int(os.environ.get(STRIDE_VARIABLE) or 1)):
+        items[:] = [item for item in items if item not in omitted]
+        config.hook.pytest_deselected(items=list(omitted))
+
+
+def omitted_tests(items: list[pytest.Item], stride: int) -> set[pytest.Item]:
+    files = defaultdict(list)
+    for item in items:
+        marks = {mark.name for mark in item.iter_markers()}
+        if marks & {"slow", "deferred"} and "soak" not in marks:
+            files[item.nodeid.partition("::")[0]].append(item)
+    return {
+        test
+        for file, tests in files.items()
+        for number, test in enumerate(tests, random.Random(f"{os.environ[VARIABLE]} {file}").randrange(stride))
+        if number % stride
+    }
+
+
+def defer_cases(items: list[pytest.Item]) -> None:
     functions = defaultdict(list)
     for item in items:
         if item.get_closest_marker("sampled"):
@@ -43,5 +66,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: pytest.Config) -> None:
-    if "deferred" in config.getoption("-m"):
+    if stride := os.environ.get(STRIDE_VARIABLE):
+        terminalreporter.write_line(f"sampled tests: {VARIABLE}={os.environ[VARIABLE]} {STRIDE_VARIABLE}={stride}")
+    elif "deferred" in config.getoption("-m"):
         terminalreporter.write_line(f"sampled tests: {VARIABLE}={os.environ[VARIABLE]}")

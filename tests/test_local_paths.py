@@ -127,6 +127,11 @@ CALLS = {
     ("backup", "path"): lambda url: exdbsql.connect().backup(url),
     ("connect", "archive"): lambda url: exdbsql.connect(archive=url),
     ("open_database", "archive"): lambda url: exdbsql.open_database("d", schema(), archive=url),
+    ("open", "folder"): lambda url: exdbsql.open(Path(url)),
+    **{
+        ("open", name): lambda url, name=name: exdbsql.open("d", **{name: url})
+        for name in ("schema", "certs", "archive")
+    },
     ("connect", "target"): lambda url: exdbsql.connect(Path(url)),
     ("connect", "sslrootcert"): lambda url: exdbsql.connect(f"exdb://127.0.0.1:1/?sslrootcert={url}"),
     ("load_dictionary", "schema"): exdbsql.load_dictionary,
@@ -161,7 +166,6 @@ def test_every_public_path_parameter_is_tested():
         for name, parameter in inspect.signature(function).parameters.items()
         if "Path" in str(parameter.annotation)
     }
-    found.remove(("start_archive", "marker"))  # The manual does not have this method. The path lies in state_dir.
     assert {("verify", "path"), ("backup", "path")} <= found <= set(CALLS)
 
 

@@ -39,11 +39,27 @@ def test_the_summary_has_the_mean_and_the_range_of_each_cluster(publish, copy):
     publish.write_block(copy / publish.PAGE, "pgbench", "\n".join(table))
     publish.write_summary(copy)
     lines = publish.read_block(copy / publish.PAGE, "summary").splitlines()
-    assert lines[2:4] == [
+    assert lines[5:7] == [
         "| pgbench, select-only | PostgreSQL | **1.00** (0.25 to 4.00) | **0.50** |",
         "| pgbench, TPC-B | PostgreSQL | **0.10** | **0.20** |",
     ]
     assert {"pgbench, TPC-B", "0.10", "0.20"} <= set(ElementTree.parse(copy / publish.CHART).getroot().itertext())
+
+
+def test_the_readme_has_the_clients_that_ran_every_mix(publish, copy):
+    rates = {
+        "A, pages": [10, 80],
+        "A, orders": [10, 5],
+        "B, orders": [10, 4],
+        "C, pages": [10, 9],
+        "C, orders": [10, 3],
+    }
+    table = importlib.import_module("report").comparison("Rate", ["PostgreSQL", "Three nodes"], rates, is_rate=True)
+    publish.write_block(copy / publish.PAGE, "application", "\n".join(table))
+    publish.write_summary(copy)
+    rows = list(publish.table_rows(publish.read_block(copy / publish.README, "application")))
+    assert rows[0][0][1:] == ["Pages", "Orders"]
+    assert [cells for _, cells in rows] == [["A", "8.00", "0.50"], ["C", "0.90", "0.30"]]
 
 
 def test_the_readme_has_the_round_trips_and_the_worst_recovery(publish, copy):

@@ -6,7 +6,6 @@ import sys
 from pathlib import Path
 
 import pytest
-import soak
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -68,15 +67,3 @@ def test_two_runs_draw_the_same_and_two_of_a_soak_do_not(tmp_path: Path) -> None
     assert lines[0].count(",") > 10
     assert lines[0] == lines[1]
     assert lines[2] != lines[3]
-
-
-def test_a_soak_tells_the_command_that_failed(capsys: pytest.CaptureFixture[str]) -> None:
-    failed: list[str] = []
-    soak.run([sys.executable, "-m", "tests.hostile"], failed)
-    assert failed == ["python -m tests.hostile"]
-    assert "play one seed" in capsys.readouterr().out
-
-
-def test_a_round_of_the_soak_is_made_of_its_seed() -> None:
-    assert list(soak.commands(5)) == list(soak.commands(5)) != list(soak.commands(6))
-    assert any("--hypothesis-seed=5" in command for command in soak.commands(5))

@@ -25,6 +25,7 @@ def test_case(number):
 def project(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.delenv(sampling.VARIABLE)
+    monkeypatch.delenv(sampling.STRIDE_VARIABLE, raising=False)
     monkeypatch.setenv("PYTHONPATH", str(Path(__file__).parent))
     monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
     monkeypatch.setenv("GIT_CEILING_DIRECTORIES", str(tmp_path.parent))
@@ -44,6 +45,15 @@ def test_a_seed_divides_the_cases_alike_for_all_workers():
     assert (seed, len(quick)) == ("a", 10)
     assert run("deferred", EXDBSQL_TEST_SEED="a") == ("a", set(range(52)) - quick)
     assert run("not deferred", EXDBSQL_TEST_SEED="b")[1] != quick
+
+
+def test_a_stride_omits_only_slow_and_deferred_tests_and_other_seeds_run_those():
+    assert len(run("not deferred", EXDBSQL_TEST_STRIDE="3")[1]) == 10
+    assert len(run("deferred", EXDBSQL_TEST_STRIDE="3")[1]) == 14
+    cases = "[0, *(pytest.param(one, marks=pytest.mark.slow) for one in range(1, 10))]"
+    Path("test_cases.py").write_text(CASES.replace("@pytest.mark.sampled", "").replace("range(52)", cases))
+    samples = [run("", EXDBSQL_TEST_SEED=seed, EXDBSQL_TEST_STRIDE="3")[1] for seed in "abcdef"]
+    assert set(map(frozenset, samples)) == {frozenset({0, *range(first, 10, 3)}) for first in (1, 2, 3)}
 
 
 def test_the_seed_is_the_commit():

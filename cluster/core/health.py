@@ -117,9 +117,9 @@ class Health:
 
     # Events
 
-    def on_connection_change(self, node_id: int, reports_health: bool) -> None:
+    def on_connection_change(self, node_id: int, *, is_connected: bool) -> None:
         """Forget a peer's report, because it may have restarted."""
-        (self.peers.add if reports_health and self.core.config.stall_ms else self.peers.discard)(node_id)
+        (self.peers.add if is_connected and self.core.config.stall_ms else self.peers.discard)(node_id)
         self.reports.pop(node_id, None)
         self.detector.on_connection_change(node_id)
         self._reported_state = ""

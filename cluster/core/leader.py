@@ -88,6 +88,8 @@ class Leader:
         """The highest index that another node may have applied, if it exceeds the commit index."""
         self.telling = False
         """Whether this turn tells everybody what is committed."""
+        self.awaits_apply = False
+        """Whether a confined site waits for entries that this node has yet to apply."""
         self._news: dict[int, int] = {}
         self._news_for_all = 0
         self._quick: frozenset[int] = frozenset()
@@ -518,7 +520,7 @@ class Leader:
             if c.membership.leaving or not c.repair.may_send:
                 return  # its successor has the state
             if c.sites.may_start(to):
-                self.begin_snapshot(p)
+                self.begin_snapshot(to, p)
                 self.feed_snapshot(to, p)
         elif p.state == PROBE:
             if not p.waiting:
@@ -526,14 +528,18 @@ class Leader:
                 is_empty = (p.match == 0 and p.next > 1) or to in c.sites.ids or self._is_large(p.next, log.last_index)
                 self._append_to(to, p, 0 if is_empty else c.config.max_append_entries)
         else:
-            while p.next <= log.last_index and p.inflight < (
+            last, commit = log.last_index, c.commit
+            if to in c.sites.confined:  # It gets outcomes, which only applied entries have (R21).
+                last = commit = c.applied
+                self.awaits_apply |= c.applied < c.commit
+            while p.next <= last and p.inflight < (
                 LARGE_IN_FLIGHT if p.is_far_behind or to in c.sites.ids else p.windows * c.config.max_inflight
             ):
                 self._append_to(to, p, c.config.max_append_entries)
                 if p.state != REPLICATE:
                     return
-                p.is_far_behind = p.next <= log.last_index
-            if p.sent_commit < c.commit and p.next > log.last_index and self._is_news(to, p):
+                p.is_far_behind = p.next <= last
+            if p.sent_commit < commit and p.next > last and self._is_news(to, p):
                 self._tell_commit(to, p)
 
     def _tell_commit(self, to: int, p: Progress) -> None:
@@ -558,8 +564,11 @@ class Leader:
             p.probe()  # the next turn begins a snapshot
             return
         assert term is not None
-        if to in c.sites.confined and self._withholds(to, p, entries):
-            return
+        if to in c.sites.confined:
+            entries = entries[: max(0, c.applied - prev)]
+            if (count := c.sites.count_visible(to, p.next, entries)) < len(entries):
+                self._replace_by_snapshot(to, p, p.next + count)
+                return
         if entries and self._forbids_early_commit(to, entries[-1]):
             c.send(to, GuardedAppend(c.cluster, c.term, prev, term, entries, c.commit, c.begun.get(term, 0)))
         else:
@@ -571,16 +580,13 @@ class Leader:
         if p.state == REPLICATE:
             p.next += len(entries)
 
-    def _withholds(self, to: int, p: Progress, entries: tuple[Entry, ...]) -> bool:
-        """Keep a confidential command from a confined site. A snapshot replaces it once it is applied."""
+    def _replace_by_snapshot(self, to: int, p: Progress, index: int) -> None:
+        """Keep the entry at `index` from a confined site. If no snapshot can begin now, a later probe tries again."""
         c = self.core
-        for index, entry in enumerate(entries, p.next):
-            if entry.kind == COMMAND and c.config.confinement.is_confidential(entry.data):
-                p.probe()
-                if index <= c.applied and c.repair.may_send and not c.membership.leaving and c.sites.may_start(to):
-                    self.begin_snapshot(p)
-                return True
-        return False
+        p.probe()
+        if c.repair.may_send and not c.membership.leaving and c.sites.may_start(to, index):
+            self.begin_snapshot(to, p)
+            self.feed_snapshot(to, p)
 
     def _forbids_early_commit(self, to: int, last: Entry) -> bool:
         """An early commit would bypass the leases of other followers, and makes this node's readers wait."""
@@ -593,10 +599,12 @@ class Leader:
 
     # ---- snapshots ----
 
-    def begin_snapshot(self, p: Progress) -> None:
+    def begin_snapshot(self, to: int, p: Progress) -> None:
         """Capture the applied state for a follower."""
-        index, term, configuration = self.core.snapshot_place()
-        p.transfer = Transfer(index, term, _with_head(configuration, self.core.port.pieces()), began_ms=self.core.now)
+        c = self.core
+        index, term, configuration = c.snapshot_place()
+        pieces = c.port.pieces(site=to) if to in c.sites.confined else c.port.pieces()
+        p.transfer = Transfer(index, term, _with_head(configuration, pieces), began_ms=c.now)
         p.state = SNAPSHOT
         if p.mark <= index:
             p.mark = 0  # a durable node holds all entries before its RECOVERY entry in memory, so that must come soon
@@ -608,7 +616,7 @@ class Leader:
             needs_one = node_id in c.present and p.match < c.log.base_index and p.transfer is None
             if needs_one and c.repair.may_send and c.sites.may_start(node_id):
                 p.next = p.match + 1
-                self.begin_snapshot(p)
+                self.begin_snapshot(node_id, p)
 
     def _pace_snapshots(self) -> None:
         c = self.core

@@ -115,13 +115,11 @@ class Grants:
 
     Attributes:
         holders: the end of each grant, by node. A renewal counts from the next tick.
-        allows_long: whether all members know long leases. The host sets it.
     """
 
     def __init__(self, core: Core) -> None:
         self.core = core
         self.holders: dict[int, int] = {}
-        self.allows_long = False
         self._renewed_ms: dict[int, int] = {}
         """The longest lease that each node has got since the last tick."""
         self._barred_until_ms: dict[int, int] = {}
@@ -142,7 +140,7 @@ class Grants:
         if own_ms > quorum_ms + (quorum_ms + short_ms) // 8:
             return 0
         renewal_ms = own_ms if c.is_quorum_with(node_id) else own_ms + quorum_ms
-        if renewal_ms <= short_ms // 4 or not self.allows_long:
+        if renewal_ms <= short_ms // 4:
             return short_ms
         return min(short_ms + 2 * renewal_ms, LONGEST_LEASES * short_ms)
 

@@ -56,6 +56,8 @@ class LongWork:
         for node_id, progress in c.leading.progress.items():
             if progress.state != REPLICATE:  # It may need a snapshot, even if the log still has its first entry.
                 continue
+            if node_id in c.sites.confined:  # It gets only applied entries.
+                continue
             previous = min(progress.next - 1, c.commit)
             if progress.sent_commit < c.commit and (term := c.log.term_at(previous)) is not None:
                 entries = c.log.batch(previous + 1, c.commit - previous, c.config.max_append_bytes)

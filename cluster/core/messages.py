@@ -257,7 +257,7 @@ class LeaderCheck(NamedTuple):
 
 
 class LongLeaderCheck(NamedTuple):
-    """A LeaderCheck that backs a long lease. See `Grants.allows_long`."""
+    """A LeaderCheck that backs a long lease."""
 
     cluster: int
     term: int

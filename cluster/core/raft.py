@@ -99,8 +99,8 @@ _WHILE_ASKING: Final = frozenset({msg.Answer, msg.KnownQuorum, msg.Watermarks, m
 class SnapshotPort(Protocol):
     """Where the core gets and puts the replicated state; the replica implements it."""
 
-    def pieces(self) -> Iterator[bytes]:
-        """The state at the applied index, in bounded pieces; later applies do not disturb it."""
+    def pieces(self, *, site: int | None = None) -> Iterator[bytes]:
+        """The state at the applied index, or a confined site's part of it. Later applies do not disturb the pieces."""
 
     def new_spool(self) -> Spool:
         """A spool that collects the argument of `install`."""
@@ -295,13 +295,13 @@ class Core:
                 return  # R6 (a): no vote, no acknowledgement, no answer
         handler(sender, message)
 
-    def connected(self, node_id: int, incarnation: int, is_site: bool = False, reports_health: bool = True) -> None:
+    def connected(self, node_id: int, incarnation: int, is_site: bool = False) -> None:
         """The transport reaches this node now."""
         if node_id == self.id:
             return
         self.present[node_id] = incarnation
         self.sites.note(node_id, is_site)
-        self.health.on_connection_change(node_id, reports_health)
+        self.health.on_connection_change(node_id, is_connected=True)
         self.rollback.on_connection_change(node_id)
         self.bootstrap.greet(node_id)
         self.recovery.ask(node_id)
@@ -315,7 +315,7 @@ class Core:
         """
         self.present.pop(node_id, None)
         self.sites.note(node_id, False)
-        self.health.on_connection_change(node_id, False)
+        self.health.on_connection_change(node_id, is_connected=False)
         self.rollback.on_connection_change(node_id)
         self.bootstrap.forget(node_id)
         if self.role == LEADER:

@@ -7,8 +7,7 @@
    state until a snapshot covers that entry. It still votes and acknowledges, and leads if only it can.
 5. A leader that meets damage in a snapshot drops the transfer, and begins no other for `resume_ms`.
 6. A leader that is known to be damaged tries to repair only blocked followers. The others would pause in vain.
-7. A blocked node stops if its leader knows no repair. Such a leader would wait for it, and leave it its locks.
-8. A node that is replacing its damaged files from its own data asks only if it is blocked.
+7. A node that is replacing its damaged files from its own data asks only if it is blocked.
    A repair by snapshot also ends by replacing the files.
 """
 
@@ -20,7 +19,7 @@ from exdbsql.cluster.core.health_states import DAMAGED
 from exdbsql.cluster.core.messages import SnapshotRequest
 from exdbsql.cluster.core.phases import IN_CLUSTER, LEADER
 from exdbsql.cluster.core.progress import Progress
-from exdbsql.cluster.core.ready import Blocked, Refused, Repaired, RepairPostponed
+from exdbsql.cluster.core.ready import Blocked, Repaired, RepairPostponed
 from exdbsql.schema.errors import Error
 
 if TYPE_CHECKING:
@@ -132,11 +131,7 @@ class Repair:
 
     def _ask(self, leader: int) -> None:
         c = self.core
-        if leader in c.health.peers:
-            c.send(leader, SnapshotRequest(c.cluster, c.term, c.incarnation, self._least_index(), self.needed > 0))
-        elif self.needed and c.following.incoming is None:
-            text = f"its files are damaged, and the leader, node {leader}, must be upgraded before it can repair them"
-            c.events.append(Refused("snapshot", text))
+        c.send(leader, SnapshotRequest(c.cluster, c.term, c.incarnation, self._least_index(), self.needed > 0))
 
     def _least_index(self) -> int:
         return max(self.needed, self.core.applied, 1)
@@ -175,7 +170,7 @@ class Repair:
             if not c.sites.may_start(sender):
                 return
             p = self.transfers[sender] = Progress(0, m.incarnation, heard_ms=c.now, moved_ms=c.now)
-            c.leading.begin_snapshot(p)
+            c.leading.begin_snapshot(sender, p)
 
     def flush(self) -> None:
         """Send further chunks. A transfer gives way to one that the follower needs for its log."""

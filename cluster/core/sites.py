@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Final
 
 from exdbsql.cluster.core.budget import Budget
 from exdbsql.cluster.core.configuration import Member
+from exdbsql.cluster.core.entries import COMMAND, Entry
 from exdbsql.cluster.core.messages import Hello
 
 if TYPE_CHECKING:
@@ -61,7 +62,7 @@ class Sites:
         self.ids: frozenset[int] = frozenset()
         self.confined: frozenset[int] = frozenset()
         self._starts: dict[int, Budget] = {}
-        self._know_quiet: set[int] = set()
+        self._snapshot_at: dict[int, int] = {}
         self._announced = {core.id} if core.config.hub_only else set()
 
     def note(self, node_id: int, is_connected_site: bool) -> None:
@@ -69,13 +70,9 @@ class Sites:
         (self._announced.add if is_connected_site else self._announced.discard)(node_id)
         self.refresh()
 
-    def note_level(self, node_id: int, *, knows_quiet: bool) -> None:
-        """Record whether a peer's version has the rare heartbeats of rule 1."""
-        (self._know_quiet.add if knows_quiet else self._know_quiet.discard)(node_id)
-
     def is_quiet(self, node_id: int | None) -> bool:
         """Whether heartbeats between this node and that one can be rare."""
-        return node_id is not None and node_id in self._know_quiet and self.is_gated(node_id)
+        return node_id is not None and self.is_gated(node_id)
 
     def refresh(self) -> None:
         """Follow the ranks of the configuration."""
@@ -95,13 +92,28 @@ class Sites:
         """The interval between the batches of rule 2."""
         return self.core.config.retry_ms * max(SITES_PER_RETRY, len(self.ids)) // SITES_PER_RETRY
 
-    def may_start(self, node_id: int) -> bool:
-        """Count a snapshot, or an entry for a node's start. Return False if it must wait."""
+    def count_visible(self, site: int, first: int, entries: tuple[Entry, ...]) -> int:
+        """How many of the entries from the index `first` on a confined site may get now (R21)."""
+        c = self.core
+        needs_snapshot = c.config.confinement.needs_snapshot
+        for index, entry in enumerate(entries, first):
+            if index > c.applied or (entry.kind == COMMAND and needs_snapshot(site, index, entry.data)):
+                return index - first
+        return len(entries)
+
+    def may_start(self, node_id: int, replaced: int = 0) -> bool:
+        """Count a snapshot, or an entry for a node's start. Return False if it must wait.
+
+        The first snapshot in place of the entry `replaced` does not count, because the site has not caused it.
+        """
         if node_id not in self.confined:
             return True
         c = self.core
         if c.config.confinement.has_confidential_state():
             return False
+        if replaced > self._snapshot_at.get(node_id, 0):
+            self._snapshot_at[node_id] = c.applied
+            return True
         budget = self._starts.setdefault(
             node_id, Budget(START_BURST - 1, 1 / (START_BEATS * c.config.site_heartbeat_ms))
         )

@@ -36,7 +36,7 @@ Sending, preparing and applying are tasks (tasks.py). A small exchange completes
 verdicts and failures arrive between their steps. A task that applies a verdict is never cancelled.
 """
 
-from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterable, Mapping, Sequence
 from functools import partial
 from hashlib import blake2b
 from zlib import crc32
@@ -150,10 +150,16 @@ class ExchangeCoordinator:
             self._begin(partial(Evict, conditions), list(conditions), nodes, done)
 
     def resolve_quarantined(
-        self, conditions: Mapping[str, Condition | None], senders: Sequence[int] | None, done: Done, keep: str | None
+        self,
+        conditions: Mapping[str, Condition | None],
+        senders: Sequence[int] | None,
+        done: Done,
+        keep: str | None,
+        forbidden: Collection[str] = (),
     ) -> None:
         """Begin to retry or discard changes, as ``DistributedTables.prepare_quarantined`` describes."""
-        self._begin(partial(GatherQuarantined, conditions, senders), list(conditions), (), done, keep, runs_alone=True)
+        kind = partial(GatherQuarantined, conditions, senders, forbidden)
+        self._begin(kind, list(conditions), (), done, keep, runs_alone=True)
 
     def _begin(
         self,

@@ -22,13 +22,14 @@ LOST         anyone  nothing: what the origin and this node told each other may 
 PROGRESS     anyone  phase, rows done, total
 ASK_KEYS     source  table, and any dots to omit: a voter asks a confined site which rows it stores
 KEYS         target  as SHIPMENT, without rows
-WATCH        origin  nothing: asks for one CHANGED (idle_runs.py). Only a peer of level 5 gets it.
+WATCH        origin  nothing: asks for one CHANGED (idle_runs.py).
 CHANGED      anyone  nothing, and no operation: the sender's data has changed since the WATCH
 ============ ======= ===========================================================================================
 
 A SHIPMENT with changes ends with true, and has them by column: keys, rows, origins (only the first if all are equal)
 and counters (only the first if they are consecutive). Provenances follow if there are any, and are shortened like
-origins. A filtered SHIPMENT has the pair [form, row filter] in place of the form.
+origins. A filtered SHIPMENT has the pair [form, row filter] in place of the form. A tombstone may have the outline
+of its commit as bytes in place of its row.
 """
 
 import io
@@ -217,8 +218,8 @@ def filters_from_wire(fields: Sequence[Any]) -> dict[str, str]:
 
 
 def _optional_list(fields: Sequence[Any]) -> Sequence[Any]:
-    """The list after the vectors of a frame. A node below feature level 3 may send the flag True in its place."""
-    return _list(fields[0]) if fields and fields[0] is not True else []
+    """The list after the vectors of a frame."""
+    return _list(fields[0]) if fields else []
 
 
 def _with_filter(pair: object) -> tuple[str, str]:
@@ -392,7 +393,7 @@ def changes_from_wire(packed: bytes, by_column: bool, may_exclude: bool) -> Chan
         raise ProtocolError("a shipment is malformed")
     keys, rows, origins, counters, provenances = (*parts, ())[:5]
     included = [row for row in rows if row is not EXCLUDED] if may_exclude else rows
-    if len(rows) != len(keys) or set(map(type, included)) - {tuple, type(None)}:
+    if len(rows) != len(keys) or set(map(type, included)) - {tuple, type(None), bytes}:
         raise ProtocolError("a change is malformed")
     if {len(origins), len(counters)} - {1, len(keys)} or set(map(type, origins + counters)) - {int}:
         raise ProtocolError("a change has no dot")

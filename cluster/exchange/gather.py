@@ -1,6 +1,6 @@
 """The origin of a gather. coordinator.py describes the protocol."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -187,16 +187,19 @@ class GatherQuarantined(Gather):
     """Retries or discards quarantined changes. No other node takes part."""
 
     def __init__(
-        self, conditions: Mapping[str, Condition | None], senders: Sequence[int] | None, *arguments: Any
+        self,
+        conditions: Mapping[str, Condition | None],
+        senders: Sequence[int] | None,
+        forbidden: Collection[str],
+        *arguments: Any,
     ) -> None:
         super().__init__(*arguments)
-        self._conditions, self._senders = conditions, senders
+        self._conditions, self._senders, self._forbidden = conditions, senders, forbidden
 
     def start(self) -> None:
         self._prepared = True
-        self._run(
-            self._resolve(self._store.prepare_quarantined(self.name, self._conditions, self._senders, self._keep))
-        )
+        steps = self._store.prepare_quarantined(self.name, self._conditions, self._senders, self._keep, self._forbidden)
+        self._run(self._resolve(steps))
 
     def _resolve(self, steps: Steps[tuple[dict[str, int], dict[str, int]]]) -> Steps[None]:
         resolved, kept = yield from steps

@@ -26,7 +26,7 @@ class IdleHost(Protocol):
     """The node services that only a cluster with sites needs."""
 
     def can_watch(self, node_id: int) -> bool:
-        """Whether this node or that one is a site, and both understand WATCH."""
+        """Whether this node or that one is a site."""
 
     def data_version(self) -> object:
         """A value that changes with the definitions, the vectors, and the rows of any table that a policy may read."""

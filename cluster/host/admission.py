@@ -11,14 +11,14 @@ from typing import Final
 from exdbsql.cluster.core.bootstrap import STATELESS
 from exdbsql.cluster.core.budget import Budget
 from exdbsql.cluster.core.phases import ASKING
-from exdbsql.cluster.features import CONFINED_SITES, LOWEST_LEVEL, SUPPORTED_LEVEL, MemberLevels
+from exdbsql.cluster.features import LOWEST_LEVEL, PREVIOUS_RELEASE, SUPPORTED_LEVEL, MemberLevels
 from exdbsql.cluster.host.foreign_members import ForeignMembers
 from exdbsql.cluster.host.hosted_machine import HostedMachine
 from exdbsql.cluster.host.starting_schema import SchemaAdmission
 from exdbsql.cluster.replica.replica import Replica
 from exdbsql.cluster.transport.frames import CONTROL
 from exdbsql.cluster.transport.handshake import MAX_DIGESTS, Hello, Refusal, check_hello, digest_of, refuse_level
-from exdbsql.schema.errors import Error
+from exdbsql.schema.errors import Error, ProtocolError
 
 MANY_REASONS: Final = 20
 """So many reasons of other nodes are kept."""
@@ -95,14 +95,14 @@ class PeerAdmission:
         self._foreign.greeted(hello, own, self._replica.core.configuration)
         if hello.site_key is not None:  # Its dictionary is not parsed. If that differs, it gets a snapshot.
             refusal = check_hello(hello, own, (), lambda text, sides: [])
-            return refusal or refuse_level(hello, own, max(self._replica.feature_level, CONFINED_SITES))
+            return refusal or refuse_level(hello, own, self._replica.logged_level, is_voter=False)
         accepted = self._digests
         if self._replica.config.durable and hello.cluster_id == own.cluster_id != 0:
             # Members may have joined at different versions of the schema, and a restart loses the digests.
             accepted = accepted | {digest_of(hello.dictionary)}
         refusal = check_hello(hello, own, accepted, self._machine.dictionary_difference)
-        refusal = self._schema.review(hello, own, refusal)
-        refusal = refusal or self._check_level(hello, own)
+        if refusal is None or refusal.reason == "dictionary":
+            refusal = self._check_level(hello, own) or self._schema.review(hello, own, refusal)
         if refusal is not None:
             self._note(hello.node_id, refusal)
         return refusal
@@ -129,11 +129,20 @@ class PeerAdmission:
         return self._replica.gate.traffic[site]
 
     def _check_level(self, hello: Hello, own: Hello) -> Refusal | None:
-        """This node stops if its cluster still runs with a peer that is too old. As leader, it would cut that peer off."""
-        active_level = self._replica.feature_level
-        refusal = refuse_level(hello, own, active_level)
-        if refusal is not None and hello.running and active_level < LOWEST_LEVEL:
-            self._finish(refusal.to_error())
+        """This node stops if its cluster still runs with a voter that is too old, which a leader would cut off."""
+        replica = self._replica
+        is_voter = (replica.core.configuration.member(hello.node_id) or hello).rank > 0 and not hello.hub_only
+        # A site of the previous release would stop at an activation, so it is refused once the log has one. A voter is
+        # refused only after that entry is applied, because it may be needed to commit or discard the entry.
+        level = replica.feature_level if is_voter else replica.logged_level
+        refusal = refuse_level(hello, own, level, is_voter=is_voter)
+        if refusal is not None and is_voter and hello.running and replica.logged_level < LOWEST_LEVEL:
+            steps = (
+                f"Stop node {hello.node_id} and all other such voters of a durable cluster, and start them with this "
+                "version. For a rolling upgrade, start this node with its former release, upgrade the cluster to "
+                f"{PREVIOUS_RELEASE}, and run ALTER CLUSTER UPGRADE first."
+            )
+            self._finish(ProtocolError(refusal.message, hint=steps))
         return refusal
 
     def admitted(self, hello: Hello) -> None:

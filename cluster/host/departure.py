@@ -3,7 +3,7 @@
 - `stop` ends all nodes, once the log shows that all have requested it. Without a quorum, the agreement of the connected
   nodes is enough, since that cannot lose a commit.
 - `close` ends only this node. A leader transfers leadership first.
-- `drain` precedes `close` on a server. The voters of level 5 hear of it, and choose other leaders (placement.py).
+- `drain` precedes `close` on a server. The voters hear of it, and choose other leaders (placement.py).
 - `leave` also removes this node, and its rank, from the member list.
 
 All calls come from the listener thread. Attributes are replaced and never mutated, so other threads may read them.
@@ -12,7 +12,6 @@ All calls come from the listener thread. Attributes are replaced and never mutat
 import logging
 from typing import TYPE_CHECKING, Any, Final
 
-from exdbsql.cluster.features import LEVEL_5_FORMS
 from exdbsql.cluster.host import proposals
 from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.cluster.transport.frames import STOP
@@ -58,7 +57,7 @@ class Departure:
     def _tell_draining(self, node_id: int) -> None:
         runtime, rank = self._runtime, self._runtime.replica.core.configuration.rank
         me = runtime.node_id
-        if me in self.draining and rank(me) and rank(node_id) and not runtime.levels.lacking(LEVEL_5_FORMS, [node_id]):
+        if me in self.draining and rank(me) and rank(node_id):
             runtime.peer_calls.call(node_id, [_DRAINING, me, self.draining[me]], lambda _: None)
 
     def _hear_draining(self, arguments: list[Any]) -> None:

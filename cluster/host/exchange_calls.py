@@ -1,6 +1,6 @@
 """Thread-safe entry points for SCATTER, GATHER and EVICT. The protocol is in cluster/exchange/coordinator.py."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from random import uniform
@@ -114,6 +114,7 @@ class ExchangeCalls:
         conditions: Mapping[str, Callable[[Any], bool] | None],
         senders: Sequence[int] | None,
         keep: str | None,
+        forbidden: Collection[str],
         check: Callable[[], None],
         wait: Wait,
     ) -> ExchangeReport:
@@ -123,7 +124,7 @@ class ExchangeCalls:
         """
 
         def start(coordinator: ExchangeCoordinator, request: Request) -> None:
-            coordinator.resolve_quarantined(conditions, senders, request.settle, keep)
+            coordinator.resolve_quarantined(conditions, senders, request.settle, keep, forbidden)
 
         end = monotonic() + _HELD_ROWS_S
         while True:

@@ -1,20 +1,20 @@
 """Activates a feature level that this version can write, before the node becomes ready.
 
-A new cluster starts at the lowest level that a member has announced. Its leader proposes the entry, because all members
-connect to it. Any other log below `LOWEST_LEVEL` gets that level, so that its members can still be downgraded. Every
-node proposes that entry, because a leader of release 0.2.0 is content with level 1.
+The leader proposes the entry, because all members connect to it. A new cluster starts at the lowest level that a member
+has announced. An older log gets `LOWEST_LEVEL`, and needs no absent member for that.
 
-Such a leader may also serve a member that is too old, and the activation would stop that member. It therefore waits
-while one is known. A leader of a later release serves none, so an old member that is down does not delay it.
+A leader of the previous release would go on writing the older forms. A node therefore stops if an older log still has
+a running voter of that release.
 """
 
 from collections.abc import Callable
 from functools import partial
 
 from exdbsql.cluster.core.entries import COMMAND
-from exdbsql.cluster.features import LOWEST_LEVEL, REFUSES_OLD_PEERS, MemberLevels
+from exdbsql.cluster.features import LOWEST_LEVEL, PREVIOUS_RELEASE, SUPPORTED_LEVEL, MemberLevels
 from exdbsql.cluster.replica.replica import Replica
 from exdbsql.cluster.replica.status import ReplicaStatus
+from exdbsql.schema.errors import ProtocolError
 
 Ask = Callable[[Callable[[], int], Callable[[object], None]], None]
 
@@ -29,25 +29,38 @@ class FirstLevel:
         self._is_proposing = False
 
     def awaited(self, status: ReplicaStatus) -> str:
-        """Propose the level if that is this node's task. Return what a synchronised node waits for, or ""."""
+        """Propose the level if that is this node's task. Return what a synchronised node waits for, or "".
+
+        Raises:
+            ProtocolError: the node must stop.
+        """
         if self._replica.feature_level >= LOWEST_LEVEL:
             return ""
-        members = [member.node_id for member in status.members]
-        too_old = self._levels.below(LOWEST_LEVEL, members)
-        if too_old and (status.leader is None or self._levels.lacking(REFUSES_OLD_PEERS, [status.leader])):
-            return f"nodes {too_old} to be upgraded or removed: they do not support feature level {LOWEST_LEVEL}"
-        is_new = not too_old and self._is_new()
-        if not self._is_proposing and (status.leader == self._replica.core.id or not is_new):
-            level = self._levels.lowest(members) if is_new else LOWEST_LEVEL
-            self._is_proposing = True
-            self._ask(partial(self._replica.submit_feature_level, level), self._settled)
+        if self._replica.logged_level < LOWEST_LEVEL:
+            self._propose(status)
         return "the feature level to be activated"
 
+    def _propose(self, status: ReplicaStatus) -> None:
+        outdated = {member.node_id for member in status.members if self._levels.is_outdated(member.node_id)}
+        is_new = self._is_new()
+        if not is_new and (voters := (outdated & status.present) - status.learners):
+            raise ProtocolError(
+                f"node {min(voters)} runs {PREVIOUS_RELEASE} at feature level {self._replica.feature_level}, "
+                f"but a rolling upgrade needs level {LOWEST_LEVEL}",
+                hint=f"Start this node with {PREVIOUS_RELEASE} again, and run ALTER CLUSTER UPGRADE before you upgrade "
+                "it. Alternatively, stop all voters of a durable cluster, and start them with this version.",
+            )
+        if not self._is_proposing and status.leader == self._replica.core.id:
+            level = SUPPORTED_LEVEL if is_new and not outdated else LOWEST_LEVEL
+            self._is_proposing = True
+            self._ask(partial(self._replica.submit_feature_level, level), self._settled)
+
     def _is_new(self) -> bool:
-        log = self._replica.core.log
-        if self._replica.feature_level or log.base_index:
+        """Whether the log has had no command. A snapshot may already have replaced its first entries."""
+        replica = self._replica
+        if replica.feature_level or replica.applier.duplicates.has_outcomes:
             return False
-        return all(entry.kind != COMMAND for entry in log.entries_from(1))
+        return all(entry.kind != COMMAND for entry in replica.core.log.entries_from(1))
 
     def _settled(self, outcome: object) -> None:
         del outcome

@@ -6,7 +6,6 @@ The node repeats its request. A ready member proposes the assignment, and names 
 from functools import partial
 
 from exdbsql.cluster.core.node_ids import IdRequest
-from exdbsql.cluster.features import LEVEL_5_FORMS
 from exdbsql.cluster.host.first_level import Ask
 from exdbsql.cluster.replica.replica import Replica
 
@@ -28,8 +27,6 @@ class IdRequests:
         ids, (members, sites) = replica.applier.agreements.node_ids, replica.applier.id_holders(replica.core.applied)
         if (node_id := ids.id_of(request.addr, members, sites)) is not None:
             return node_id
-        if replica.feature_level < LEVEL_5_FORMS:
-            return "the cluster cannot assign node IDs before ALTER CLUSTER UPGRADE"
         if ids.choose(request, members, sites) is None:
             return "all node IDs are taken"
         if request.addr not in self._proposed:

@@ -40,12 +40,6 @@ class LockCalls:
         return core.round_trips.to_ms(core.leader)
 
     @property
-    def has_old_leader(self) -> bool:
-        """Whether the leader answers BUSY in place of ALL_BUSY."""
-        runtime = self._listener.runtime
-        return (leader := runtime.replica.core.leader) is not None and not runtime.locks.knows_all_busy(leader)
-
-    @property
     def applied(self) -> int:
         """The log position that this node has applied."""
         return self._listener.runtime.locks.applied()

@@ -6,11 +6,10 @@ from contextlib import suppress
 from functools import partial
 from typing import Any
 
-from exdbsql.cluster.core.entries import COMMAND, Proposal
-from exdbsql.cluster.features import LEVEL_5_FORMS, LEVEL_6_FORMS, LOCK_EPOCHS, MemberLevels
+from exdbsql.cluster.core.entries import COMMAND
+from exdbsql.cluster.features import LOWEST_LEVEL, MemberLevels
 from exdbsql.cluster.host.advisory_watch import AdvisoryWatch
 from exdbsql.cluster.host.ready_loop import ReadyLoop
-from exdbsql.cluster.locks.channel import Message
 from exdbsql.cluster.locks.client import CommitLocks
 from exdbsql.cluster.locks.loans import FAR_MS
 from exdbsql.cluster.locks.sequences import SequenceServer
@@ -62,13 +61,21 @@ class NodeLockHost:
         if leads and core.term != self._term:
             self._term, self._term_start = core.term, core.log.last_index
         absent = core.sites.silent().union(core.sites.confined, filter(core.health.is_excluded, core.present))
-        nodes = [one for one in (core.id, *transport.up_peers()) if one not in absent] if leads else []
+        nodes = [core.id, *(one for one in transport.up_peers() if one not in absent)] if leads else []
         begun = [*filter(self._replica.has_begun, nodes)]
         self.awaits_incarnation = begun != nodes
         self.service.follow(core.term, serves=core.id in begun, peers=[one for one in begun if one != core.id])
         core.health.uses_advisory_locks = bool(self.advisory.holders)
         is_connected = core.leader == core.id or core.leader in transport.up_peers()
         self.advisory.look(reaches_leader=is_connected and core.has_quorum() and not core.sites.misses_leader())
+
+    def receive(self, sender: int, packet: list[Any]) -> None:
+        """Handle a peer's packet. Raises ProtocolError if it is malformed."""
+        epoch = self.service.epoch
+        self.service.receive(sender, packet)
+        if self.service.epoch != epoch:
+            self.follow()  # Later, the watch would also end the holders of locks that the new server has granted.
+        self.service.flush()
 
     def flush_soon(self) -> None:
         """Follow a direct call of the client. A leader answers at once; a follower's requests of one turn share a packet."""
@@ -84,37 +91,19 @@ class NodeLockHost:
         if locks.epoch is not None:
             if locks.has_ended:  # the session may have released its locks
                 raise locks_lost()
-            if self.has_epochs():
-                command = with_epoch(locks.epoch, command)
+            command = with_epoch(locks.epoch, command)
         origin = locks.origin = Origin(core.id, core.incarnation, self._replica.submit(command))
         if locks.releases and not locks.has_ended:
             client.release_after(locks.owner, origin)
         return origin.number
 
-    def append(self, node_id: int, proposal: Message, is_admitted: bool) -> int:
-        """Append a conditional proposal or its refusal. The lock table of an earlier term proves nothing."""
-        cluster, incarnation, number, low, command = proposal
-        if [*map(type, proposal)] != [int, int, int, int, bytes] or not (0 <= low < number and incarnation > 0):
-            raise ValueError("invalid proposal")
-        if cluster != self._core.cluster or self._term != self._core.term:
-            return 0
-        self._ready_loop.schedule_run()
-        fields = Proposal(COMMAND, number, low, command)
-        return self._replica.append_conditional(node_id, incarnation, fields, is_admitted)
-
-    def has_epochs(self) -> bool:
-        """Whether the log records the ends of lock epochs."""
-        return self._replica.feature_level >= LOCK_EPOCHS
-
     def knows_all_busy(self, node_id: int) -> bool:
-        """Whether a node's release has the outcome ALL_BUSY. Any thread may call it."""
-        return not self._levels.below(LEVEL_6_FORMS, [node_id])
+        """Whether a node's release has the outcome ALL_BUSY."""
+        return not self._levels.is_outdated(node_id)
 
     def far_nodes(self) -> Collection[int]:
-        """The healthy and distant followers that are no sites. Older nodes know no loans, or commit without locks."""
+        """The healthy and distant followers that are no sites."""
         core = self._core
-        if self._replica.feature_level < LEVEL_5_FORMS:
-            return ()
         far = {one for one in core.present if core.round_trips.to_ms(one) >= FAR_MS}
         return far - core.sites.ids - core.health.diagnoses.keys()
 
@@ -128,12 +117,12 @@ class NodeLockHost:
         if (
             core.term != first[0]
             or core.applied < self._term_start
+            or self._replica.feature_level < LOWEST_LEVEL
             or not (core.leading.accepts() and core.has_quorum())
         ):
             return False
-        if self.has_epochs():
-            self._replica.append_revocation(node_id, first)
-            self._ready_loop.schedule_run()
+        self._replica.append_revocation(node_id, first)
+        self._ready_loop.schedule_run()
         return True
 
     def settle(self, origin: Origin) -> bool:

@@ -2,7 +2,7 @@
 
 A node sends PROGRESS to its peers at each tick at which its log positions have changed, so an idle cluster sends
 nothing. A site appends the report on its exchanges when that has changed. Other nodes append the members that they
-know to be in another cluster. Earlier versions ignore both.
+know to be in another cluster.
 """
 
 from bisect import bisect_right

@@ -12,7 +12,7 @@ raises an error.
 """
 
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -23,6 +23,7 @@ from exdbsql.cluster.core.confinement import Confinement
 from exdbsql.cluster.core.health_states import DAMAGED, FULL, HEALTHY, STALLED
 from exdbsql.cluster.core.ready import Saved
 from exdbsql.cluster.core.round_trips import RoundTrips
+from exdbsql.cluster.features import SUPPORTED_LEVEL
 from exdbsql.cluster.host.attachment import Attachment, refuse_another_cluster
 from exdbsql.cluster.host.barrier import BarrierCall
 from exdbsql.cluster.host.current_reads import clock_s
@@ -66,6 +67,7 @@ from exdbsql.schema.errors import (
     CommitOutcomeUnknownError,
     Error,
     NoQuorumError,
+    NotSupportedError,
     OperationalError,
 )
 from exdbsql.schema.threads.jobs import Scheduler
@@ -216,6 +218,10 @@ class ClusterNode:
             self._listener.listen()
         finally:
             self._trace_if_told()
+
+    def await_listener(self) -> None:
+        """Wait until the listener has opened its port. Raises ClusterError if it ends first."""
+        self._listener.call("waiting for the listener", lambda call: call.settle(None), detached_too=True)
 
     async def listen_beside(
         self, clients: Fibers, is_brief: Callable[[bytes], bool], is_locked: Callable[[], bool]
@@ -455,8 +461,8 @@ class ClusterNode:
         self._listener.put(request)
         return request
 
-    def send_to_peer(self, node_id: int, arguments: list[object], level: int = 0) -> Request:
-        """Send a request to the service of a node of a feature level, without waiting. The result may be an error."""
+    def send_to_peer(self, node_id: int, arguments: list[object]) -> Request:
+        """Send a request to the service of a node, without waiting. The result may be an error."""
 
         def send(request: Request) -> None:
             if node_id == self.node_id and (service := self._runtime.peer_calls.service) is not None:
@@ -465,8 +471,6 @@ class ClusterNode:
                 request.settle(
                     ClusterError(f"node {self.node_id if self.params.confined else node_id} is a confined site")
                 )
-            elif self._runtime.levels.below(level, [node_id]):
-                request.settle(ClusterError(f"node {node_id} runs an older version"))
             else:
                 self._runtime.peer_calls.call(node_id, arguments, request.settle)
 
@@ -483,30 +487,44 @@ class ClusterNode:
         """The feature level that the applied log has activated."""
         return self._listener.runtime.replica.feature_level
 
-    def supports_level(self, level: int) -> bool:
-        """Whether every member is known to support a feature level. Does not wait."""
-        runtime = self._runtime
-        members = runtime.members()
-        return runtime.replica.feature_level >= level or (bool(members) and not runtime.levels.lacking(level, members))
+    def upgrade(
+        self,
+        *,
+        skips_absent_sites: bool = False,
+        would_lose_rows: bool = False,
+        check: Callable[[], None] = lambda: None,
+    ) -> list[int]:
+        """Activate this version's feature level unless it is active. Return the sites that were skipped.
 
-    def require_level(self, level: int, feature: str) -> None:
-        """Activate a feature level unless it is active. `feature` is the subject of the error message.
+        `check` is called last, and can still refuse.
 
         Raises:
-            NotSupportedError: a member is not known to support the level.
+            NotSupportedError: a member is not known to support the level, or a skipped site `would_lose_rows`.
             NoQuorumError: the activation cannot be committed.
         """
         runtime = self._runtime
-        if runtime.replica.feature_level >= level:
-            return
+        if runtime.replica.feature_level == SUPPORTED_LEVEL:
+            return []
         self.refuse_if_confined("activate a feature level")
         self.require_quorum()
-        runtime.levels.require(level, runtime.members(), feature)
+        if skips_absent_sites and self.params.hub_only:
+            raise ClusterError("a site cannot tell which other sites are absent", hint="Run the statement on a voter.")
+        status = runtime.status
+        absent_sites = status.learners - status.present
+        skipped = runtime.levels.check_upgrade(runtime.members(), absent_sites, skips_them=skips_absent_sites)
+        if skipped and would_lose_rows:
+            raise NotSupportedError(
+                f"site {skipped[0]} cannot be skipped, because its DISTRIBUTED rows are only in memory",
+                detail="It could no longer ship them, and would lose them at the restart for its upgrade.",
+                hint="Let the site connect and ship its rows, and upgrade it. To give its rows up, remove the node.",
+            )
+        check()
 
         def propose(request: Request) -> None:
-            self._runtime.ask(partial(self._runtime.replica.submit_feature_level, level), request.settle)
+            self._runtime.ask(partial(self._runtime.replica.submit_feature_level, SUPPORTED_LEVEL), request.settle)
 
-        self._ask(feature, propose, None)
+        self._ask("ALTER CLUSTER UPGRADE", propose, None)
+        return skipped
 
     # ---- waiting for each other ----
 
@@ -722,6 +740,21 @@ class ClusterNode:
         if self._listener.is_listening and draining.get(self.node_id) is not has_clients:
             self._listener.put(Request(lambda request: self._runtime.departure.drain(has_clients)))
         return any(is_busy for node_id, is_busy in draining.items() if node_id != self.node_id)
+
+    @property
+    def draining_voters(self) -> Collection[int]:
+        """The connected voters that are about to stop."""
+        return self._runtime.departure.draining.keys()
+
+    @property
+    def has_failed(self) -> bool:
+        """Whether an error has ended the listener."""
+        return self._listener.is_over and self._runtime.failure is not None
+
+    @property
+    def was_stopped(self) -> bool:
+        """Whether `stop` was called."""
+        return self._runtime.departure.is_stopping
 
     @property
     def is_draining(self) -> bool:

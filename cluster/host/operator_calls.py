@@ -7,7 +7,6 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Final, cast
 
-from exdbsql.cluster.features import LEVEL_5_FORMS
 from exdbsql.cluster.host import membership_changes
 from exdbsql.cluster.host.listener import Listener
 from exdbsql.cluster.parameters import MAX_NODE_ID, check_int
@@ -15,7 +14,7 @@ from exdbsql.cluster.replica.replica import Replica
 from exdbsql.cluster.threads.request_queue import Request
 from exdbsql.cluster.threads.waits import CHECK_S, Wait
 from exdbsql.cluster.transport.tls import verifies_peers
-from exdbsql.schema.errors import ClusterError, CommitOutcomeUnknownError, Error, NoQuorumError, NotSupportedError
+from exdbsql.schema.errors import ClusterError, CommitOutcomeUnknownError, Error, NoQuorumError
 
 log = logging.getLogger("exdbsql.cluster")
 
@@ -128,18 +127,10 @@ class OperatorCalls:
         Raises:
             ClusterError: the node cannot lead, or does not lead after `TRANSFER_S`.
             NoQuorumError: there is no quorum or no leader.
-            NotSupportedError: the leader runs an older version.
         """
         runtime, deadline = self._listener.runtime, time.monotonic() + TRANSFER_S
 
-        def check(replica: Replica) -> None:
-            membership_changes.check_may_lead(replica, node_id, at_once=True)
-            leader = replica.core.leader
-            if leader is not None and leader != node_id and runtime.levels.lacking(LEVEL_5_FORMS, [leader]):
-                raise NotSupportedError(
-                    f"cannot transfer the leadership: the leader, node {leader}, runs an older version",
-                    hint=f"Upgrade node {leader}. It hands over when it stops.",
-                )
+        check = partial(membership_changes.check_may_lead, node_id=node_id, at_once=True)
 
         def leads() -> bool:
             return runtime.status.leader == node_id and runtime.status.ready
@@ -168,7 +159,7 @@ class OperatorCalls:
             )
 
     def prefer_leaders(self, node_ids: Sequence[int], wait: Wait) -> None:
-        """Replace the preferred leaders, and wait until that is committed. Feature level 5 must be active."""
+        """Replace the preferred leaders, and wait until that is committed."""
 
         def propose(request: Request) -> None:
             runtime = self._listener.runtime

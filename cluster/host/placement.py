@@ -11,7 +11,6 @@ node that one of them would depose is not *eligible*, so the rules do not undo t
 Each member but a site reports to the leader in a REACH frame: the nodes that it reaches, the round trips to them in
 microseconds, and how many of its reads have waited for the leader. An embedded node under GIL contention is silent.
 An operator's statement is announced to all voters, because the leader must transfer and its successor must hold on.
-Only peers of level 5 get reports and announcements.
 """
 
 import logging
@@ -21,7 +20,6 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from exdbsql.cluster.core.entries import COMMAND, READ_MARK
 from exdbsql.cluster.core.phases import LEADER
-from exdbsql.cluster.features import LEVEL_5_FORMS
 from exdbsql.cluster.host.leader_transfer import has_long_work
 from exdbsql.cluster.host.placement_costs import Backoff, CostModel, Load
 from exdbsql.cluster.transport.frames import REACH
@@ -70,7 +68,7 @@ class Placement:
     def announce(self, target: int | None) -> None:
         """Tell all voters of an operator's transfer to `target`, or with None of a new preference."""
         runtime = self._runtime
-        for node_id in filter(self._has_level, runtime.connected()):
+        for node_id in runtime.connected():
             if runtime.replica.core.configuration.rank(node_id):
                 runtime.peer_calls.call(node_id, [_ANNOUNCEMENT, target], lambda _: None)
         self._on_announcement([target])
@@ -152,11 +150,11 @@ class Placement:
         return [one for one in self._runtime.replica.preferred_leaders if one in nodes]
 
     def _eligible(self, fit: list[int], now: float) -> list[int]:
-        """The fit voters that reach every member that this leader reaches. A node of level 4 cannot report that."""
+        """The fit voters that reach every member that this leader reaches."""
         runtime = self._runtime
         answering = runtime.replica.answering() - runtime.status.sites
         reaching = [one for one, reached in self._reported(now).items() if answering <= {one, *reached}]
-        return [one for one in fit if one in answering and (one in reaching or not self._has_level(one))]
+        return [one for one in fit if one in answering and one in reaching]
 
     def _reported(self, now: float) -> dict[int, dict[int, float]]:
         return {one: report.round_trips_ms for one, report in self._reports.items() if now < report.expires}
@@ -205,12 +203,9 @@ class Placement:
         leader, measured = replica.core.leader, replica.core.round_trips.measured_ms
         if leader == runtime.node_id:
             self._reads[leader] += reads
-        elif leader is not None and self._has_level(leader) and now >= runtime.contention_transfer.delayed_until:
+        elif leader is not None and now >= runtime.contention_transfer.delayed_until:
             reached = sorted(measured.keys() - runtime.silences.keys() - runtime.status.sites)
             runtime.send_control(leader, [REACH, reached, [round(1000 * measured[one]) for one in reached], reads])
-
-    def _has_level(self, node_id: int) -> bool:
-        return not self._runtime.levels.lacking(LEVEL_5_FORMS, [node_id])
 
     def _transfer(self, target: int, why: str) -> None:
         log.info("node %d transfers leadership to node %d, %s", self._runtime.node_id, target, why)

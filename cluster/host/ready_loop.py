@@ -26,7 +26,7 @@ from exdbsql.cluster.core import ready as core_ready
 from exdbsql.cluster.core.entries import Append
 from exdbsql.cluster.core.message_codec import to_wire
 from exdbsql.cluster.core.messages import Message
-from exdbsql.cluster.features import LEVEL_5_FORMS
+from exdbsql.cluster.features import SUPPORTED_LEVEL
 from exdbsql.cluster.host.apply_wait import ApplyWait
 from exdbsql.cluster.host.current_reads import CurrentReads, clock_s
 from exdbsql.cluster.host.proposals import Proposals
@@ -163,6 +163,8 @@ class ReadyLoop:
         self.send_lock_requests: Callable[[], None] = lambda: None
         self.submitted = 0
         self.is_far = False
+        self.outdated_peers: set[int] = set()
+        """The connected nodes of the previous release. The runtime maintains the set, so a turn only tests it."""
         self.ended = False
         self._node_id = node_id
         self._marker_file = marker_file
@@ -195,7 +197,6 @@ class ReadyLoop:
         """
         if self.transport is not None:
             self.replica.core.round_trips.measured_ms = self.transport.measure_round_trips()
-            self.replica.core.grants.allows_long = self.replica.feature_level >= LEVEL_5_FORMS
             self.is_far = self.transport.round_trip_s() > FAR_S
             leading = self.replica.core.leading
             may_batch = self._disk is not None and bool(leading.progress)
@@ -287,9 +288,20 @@ class ReadyLoop:
 
     def _take_ready(self) -> None:
         try:
-            self._carry_out(self.replica.ready())
+            ready = self.replica.ready()
+            if self.outdated_peers and self.replica.logged_level == SUPPORTED_LEVEL:
+                self._drop_outdated_sites()
+            self._carry_out(ready)
         except Exception as error:  # noqa: BLE001  it stops the node, which reports it
             self.fail(error)
+
+    def _drop_outdated_sites(self) -> None:
+        """Disconnect the sites of the previous release before they get an activation, at which they would stop."""
+        assert self.transport is not None
+        rank = self.replica.core.configuration.rank
+        for node_id in sorted(self.outdated_peers):
+            if not rank(node_id):
+                self.transport.disconnect(node_id)
 
     def fail(self, problem: Exception) -> None:
         """Stop the node after a failure of its replica or disk. The output of the current turn is dropped."""

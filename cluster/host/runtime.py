@@ -21,7 +21,7 @@ from exdbsql.cluster.core.message_codec import from_wire
 from exdbsql.cluster.core.node_ids import IdRequest
 from exdbsql.cluster.core.phases import HALTED, RECOVERING, WAITING
 from exdbsql.cluster.exchange.coordinator import ExchangeCoordinator
-from exdbsql.cluster.features import HEALTH_REPORTS, QUIET_SITES, MemberLevels
+from exdbsql.cluster.features import MemberLevels
 from exdbsql.cluster.host.admission import PeerAdmission
 from exdbsql.cluster.host.apply_wait import ApplyWait
 from exdbsql.cluster.host.current_reads import LEASE_MS, clock_s
@@ -486,17 +486,18 @@ class Runtime:
                 return
         if status.phase == WAITING and (refusal := self._machine.schema.refusal) is not None:
             status = replace(status, waiting_for=f"an existing cluster, because its start-up schema fails: {refusal}")
-        if status.ready and (awaited := self._first_level.awaited(status)):
-            status = replace(status, ready=False, waiting_for=awaited)
         if status.ready:
-            self.admission.reasons.clear()
             try:
-                command = self._machine.settle()  # each time: a node that lagged may have got another's state since
+                awaited = self._first_level.awaited(status)
+                # Each time, because a node that lagged may have got another's state since.
+                command = None if awaited else self._machine.settle()
             except Error as error:
                 self.finish(error)
                 return
+            self.admission.reasons.clear()
             if command is not None:
                 awaited = self._propose_first(command, status)
+            if awaited:
                 status = replace(status, ready=False, waiting_for=awaited)
         if status.ready and not self.was_ready and self.coordinator.is_applying:
             status = replace(status, ready=False, waiting_for="the rows of an exchange to be applied")
@@ -636,9 +637,9 @@ class Runtime:
         log.debug("node %d: node %d is connected", self.node_id, node_id)
         assert self._transport is not None
         self.follow_admissions()
-        reports_health = not self.levels.lacking(HEALTH_REPORTS, [node_id])
-        self.replica.core.sites.note_level(node_id, knows_quiet=not self.levels.lacking(QUIET_SITES, [node_id]))
-        self.replica.peer_connected(node_id, incarnation, self._transport.is_site(node_id), reports_health)
+        if self.levels.is_outdated(node_id):
+            self.ready_loop.outdated_peers.add(node_id)
+        self.replica.peer_connected(node_id, incarnation, self._transport.is_site(node_id))
         self.departure.tell(node_id)
         self.progress.peer_up(node_id)
         self.locks.service.peer_lost(node_id)  # it gets a new channel
@@ -647,6 +648,7 @@ class Runtime:
     def peer_down(self, node_id: int) -> None:
         """Handle a disconnected peer."""
         log.debug("node %d: node %d is disconnected", self.node_id, node_id)
+        self.ready_loop.outdated_peers.discard(node_id)
         self.departure.forget(node_id)
         self.contention_transfer.contention.forget(node_id)
         self.replica.peer_disconnected(node_id)
@@ -671,8 +673,7 @@ class Runtime:
             frame = admitted
         kind: int = frame[0]
         if kind == LOCKS:  # the lock host schedules a run if it uses the replica
-            self.locks.service.receive(node_id, frame[1:])
-            self.locks.service.flush()
+            self.locks.receive(node_id, frame[1:])
             return
         self.ready_loop.schedule_run()
         if kind == CONSENSUS and len(frame) == 2:
@@ -761,7 +762,7 @@ class Runtime:
     def can_watch(self, node_id: int) -> bool:
         """See `IdleHost`."""
         sites = self.replica.core.sites.ids
-        return (node_id in sites or self.node_id in sites) and not self.levels.lacking(QUIET_SITES, [node_id])
+        return node_id in sites or self.node_id in sites
 
     def data_version(self) -> object:
         """See `IdleHost`."""

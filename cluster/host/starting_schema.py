@@ -65,9 +65,7 @@ class SchemaAdmission:
         self._fetcher: Thread | None = None
 
     def review(self, hello: Hello, own: Hello, refusal: Refusal | None) -> Refusal | None:
-        """The final answer to a peer, given the result of `check_hello`."""
-        if refusal is not None and refusal.reason != "dictionary":
-            return refusal
+        """The final answer to a peer, given the comparison of dictionaries by `check_hello`."""
         self._runs_cluster[hello.node_id] = hello.running
         if not (own.running or hello.running):
             return self._refuse_founder(hello, own, refusal)

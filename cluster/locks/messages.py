@@ -30,7 +30,7 @@ REPORT: Final = 10
 """The serial number of the loan that ends, the locks that the node has granted itself, and the applied position. It
 answers CONTESTED and RECALL. With the serial number 0, it only reports locks."""
 DRAW: Final = 11
-"""A session number, a request number, a sequence id, a number of values, lock requests, and row spaces in which to lock
+"""A session number, a request number, a sequence id, a number of values, an empty list, and row spaces in which to lock
 the values. The locks are granted only if all are free. With 0 values, it asks for the sequence's position."""
 GIVE_BACK: Final = 12
 """A session number, a request number, a sequence id, the number of unused values, and the ticket of their draw."""
@@ -40,9 +40,6 @@ RELEASE_AFTER: Final = 14
 """A session number, and the incarnation and number of the proposal that ends its transaction if it commits."""
 RECLAIM_COMMITTING: Final = 15
 """Locks of commits under way, which are granted without a check. A server may have released them after RELEASE_AFTER."""
-COMMIT_IF_FREE: Final = 16
-"""Lock requests, and a proposal that the leader appends only if none of them would wait. No lock is taken.
-Only nodes of release 0.2.0 send this message, or lock requests in a DRAW."""
 LEND: Final = 17
 """From the server: a serial number, a space, a mode, and the position to apply before the loan is used."""
 RECALL: Final = 18
@@ -51,11 +48,11 @@ RECALL: Final = 18
 _BASIC_FIELDS: Final = 7
 
 _NEW_ROWS: Final = -REPLACED
-"""The mode of a request with `is_new`, which needs feature level 5."""
+"""The mode of a request with `is_new`."""
 
 
 def to_wire(request: LockRequest) -> Message:
-    """Encode a request without its node id. Only a server of feature level 5 knows the last four fields."""
+    """Encode a request without its node id."""
     mode = _NEW_ROWS if request.is_new else request.mode
     keys = request.order if request.most or len(request.order) == len(request.keys) else request.keys
     fields = (request.owner[1], request.space, tuple(keys), mode, request.waits, request.for_session, request.lease_s)

@@ -7,8 +7,7 @@ server revokes its locks: it ends their epoch in the log, and later grants name 
 The nodes grant some locks themselves, under the server's loans (:mod:`.loans`).
 
 A transaction that commits loses its locks when this node applies the commit, so the next holder's grant travels with
-the commit index. A node of release 0.2.0 may commit a statement without taking its locks. The server appends that
-commit only if they are free, and later grants name the position of that entry.
+the commit index.
 """
 
 from collections import Counter, deque
@@ -53,9 +52,6 @@ class LeaderLog(Protocol):
     def appended(self) -> int:
         """The position of the last entry, which may not be committed yet."""
 
-    def has_epochs(self) -> bool:
-        """Whether the log records the ends of lock epochs."""
-
     def knows_all_busy(self, node_id: int) -> bool:
         """Whether a node's release has the outcome ALL_BUSY."""
 
@@ -67,9 +63,6 @@ class LeaderLog(Protocol):
 
     def status_of(self, origin: Origin) -> str:
         """Whether a proposal is "committed", "void" or still "unknown" on this node."""
-
-    def append(self, node_id: int, proposal: Message, is_admitted: bool) -> int:
-        """Append a conditional proposal or its refusal, if this node still leads. Return the position, or 0."""
 
 
 class LockServer:
@@ -153,8 +146,7 @@ class LockServer:
         """Release the locks of an absent node. The caller has ended their epoch in the log."""
         advisory = [held for held in self.table.held() if held.owner[0] == node_id and held.space[0] == ADVISORY]
         self._end_absence(node_id)
-        if self._log.has_epochs():
-            self._fenced.add(node_id)
+        self._fenced.add(node_id)
         with self.table.replacing_node(node_id):
             for held in advisory:
                 self.table.grant(LockRequest((-1, node_id), held.space, held.keys, held.mode, lease_s=LINGER_S))
@@ -163,14 +155,14 @@ class LockServer:
     def _reclaim(self, node_id: int, held: list[LockRequest]) -> None:
         """Replace the locks of a node by those that it reports, unless they have been revoked.
 
-        With epochs, reclaimed locks conflict only if an earlier server has revoked one of them. Both are granted,
+        Reclaimed locks conflict only if an earlier server has revoked one of them. Both are granted,
         because the log knows which holder may commit.
         """
         is_in_time, preceding = node_id in self._absent, self._reclaiming.get(node_id, ())
         self._end_absence(node_id)
         with self.table.replacing_node(node_id):
             for request in held:
-                if is_in_time and (self._log.has_epochs() or not self.table.is_held_by_others(request)):
+                if is_in_time:
                     self.table.guard(request)
                     self.table.grant(request)
                 elif node_id not in self._fenced:
@@ -242,8 +234,6 @@ class LockServer:
                 self._withdraw((node_id, session))
                 self.committing.pop((node_id, session), None)
                 self.table.release((node_id, session), session_ends)
-            case (messages.COMMIT_IF_FREE, locks, proposal):
-                self._commit_if_free(node_id, [messages.from_wire(node_id, fields) for fields in locks], proposal)
             case (messages.RECLAIM_COMMITTING, held):  # their next holders may have reclaimed them too
                 for request in map(partial(messages.from_wire, node_id), held):
                     self.table.guard(request)
@@ -256,10 +246,9 @@ class LockServer:
                 request = messages.from_wire(node_id, fields)
                 self._withdraw(request.owner)
                 self.table.unlock(request)
-            case (messages.DRAW, int(session), int(number), int(sequence_id), int(count), locks, spaces) if count >= 0:
-                requests = [messages.from_wire(node_id, fields) for fields in locks]
+            case (messages.DRAW, int(session), int(number), int(sequence_id), int(count), (), spaces) if count >= 0:
                 self.requests[node_id] += 1
-                answer = partial(self._answer_draw, (node_id, session), number, requests, tuple(map(tuple, spaces)))
+                answer = partial(self._answer_draw, (node_id, session), number, tuple(map(tuple, spaces)))
                 if self.sequences is None:
                     answer(UNORDERED)
                 else:
@@ -290,28 +279,19 @@ class LockServer:
                 self.loans.lend(requests)  # First, so that the session's next request finds the loan.
             self._answer(first, number, outcome)
 
-    def _commit_if_free(self, node_id: int, requests: list[LockRequest], proposal: Message) -> None:
-        self.requests[node_id] += 1
-        is_free = self.table.are_free(requests)
-        position = self._log.append(node_id, proposal, is_free)
-        if is_free and position:
-            self._released_at = position
-
     def _withdraw(self, owner: Owner) -> None:
         if self.sequences is not None:
             self.sequences.withdraw(owner)
 
-    def _answer_draw(
-        self, owner: Owner, number: int, requests: list[LockRequest], spaces: tuple[Space, ...], answer: Answer
-    ) -> None:
+    def _answer_draw(self, owner: Owner, number: int, spaces: tuple[Space, ...], answer: Answer) -> None:
         position = None
         if isinstance(answer, Drawn):
             new_rows = messages.value_locks(owner, spaces, answer.values)
             for request in new_rows:
                 request.is_new = answer.number == 1  # The session checks a single key, but not many.
             self.loans.note(new_rows)
-            if (requests := requests + new_rows) and self.table.are_free(requests):
-                self.table.acquire(requests)
+            if new_rows and self.table.are_free(new_rows):
+                self.table.acquire(new_rows)
                 position = self._log.position_for(owner[0], self._released_at)
         result = answer if isinstance(answer, int) else tuple(answer)
         self._send(owner[0], (messages.DRAWN, owner[1], number, result, position))

@@ -281,10 +281,6 @@ class LockTable:
             return False
         return not all(map(is_loan, self._holders(request))) or bool(self._ahead(request))
 
-    def is_held_by_others(self, request: LockRequest) -> bool:
-        """Whether another owner is known to hold a conflicting lock on the same key. `ALL` may have passed other keys."""
-        return not all(map(request.keys.isdisjoint, self._held_by_others(request)))
-
     def _held_by_others(self, request: LockRequest) -> list[set[Hashable]]:
         """The keys of each conflicting lock, except loans."""
         return [self._held[request.space][hold] for hold in self._holders(request) if not is_loan(hold)]

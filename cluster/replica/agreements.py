@@ -11,9 +11,9 @@ Only log entries change this state, so it is identical on all nodes (R2).
 - Verdict: the first verdict for an operation decides (R11), and later proposals receive it as their result.
 - Lock epochs: a REVOKE entry ends the earlier epochs of a node (:mod:`.lock_epochs`).
 - Feature level: the highest activated level applies (cluster/features.py).
-- Preferred leaders: the last list applies (cluster/host/placement.py). It needs level 5. A node stays listed when it
-  leaves, because it may return.
-- Node IDs: see cluster/core/node_ids.py. Assignments need level 5.
+- Preferred leaders: the last list applies (cluster/host/placement.py). A node stays listed when it leaves, because it
+  may return.
+- Node IDs: see cluster/core/node_ids.py.
 """
 
 from collections import defaultdict, deque
@@ -76,6 +76,11 @@ def activation_of(level: int) -> bytes:
 
 
 _ACTIVATIONS: Final = {activation_of(level): level for level in range(1, SUPPORTED_LEVEL + 1)}
+
+
+def level_activated_by(entry: Entry) -> int:
+    """The feature level that an entry activates, or 0."""
+    return _ACTIVATIONS.get(entry.data, 0) if entry.kind == MEETING else 0
 
 
 def left_by(data: bytes) -> int:
@@ -145,7 +150,7 @@ class Agreements:
         if isinstance(value, list) and value[:1] == [PREFER]:
             self.preferred_leaders = tuple(value[1:])
             return True
-        level = _ACTIVATIONS.get(entry.data, 0)
+        level = level_activated_by(entry)
         self.feature_level = max(self.feature_level, level)
         return level > 0
 

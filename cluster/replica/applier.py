@@ -227,13 +227,14 @@ class Applier:
 
     # ---- snapshots ----
 
-    def pieces(self, *, is_local: bool = False) -> Iterator[bytes]:
+    def pieces(self, *, is_local: bool = False, site: int | None = None) -> Iterator[bytes]:
         """The state at the applied index: the cluster's records, then the state machine's pieces."""
         if is_local and self._machine_level != self.agreements.feature_level:
             self._pass_level()  # it selects the form of the checkpoint
         outcomes = [self.check.hash.value] if self.agreements.feature_level >= OUTCOME_HASHES else []
         head = msgpack.packb([self.duplicates.to_wire(), self.agreements.to_wire(), self.applied_term, *outcomes])
-        return chain([head], self._machine.local_snapshot() if is_local else self._machine.snapshot())
+        part = None if site is None else self.core.config.confinement.snapshot_for(site)
+        return chain([head], part or (self._machine.local_snapshot() if is_local else self._machine.snapshot()))
 
     def new_spool(self) -> Spool:
         """A spool for the argument of `install`. A leaving node keeps the pieces as they are, to save them."""

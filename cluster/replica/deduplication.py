@@ -149,6 +149,11 @@ class Deduplicator:
             del self._outcomes[oldest := self._order.popleft()[:3]]
             self._forget(oldest)
 
+    @property
+    def has_outcomes(self) -> bool:
+        """Whether the log has had a command."""
+        return bool(self._order)
+
     def omit(self, entry: Entry) -> None:
         """Leave the outcome of an admitted entry unknown. Those of a confined site must not displace others.
 

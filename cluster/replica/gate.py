@@ -9,7 +9,7 @@ Each node limits each site, here and in the transport and the leader:
   node reads more slowly and refuses new connections.
 - A received frame: 16 MiB in an exchange, 4 MiB in the handshake, otherwise 256 KiB; about 200,000 lists or 2 million
   values. Data that the site has not read: 64 MiB on a connection. Beyond these, the connections close.
-- Snapshots, FENCE and RECOVERY entries: 16 together, then one in 10 s.
+- Snapshots, FENCE and RECOVERY entries: 16 together, then one in 10 s. The first snapshot in place of an entry is free.
 - A snapshot starts again after 5 minutes, plus 1 s for each 4 kB acknowledged. A full backlog drops these sites first.
 - The data that it keeps of interrupted transfers: see cluster/transport/resumption.py.
 - Recorded verdicts: its last 64 on its own exchanges, and 64 on those of others.
@@ -19,7 +19,6 @@ After a failed TLS connection, a site waits a random time, which grows up to 32 
 
 from collections import defaultdict
 from dataclasses import replace
-from itertools import takewhile
 from typing import Any, Final
 
 import msgpack
@@ -158,28 +157,29 @@ class Gate:
 
     def outgoing(self, messages: list[tuple[int, Message]]) -> list[tuple[int, Message]]:
         """The messages of a turn, without what the confined sites among their receivers must not get."""
-        confined = self._core.sites.confined
+        confined, confinement = self._core.sites.confined, self._core.config.confinement
         passed: list[tuple[int, Message]] = []
-        redacted: dict[int, tuple[Entry, ...]] = {}  # Many sites get the same batch.
+        redacted: dict[tuple[int, int, frozenset[int]], tuple[Entry, ...]] = {}  # Many sites get the same batch.
         for to, m in messages:
             if to in confined and isinstance(m, Append) and m.entries:
-                if (entries := redacted.get(id(m.entries))) is None:
-                    entries = redacted[id(m.entries)] = tuple(map(self._redacted, takewhile(self._may_see, m.entries)))
+                # The leader has made this choice too, but the turn may have applied further entries since.
+                count, view = self._core.sites.count_visible(to, m.prev_index + 1, m.entries), confinement.view_of(to)
+                if (entries := redacted.get((m.prev_index, count, view))) is None:
+                    numbered = enumerate(m.entries[:count], m.prev_index + 1)
+                    entries = redacted[m.prev_index, count, view] = tuple(
+                        self._redacted(view, *one) for one in numbered
+                    )
                 passed.append((to, replace(m, entries=entries)))
             elif to not in confined or isinstance(m, _MESSAGES_TO_SITES):
                 passed.append((to, m))
         return passed
 
-    def _may_see(self, entry: Entry) -> bool:
-        """The leader withholds such an entry itself, except in the Appends that it sends during long work."""
-        return entry.kind != COMMAND or not self._core.config.confinement.is_confidential(entry.data)
-
-    def _redacted(self, entry: Entry) -> Entry:
+    def _redacted(self, view: frozenset[int], index: int, entry: Entry) -> Entry:
         if entry.kind != COMMAND:
             return entry
         _, command = split_epoch(entry.data)
-        shown = self._core.config.confinement.redact(command)
-        return entry if shown is command else replace(entry, data=entry.data[: -len(command)] + shown)
+        shown = self._core.config.confinement.redact(view, index, command)
+        return entry if shown is command else replace(entry, data=entry.data.removesuffix(command) + shown)
 
 
 def _is_text(text: str, longest: int) -> bool:

@@ -26,7 +26,7 @@ _HEAD_BYTES: Final = len(_MARK) + EPOCH.size
 
 
 def with_epoch(epoch: Epoch, command: bytes) -> bytes:
-    """The entry data of a command that commits only while `epoch` lasts. It needs the feature level LOCK_EPOCHS."""
+    """The entry data of a command that commits only while `epoch` lasts."""
     return _MARK + EPOCH.pack(*epoch) + command
 
 

@@ -23,7 +23,7 @@ from exdbsql.cluster.core.ready import Marker
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ClusterError
 from exdbsql.schema.files import strict_paths
-from exdbsql.schema.files.disk_sync import make_folder, sync_file, sync_folder
+from exdbsql.schema.files.disk_sync import atomic_write, make_folder, sync_folder
 from exdbsql.schema.files.faults import file_sqlstate
 
 FORMAT: Final = 2
@@ -76,7 +76,6 @@ class MembershipFile:
 
     def write(self, marker: Marker, *, has_left: bool = False) -> None:
         """Replace the marker, atomically and durably."""
-        aside = self.path.with_suffix(".new")
         content: dict[str, object] = {
             "format": FORMAT,
             "cluster": f"{marker.cluster:016x}",
@@ -96,13 +95,8 @@ class MembershipFile:
         try:
             if not strict_paths.exists(self.path):
                 make_folder(self.path.parent)
-            with aside.open("w", encoding="utf-8") as file:
-                json.dump(content, file, indent=2)
-                file.write("\n")
-                file.flush()
-                sync_file(file.fileno())
-            aside.replace(self.path)
-            sync_folder(self.path.parent)
+            with atomic_write(self.path, self.path.with_suffix(".new"), mode=0o666) as file:
+                file.write(f"{json.dumps(content, indent=2)}\n".encode())
         except OSError as error:
             hint = "The file is stored in state_dir, which must be a folder that this process can write to."
             raise self._unusable(error, hint) from error

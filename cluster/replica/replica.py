@@ -25,6 +25,7 @@ from exdbsql.cluster.core.raft import Core
 from exdbsql.cluster.core.ready import Checkpoint, Ready, Save, Stopped
 from exdbsql.cluster.core.settings import ReplicaConfig
 from exdbsql.cluster.core.sites import LEADER_TIMEOUT_BEATS
+from exdbsql.cluster.features import SUPPORTED_LEVEL
 from exdbsql.cluster.replica.agreements import (
     BARRIER,
     CHECKED,
@@ -36,6 +37,7 @@ from exdbsql.cluster.replica.agreements import (
     exit_of,
     is_sound,
     left_by,
+    level_activated_by,
     preference_of,
 )
 from exdbsql.cluster.replica.applier import Applier
@@ -124,13 +126,11 @@ class Replica:
             self.applier.check.receive(self.core, sender, message)
         self.core.step(sender, message)
 
-    def peer_connected(
-        self, node_id: int, incarnation: int = 0, is_site: bool = False, reports_health: bool = True
-    ) -> None:
+    def peer_connected(self, node_id: int, incarnation: int = 0, is_site: bool = False) -> None:
         """Messages to and from this node go through now (handshake done, both directions)."""
         self.has_ready = True
         self.applier.check.forget(node_id)
-        self.core.connected(node_id, incarnation, is_site, reports_health)
+        self.core.connected(node_id, incarnation, is_site)
         if self.core.leader in (None, node_id):
             self._outbox.resend()
 
@@ -166,6 +166,8 @@ class Replica:
                 self._apply_committed()
             if not (core.is_log_within_bounds or self._is_last_turn()):  # the last turn applies unsaved entries
                 core.compact()
+        if core.leading.awaits_apply and core.applied > applied:
+            core.leading.awaits_apply, self.has_ready = False, True
         if core.reads.is_busy:
             core.reads.advance()
         if core.rollback.is_due and self._own.may_propose:
@@ -242,18 +244,6 @@ class Replica:
         """
         return self._submit(COMMAND, command)
 
-    def append_conditional(self, node_id: int, incarnation: int, proposal: Proposal, is_admitted: bool) -> int:
-        """If this node leads, append a conditional proposal or its refusal. Return the position, or 0."""
-        core = self.core
-        if not core.leading.accepts():
-            return 0
-        self.has_ready = True
-        kind, data = (COMMAND, proposal.data) if is_admitted else (READ_MARK, b"")
-        core.append(Entry(core.term, kind, node_id, incarnation, proposal.number, proposal.low, data))
-        if node_id != core.id:
-            core.leading.expect(node_id)
-        return core.log.last_index
-
     def append_revocation(self, node_id: int, first: Epoch) -> None:
         """End the lock epochs of a node that precede `first`. This node must lead."""
         self.has_ready = True
@@ -299,11 +289,11 @@ class Replica:
         return self._submit(MEETING, activation_of(level))
 
     def submit_preferred_leaders(self, node_ids: Sequence[int]) -> int:
-        """Replace the preferred leaders, which needs feature level 5. Outcome None."""
+        """Replace the preferred leaders. Outcome None."""
         return self._submit(MEETING, preference_of(node_ids))
 
     def submit_id_request(self, request: IdRequest) -> int:
-        """Assign a node ID to an address, which needs feature level 5. Outcome None."""
+        """Assign a node ID to an address. Outcome None."""
         return self._submit(MEETING, assignment_of(request))
 
     def submit_read_mark(self) -> int:
@@ -470,6 +460,14 @@ class Replica:
     def feature_level(self) -> int:
         """The feature level that the applied log has activated. Any thread may read it."""
         return self.applier.agreements.feature_level
+
+    @property
+    def logged_level(self) -> int:
+        """Like `feature_level`, but the entries that are not applied yet count too."""
+        level, log = self.feature_level, self.core.log
+        if level == SUPPORTED_LEVEL:
+            return level
+        return max([level, *map(level_activated_by, log.entries_from(max(self.core.applied, log.base_index) + 1))])
 
     @property
     def preferred_leaders(self) -> tuple[int, ...]:

@@ -13,12 +13,12 @@ CHECK_S: Final = 0.04
 
 
 class Wait:
-    """A handle for cancelling a blocking call."""
+    """A handle for cancelling a blocking call. `check_statement` raises if the caller's statement must end."""
 
-    __slots__ = ("_is_cancelled",)
+    __slots__ = ("_check_statement", "_is_cancelled")
 
-    def __init__(self) -> None:
-        self._is_cancelled = False
+    def __init__(self, check_statement: Callable[[], object] = bool) -> None:
+        self._is_cancelled, self._check_statement = False, check_statement
 
     def cancel(self) -> None:
         """Make `check` fail from now on. Any thread may call."""
@@ -28,6 +28,7 @@ class Wait:
         """Raise OperationalError (57014) if the caller must stop waiting."""
         if self._is_cancelled:
             raise cancelled()
+        self._check_statement()
 
 
 def wait_checking(

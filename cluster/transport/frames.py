@@ -23,7 +23,7 @@ The content after the kind is:
 - ASK_APPLIED: a request number and a log position. The receiver replies once it has applied that position.
 - APPLIED: the request number.
 - GIL_CONTENTION: the sender's percentage of delayed samples (cluster/host/leader_transfer.py).
-- REACH: the ids of the nodes that the sender reaches, including itself (same module). A leader of level 5 also gets
+- REACH: the ids of the nodes that the sender reaches, including itself (same module). The leader also gets
   a form with the round trips to them (cluster/host/placement.py).
 - LOCKS: a packet of cluster/locks/channel.py.
 - PROGRESS: the sender's version, commit index and applied position.
@@ -31,7 +31,7 @@ The content after the kind is:
 - PEER_CALL, PEER_REPLY: see cluster/host/peer_calls.py.
 - DISCOVER: nothing, True for the definitions, or a request for a node ID. It is sent instead of HELLO.
 - MEMBERS: the reply to DISCOVER: node id, cluster id and a list of (node id, address, rank). The definitions, the
-  requested ID or the reason for its absence can follow. A node below level 5 answers any request with the definitions.
+  requested ID or the reason for its absence can follow.
 """
 
 from typing import Final

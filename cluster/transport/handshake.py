@@ -11,8 +11,8 @@ reasons are checked in this order:
 - duplicate: a live process has the node id, as a ping has shown. `refuse_duplicate` says when this is fatal.
 - address: the dialler is already connected to this node and is looking for a member that formerly had this address.
 - mode (fatal): the nodes' modes differ.
+- protocol (fatal for a voter): the node does not support the lowest or the active feature level (cluster/features.py).
 - dictionary (fatal): the dictionaries differ. The refusal lists the differences.
-- protocol (fatal): the node does not support the lowest or the active feature level (cluster/features.py).
 - site: this node is ``hub_only``, so it opens its connections itself.
 - stopping: this node is about to leave.
 - connection: never sent. The dialler found that the peer refuses TLS or uses another protocol.
@@ -31,7 +31,7 @@ from hashlib import sha256
 from typing import Any, Final
 
 from exdbsql.cluster.core.lineage import LONGEST, Lineage, are_kin
-from exdbsql.cluster.features import LOWEST_LEVEL, SITE_LINKS
+from exdbsql.cluster.features import LOWEST_LEVEL, PREVIOUS_RELEASE
 from exdbsql.cluster.parameters import MAX_NODE_ID
 from exdbsql.cluster.transport.frames import BULK_CHANNELS, CONTROL, HELLO, REFUSED, WELCOME
 from exdbsql.cluster.transport.wire import HANDSHAKE_LIMIT
@@ -76,7 +76,7 @@ class Hello:
         level: the highest feature level that it supports (``features.py``).
         known_levels: the feature levels that it knows of, as (node id, level).
         hub_only: it is a site, which opens all of its connections.
-        offer: the ID and size of what it keeps of this bulk channel (resumption.py). None below level 5.
+        offer: the ID and size of what it keeps of this bulk channel (resumption.py), or None.
         site_key: the key of a confined site. The transport takes it from the certificate; no frame carries it.
     """
 
@@ -168,8 +168,9 @@ class Refusal:
             return IncompatibleModeError(self.message, detail=detail)
         if self.reason == "dictionary":
             hint = (
-                "Use the schema file that the cluster began with, or one that matches the current schema. To "
-                "change the schema on all nodes, run CREATE, ALTER or DROP at any node."
+                "Use the schema file that the cluster began with, or one that matches the current schema. "
+                "A restored cluster needs the latter, or none. To change the schema on all nodes, run CREATE, ALTER "
+                "or DROP at any node."
             )
             error = SyncError(self.message, detail=detail, hint=hint)
             error.retryable = False
@@ -231,7 +232,7 @@ def read_hello(frame: list[Any]) -> Hello:
             _str(dictionary),
             tuple(_str(digest) for digest in digests[:MAX_DIGESTS]),
             tuple(_int(number) for number in lineage[:LONGEST]),
-            _int(frame[14]) if len(frame) > 14 else -1,  # nodes of before say nothing of it
+            _int(frame[14]) if len(frame) > 14 else -1,  # A shorter hello is read only to refuse it.
             _int(frame[15]) if len(frame) > 15 else 0,
             tuple((_node_id(node), _int(level)) for node, level in frame[16]) if len(frame) > 16 else (),
             len(frame) > 17 and frame[17] is True,
@@ -254,7 +255,7 @@ def read_refusal(frame: list[Any]) -> Refusal:
         _, magic, reason, message, lines, fatal, refused_by = frame[:7]
         if magic != MAGIC:
             raise ValueError("wrong magic")
-        numbers = map(_int, (refused_by, *frame[7:9]))  # Earlier versions send fewer.
+        numbers = map(_int, (refused_by, *frame[7:9]))  # 0.5.0 sends no level.
         return Refusal(_str(reason), _str(message), tuple(_str(line) for line in lines), bool(fatal), *numbers)
     except (ValueError, TypeError, RecursionError) as error:
         raise ProtocolError(f"a refusal is malformed: {error}") from None
@@ -268,22 +269,21 @@ def refuse_version(version: int, own: Hello) -> Refusal | None:
     return Refusal("protocol", message, fatal=True, refused_by=own.node_id)
 
 
-def refuse_level(hello: Hello, own: Hello, active_level: int) -> Refusal | None:
-    """The refusal of a peer that does not support the feature level that the cluster uses, or None."""
+def refuse_level(hello: Hello, own: Hello, level: int, *, is_voter: bool) -> Refusal | None:
+    """The refusal of a peer that is too old for this version, or for a log that has reached `level`. Otherwise None.
+
+    It stops no site, because that must go on collecting rows.
+    """
     if hello.level < LOWEST_LEVEL:
-        message = f"node {hello.node_id} runs a release that is too old for a rolling upgrade to this version"
-        advice = "Upgrade every node to release 0.2.0 first, or stop all nodes and upgrade them together."
-        is_fatal = own.running and active_level >= LOWEST_LEVEL  # until then, the peer is a valid member
-        return Refusal("protocol", message, (advice,), fatal=is_fatal, refused_by=own.node_id)
-    if own.hub_only and hello.level < SITE_LINKS:
-        message = f"node {hello.node_id} runs a release that does not support hub_only"
-        return Refusal("protocol", message, refused_by=own.node_id)
-    if hello.level >= active_level:
+        message = (
+            f"node {hello.node_id} runs a release before {PREVIOUS_RELEASE}, to which this version does not connect"
+        )
+    elif hello.level < level:
+        message = f"the cluster uses feature level {level}, but node {hello.node_id} supports only level {hello.level}"
+    else:
         return None
-    message = (
-        f"the cluster uses feature level {active_level}, but node {hello.node_id} supports only level {hello.level}"
-    )
-    return Refusal("protocol", message, fatal=own.running, refused_by=own.node_id)
+    is_fatal = is_voter and own.running and level >= LOWEST_LEVEL  # until then, the peer is a valid member
+    return Refusal("protocol", message, fatal=is_fatal, refused_by=own.node_id)
 
 
 def check_hello(

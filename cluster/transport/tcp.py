@@ -300,8 +300,13 @@ class TcpTransport:
         """Close the connections that the admissions no longer allow."""
         for peer in list(self._peers.values()):
             if peer.links() and self._acceptor.check_key(peer.node_id, peer.site_key()) is not None:
-                peer.drop_links()
-                self._mark_down(peer)
+                self.disconnect(peer.node_id)
+
+    def disconnect(self, node_id: int) -> None:
+        """Close the connections with a peer. New ones need a handshake."""
+        peer = self._peer(node_id)
+        peer.drop_links()
+        self._mark_down(peer)
 
     def certificates(self) -> tuple[bytes, tuple[bytes, ...]]:
         """See `TlsContexts.in_use`. Any thread may call this."""

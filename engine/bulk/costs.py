@@ -130,7 +130,7 @@ def _all_have_room(database: EngineState, overlays: list[Overlay]) -> bool:
     demand = _demand_of(overlays)
     if database.placement.wants_any_on_disk([one.store.definition for one in overlays], demand.added):
         return False
-    if not (database.in_cluster and database.features.has_level_4()):  # See `_may_stage`.
+    if not database.in_cluster:
         return True
     sent = [one for one in overlays if one.store.kind is REPLICATED and not one.store.definition.is_temporary]
     return database.placement.fits_entry(demand) and (
@@ -139,13 +139,8 @@ def _all_have_room(database: EngineState, overlays: list[Overlay]) -> bool:
 
 
 def _may_stage(transaction: Transaction, store: StoredTable, rows: int, is_on_disk: bool) -> bool:
-    """Staging in memory needs room, and gains nothing without other writers.
-
-    Below feature level 4, certification lists no staged keys, which aborts more of the other commits.
-    """
+    """Staging in memory needs room, and gains nothing without other writers."""
     database, placement = transaction._database, transaction._database.placement
-    if not database.features.has_level_4():
-        return False
     if is_on_disk or not database.hooks.has_other_writers():
         return is_on_disk
     if (

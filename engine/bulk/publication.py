@@ -61,8 +61,7 @@ def large_commit(database: EngineState, transaction: Transaction) -> Iterator[Ex
         for writes in spilled:
             stack.callback(writes.forget_prevalidations)
         stack.callback(late.committers.discard, transaction)
-        if database.features.sends_keys or not database.in_cluster:  # Below feature level 3, the log lists all dots.
-            late.committers.add(transaction)
+        late.committers.add(transaction)
         yield stack
         while late.runs:
             with database.commit_lock:

@@ -33,7 +33,7 @@ from exdbsql.schema.model.statements.ddl_statements import AlterDomain, AlterTab
 from exdbsql.schema.model.text.expressions import referenced_columns
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.sql_types import SqlType
-from exdbsql.schema.values import array_bounds, date_style, input_clock
+from exdbsql.schema.values import date_style, input_clock
 from exdbsql.schema.values.date_style import ISO_LITERALS, ISO_ONLY, DateStyle
 from exdbsql.schema.versioning.overrides import overridable
 
@@ -102,8 +102,6 @@ def _in_style(statement: DdlStatement, new: Table, change: RowChange) -> RowChan
         style = replace(style, zone=conversion_style().zone)
     if type_changes(statement):
         change = partial(input_clock.at_time, input_clock.current.get()(), change)
-    if restriction := array_bounds.current.get():
-        change = partial(array_bounds.with_restriction, restriction, change)
     return _reporting(new, partial(style.run, change))
 
 

@@ -47,7 +47,6 @@ from exdbsql.engine.ddl.partition_checks import bound_check, refuse_narrowing
 from exdbsql.engine.ddl.progress import in_slices
 from exdbsql.engine.ddl.widening import becomes_numeric, only_widens
 from exdbsql.engine.mvcc.base.derived_rows import Rows, derived, omitting
-from exdbsql.engine.mvcc.base.row_sizes import refuse_growth
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.indexing.index_inputs import is_functional, read_positions
 from exdbsql.engine.mvcc.tables.storage import Writes
@@ -107,7 +106,6 @@ class Action:
         is_shared: other transactions know the table.
         rows_differ: other nodes have other rows, so no row may decide the outcome.
         base: the dictionary of the committed tables.
-        has_layouts: the database has feature level 3.
         proven_keys: the foreign keys of `new` that hold for the committed rows of all nodes.
         narrowed_by: the partition, at or above the table, whose constraint the action narrows. It changes nothing else.
         is_detached: the table leaves a partition tree. A new store keeps out the rows that older plans route to it.
@@ -121,7 +119,6 @@ class Action:
     is_shared: bool
     rows_differ: bool
     base: Dictionary
-    has_layouts: bool
     proven_keys: tuple[ForeignKey, ...] = ()
     narrowed_by: Table | None = None
     is_detached: bool = False
@@ -164,18 +161,13 @@ class Action:
     def widened_columns(self) -> set[str]:
         """The columns that get another type and keep their values.
 
-        Below feature level 3, a key with another type is new. Rows that the origin can read are validated if the new
-        type has other operators.
+        Rows that the origin can read are validated if the new type has other operators.
         """
         old, new = self.old, self.new
         is_own = isinstance(self.statement, AlterTable) and self.statement.name == old.name
         changes = type_changes(self.statement) if is_own else []
         test = includes if self.rows_differ else relaxes_limit
         found = {one.name for one in changes if only_widens(one, old.column(one.name), new.column(one.name), test)}
-        if self.rows_differ and not self.has_layouts:
-            return set()
-        if old.primary_key is not None and not self.has_layouts:
-            found -= set(old.primary_key.columns)
         return found | self.new_scales.keys()
 
     @property
@@ -206,8 +198,6 @@ class Action:
     def proven_old(self) -> Table:
         """If rows differ, `old` with those changes of the action that no existing row can violate."""
         old, new = self.old, self.new
-        if not self.has_layouts:
-            return old
         checks = *old.checks, *self.constant_checks, *(check for check in new.checks if not check.is_valid)
         keys = (old if any(key.is_valid for key in _new_foreign_keys(self)) else new).foreign_keys
         return replace(self.widened_old, foreign_keys=keys, checks=checks)
@@ -423,24 +413,17 @@ def write_all_rows(
     altered.fill(())
     volatile = volatile_column(action.statement, action.made, action.new)
     change = action.row_change(transaction) if volatile is None else without_value(action.old, volatile)
-    is_large, deferred = _is_large(action, transaction, previous), _still_deferred(action, transaction, altered)
+    is_large, deferred = _is_large(transaction, previous), _still_deferred(action, transaction, altered)
     rewrite_rows(
         transaction, previous, own, store, change, same_key(action.widened_old, action.new), is_large, deferred
     )
 
 
-def _is_large(action: Action, transaction: Transaction, table: AlteredTable) -> bool:
-    """Whether the converted rows of a table must not be kept in memory.
-
-    Raises:
-        OperationalError: 53200, they do not fit, and the database lacks the large commits of feature level 3.
-    """
+def _is_large(transaction: Transaction, table: AlteredTable) -> bool:
+    """Whether the converted rows of a table must not be kept in memory."""
     if not (origin := table.origin).is_on_disk or isinstance(table.rows(), dict):
         return False
-    database, size = transaction._database, max(bytes_in_memory(origin), origin.storage.stored_bytes())
-    if not action.has_layouts and (limit := database.memory.limit) is not None and database.memory.used + size > limit:
-        raise refuse_growth(limit, database.memory.used, size)
-    return action.has_layouts and size > database.placement.spill_bytes
+    return max(bytes_in_memory(origin), origin.storage.stored_bytes()) > transaction._database.placement.spill_bytes
 
 
 def _may_send_values(action: Action, transaction: Transaction, table: AlteredTable) -> bool:
@@ -448,7 +431,7 @@ def _may_send_values(action: Action, transaction: Transaction, table: AlteredTab
     key = action.old.primary_key
     keeps_keys = key is None or action.retyped_columns.isdisjoint(key.columns)
     may_send = keeps_keys and action.is_shared and not (action.rows_differ or table.is_emptied)
-    return may_send and not _is_large(action, transaction, table)
+    return may_send and not _is_large(transaction, table)
 
 
 def _compute_once(
@@ -536,7 +519,7 @@ def _convert(
     change: RowChange | None
     if step.has_computed:
         change = _checked_change(action, transaction, step)
-        evaluate = _confirm_values if _is_large(action, transaction, previous) else _evaluate
+        evaluate = _confirm_values if _is_large(transaction, previous) else _evaluate
         evaluate(transaction, altered, step, change, omitting(previous.rows(), own))
     else:
         change = step.row_change(old, new)

@@ -109,11 +109,7 @@ def commit_with_ddl(database: EngineState, transaction: Transaction, catalog: Pr
     changes = commits.changes_of(transaction)
     _check_deferred(database, transaction, catalog, changes)
     costly = CostlyKeys(changes)
-    keys = {
-        store.definition.id: costly.for_entry(store, writes, database.features.has_level_5())
-        for store, writes in changes
-        if store.costly_indexes
-    }
+    keys = {store.definition.id: costly.for_entry(store, writes) for store, writes in changes if store.costly_indexes}
     for _ in range(_ROUNDS):
         catch_up(database, transaction, catalog)
     with contextlib.ExitStack() as stack, database.commit_lock:
@@ -270,10 +266,9 @@ def prepare_with_ddl(
     write_set = write_set_of(replicated, transaction.position, guarded, waivers_of(transaction, REPLICATED))
     prepared = PreparedCommit(write_set, local, local_reads or None, definitions)
     prepared.costly = CostlyKeys(changes)
-    if database.features.sends_keys:
-        keys = verify_index_keys(database, transaction, resolved, replicated, prepared.costly)
-        for table in write_set.tables:
-            table.keys = keys.get(table.table_id)
+    keys = verify_index_keys(database, transaction, resolved, replicated, prepared.costly)
+    for table in write_set.tables:
+        table.keys = keys.get(table.table_id)
     if announce is not None:
         announce(prepared)
     with database.commit_lock:
@@ -355,7 +350,7 @@ def _marks(
 ) -> Changes:
     """The keys that tell later certifications which replicated tables an entry has replaced or given a trigger."""
     refilled = {change.table_id for change in resolved.tables if change.is_emptied or change.has_new_keys}
-    unchanged = REDEFINED if database.features.marks_redefinitions else REWRITTEN
+    unchanged = REDEFINED if database.features.rules.marks_redefinitions else REWRITTEN
     marks = {
         store: unchanged if row_change is None and store.definition.id not in refilled else REWRITTEN
         for store, row_change in schema_change.rebuilt_tables.values()
@@ -372,6 +367,9 @@ def _certified(
 
     Raises the error that aborts the entry. The origin's `local` writes do not affect it.
     """
+    if write_set.is_certified:  # It has no rows of new tables, whose ids could change.
+        given = {one.table_id: one.rows for one in write_set.tables}
+        return prepare_schema_change(database, resolved, given), write_set, []
     if resolved.is_seed and database.applied_position:
         raise definitions_conflict()
     _check_validated_tables(database, position, resolved)

@@ -18,6 +18,7 @@ from exdbsql.schema.model.statements.ddl_statements import (
     AlterTable,
     CreateRoutine,
     DdlStatement,
+    Respell,
     SetSchema,
 )
 from exdbsql.schema.structures.copies import replace
@@ -88,8 +89,8 @@ def _adds_generated(before: Table, after: Table) -> bool:
 
 
 def only_renames(step: DdlStatement) -> bool:
-    """Whether an action only changes names or the spelling of calls, and so needs no row validation."""
-    if isinstance(step, (SetSchema, AlterSchema, AlterDatabase, AlterRoutine, AlterObject, CreateRoutine)):
+    """Whether an action only changes names or spellings, and so needs no row validation."""
+    if isinstance(step, (SetSchema, AlterSchema, AlterDatabase, AlterRoutine, AlterObject, CreateRoutine, Respell)):
         return True
     return isinstance(step, AlterTable) and all(
         isinstance(action, RenameColumn | RenameConstraint | RenameTable) for action in step.actions

@@ -8,7 +8,7 @@ commit, unless it can follow the change (:mod:`exdbsql.engine.ddl.remote_ddl`).
 
 from collections.abc import Callable, Collection, Iterable
 from dataclasses import field, replace
-from typing import Protocol
+from typing import Final, Protocol
 
 from exdbsql.engine.ddl.definition_changes import row_dependent_change
 from exdbsql.engine.ddl.dropped_rows import dropped_rows
@@ -29,8 +29,12 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.objects.system_tables import SYSTEM_TABLES
 from exdbsql.schema.model.objects.table import Table, TableKind
 from exdbsql.schema.model.objects.triggers import Trigger
+from exdbsql.schema.model.withheld_tables import is_withheld
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.structures.persistent_map import PersistentMap
+
+_LOGIN_PARTS: Final = "access", "databases", "common_settings", "database_homes"
+"""The parts of a dictionary that decide who may use a database on this node."""
 
 
 class ReservationHolder(Protocol):
@@ -169,6 +173,7 @@ def _taken_over(database: EngineState, made: Dictionary, table: Table) -> Stored
         table.kind is TableKind.REPLICATED
         and store is not None
         and store.definition == table
+        and is_withheld(database.dictionary, table) == is_withheld(made, table)  # Its plans must not outlast that.
         and database.dictionary.indexes_of(store.name) == made.indexes_of(table.name)
     ):
         return store
@@ -232,6 +237,8 @@ def install_schema_change(
     database.in_force = None
     try:
         _replace(database, schema_change, advances=rows is None)
+        if any(getattr(database.dictionary, part) is not getattr(before.dictionary, part) for part in _LOGIN_PARTS):
+            database.hooks.on_access_changed()
         if rows is not None:
             rows()
     finally:

@@ -16,14 +16,16 @@ def dropped_rows(
     if store.distributed is None:
         return
     columns: tuple[int, ...] = ()
+    earlier = before.layouts.of(store.definition)
     if table is not None:
-        earlier, layout = before.layouts.of(store.definition), made.layouts.of(table)
+        layout = made.layouts.of(table)
         kept = {column.id for column in layout.columns}
         columns = tuple(at for at, column in enumerate(earlier.columns) if column.id not in kept)
         if not (columns and layout.descends_from(earlier)):
             return
     if store.count():
-        yield DoubtfulRows(store, "dropped", None, columns)
+        is_listed = made.layouts.since is None or earlier.revisions[0] in made.layouts.dropped
+        yield DoubtfulRows(store, "dropped", None, columns, is_unexpected=table is None and not is_listed)
     for holder in store.reserved.key_holders():
         for written, writes in holder.local_changes if isinstance(holder, PreparedCommit) else ():
             if written is store:

@@ -22,7 +22,9 @@ from exdbsql.schema.model.entries.layouts import (
     new_column,
     revision_of,
 )
-from exdbsql.schema.model.objects.table import REPLICATED, Column, Table
+from exdbsql.schema.model.objects.table import REPLICATED, Column, Table, TableKind
+from exdbsql.schema.model.partitioning.partition_tree import ancestors_of
+from exdbsql.schema.model.site_privileges import SitePrivileges
 
 MAX_DROPPED: Final = 4096
 """How many dropped tables are remembered. A returning node treats an older one as a table of another cluster."""
@@ -52,14 +54,31 @@ def mapping_between(old: Table, earlier: Layout, new: Table, layout: Layout) -> 
 
 def layouts_after(before: Dictionary, made: Dictionary, resolved: ResolvedDdl, touched: Iterable[int]) -> Layouts:
     """The layouts of `made`, which `resolved` has made from `before` by changing the tables `touched`."""
-    since, tables, dropped = before.layouts
+    since, tables, dropped, _ = before.layouts
     for table_id in touched:
         old, new = before.table_by_id(table_id), made.table_by_id(table_id)
         if new is not None and new.kind is not REPLICATED:
             tables = tables.set(table_id, layout_after(before, old, new, resolved))
         elif old is not None and old.kind is not REPLICATED:
-            tables, dropped = tables.without([table_id]), (*dropped, before.layouts.of(old).revisions[0])
+            tables = tables.without([table_id])
+            if table_id not in resolved.replaced:
+                dropped += (before.layouts.of(old).revisions[0],)
     return Layouts(before.version if since is None else since, tables, dropped[-MAX_DROPPED:])
+
+
+def hub_tables_after(before: Dictionary, made: Dictionary, touched: Iterable[int]) -> frozenset[int]:
+    """`Layouts.hub_tables` of `made`. The rights on a partitioned table cover its partitions."""
+    if not made.access.admissions:
+        return frozenset()
+    ids = before.layouts.hub_tables if before.access.admissions else {one.id for one in before.tables.values()}
+    created = (one for one in touched if before.table_by_id(one) is None)
+    rights = SitePrivileges(made.access)
+    return frozenset(
+        table.id
+        for table in filter(None, map(made.table_by_id, (*ids, *created)))
+        if table.kind is TableKind.DISTRIBUTED
+        and not any(rights.may_write(one.name) for one in (table, *ancestors_of(made, table)))
+    )
 
 
 def layout_after(before: Dictionary, old: Table | None, new: Table, resolved: ResolvedDdl) -> Layout:

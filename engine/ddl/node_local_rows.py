@@ -179,12 +179,13 @@ def carry_dots(old: StoredTable, store: StoredTable) -> None:
 
 
 def _discard_orphans(found: dict[int, Successor], stores: Collection[StoredTable], made: Dictionary) -> None:
-    """Remove the tables that still reference a table whose rows are discarded."""
+    """Remove the tables that still reference a table whose rows are discarded, unless they may have orphans."""
     lost = {store.name for store in stores} - {one.former.name for one in found.values()}
     while orphans := [
         table_id
         for table_id, one in found.items()
-        if any(key.parent in lost for key in one.former.definition.foreign_keys)
+        if not (one.match.is_exact and one.match.table.has_late_constraints)
+        and any(key.parent in lost for key in one.former.definition.foreign_keys)
         and any(made.tables[key.parent].id not in found for key in one.match.table.foreign_keys)
     ]:
         lost.update(found.pop(table_id).former.name for table_id in orphans)

@@ -84,7 +84,7 @@ def alter_tables(
     tables.ids, tables.touched = applied.ids, sorted(changed.union(change.table_id for change in resolved.tables))
 
     def verifies(old: StoredTable, made: Dictionary, change: TableChange) -> bool:
-        if database.in_cluster and not database.features.sends_keys:
+        if database.in_cluster and not database.features.rules.has_keys:
             return True
         return is_origin and has_new_index_keys(old, made, change)
 
@@ -124,7 +124,7 @@ def verify_index_keys(
     found = {}
     for own, writes in changes:
         if own.functional_indexes:
-            keys = found[own.definition.id] = costly.for_entry(own, writes, database.features.has_level_5())
+            keys = found[own.definition.id] = costly.for_entry(own, writes)
             keys.position = resolved.position
             store = resulting.get(own.definition.id, own)
             costly.add(store, writes, keys)

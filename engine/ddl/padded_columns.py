@@ -7,8 +7,6 @@ values. A statement that adds one therefore first converts its columns to the fo
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
-from exdbsql.engine.txn.altering.rebuilds import compiles_current_values
-from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.objects.table import Column, ForeignKey, IndexDef, Table, TableKind, UniqueKey
 from exdbsql.schema.model.partitioning.partition_members import key_columns
@@ -27,11 +25,6 @@ from exdbsql.schema.types.type_names import parse_type
 
 Group = list[tuple[Table, Column]]
 """Columns whose values are compared with each other."""
-
-
-def stores_padding(database: EngineState) -> bool:
-    """Whether a new column may have `Column.keeps_padding`."""
-    return database.features.has_level_4() and compiles_current_values()
 
 
 def keeping_padding(dictionary: Dictionary, statement: DdlStatement) -> DdlStatement:

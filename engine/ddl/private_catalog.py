@@ -110,9 +110,8 @@ def with_tables(
         if old is not None and new is not None:
             is_shared = old.id in catalog.shared
             rows_differ = in_cluster and is_shared and new.kind is not REPLICATED
-            has_layouts = transaction._database.features.records_layouts
             proven = _proven_keys(catalog, new) if rows_differ else ()
-            facts = is_shared, rows_differ, catalog.base, has_layouts, proven, narrowed.get(new.id), new.id in detached
+            facts = is_shared, rows_differ, catalog.base, proven, narrowed.get(new.id), new.id in detached
             actions.append(Action(statement, before, old, made, new, *facts))
         elif new is not None:
             own[new.id] = rebuilt(new_table(new, 0, sized=transaction.counts_memory), new, made, {}, 0)

@@ -2,7 +2,7 @@
 
 The table that replaces an altered one lacks the rows that the commit overwrites, so the check of a write set cannot tell
 which referenced values are lost. A scan of the children decides. `_leaves_no_orphan` shows when it would find nothing.
-It must never change an outcome, because nodes of earlier releases scan (R2).
+It must never change an outcome, because an earlier release may have applied the same entry with a scan (R2).
 """
 
 from collections.abc import Callable, Iterator

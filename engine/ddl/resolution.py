@@ -19,6 +19,7 @@ from exdbsql.engine.txn.altering.row_mapping import RowMapping, Source
 from exdbsql.engine.txn.integrity import constraints
 from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.changes.empty_tables import ReplaceEmptyTables
 from exdbsql.schema.changes.sealing import with_sealed_verifiers
 from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.delta import delta_between
@@ -52,7 +53,8 @@ def resolve(database: EngineState, transaction: Transaction, catalog: PrivateCat
     )
     sequences = {one: (at, catalog.restarted.get(one) == at) for one, at in catalog.moved_sequences.items()}
     build_key = b"" if transaction.builds is None else transaction.builds.key
-    return ResolvedDdl(delta, tables, sequences, position, build_key=build_key)
+    replaced = tuple(one for step in catalog.steps if isinstance(step, ReplaceEmptyTables) for one in step.table_ids)
+    return ResolvedDdl(delta, tables, sequences, position, build_key=build_key, replaced=replaced)
 
 
 def _children_of_deferred_keys(transaction: Transaction, catalog: PrivateCatalog) -> list[int]:
@@ -136,8 +138,7 @@ def _table_change(database: EngineState, catalog: PrivateCatalog, table_id: int,
         has_new_keys=altered.has_new_keys,
         is_validated=altered.is_validated or (is_written and altered.has_other_stored_keys),
         has_new_references=altered.has_new_references,
-        is_overwritten=is_overwritten
-        and (database.features.has_level_4() if database.in_cluster else database.history.is_recording),
+        is_overwritten=is_overwritten and (database.in_cluster or database.history.is_recording),
     )
 
 

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from exdbsql.engine.builds.builder import Builder
 from exdbsql.engine.ddl.column_ids import with_column_ids
 from exdbsql.engine.ddl.definitions import SchemaChange, complete_installation_for
-from exdbsql.engine.ddl.layouts import layouts_after
+from exdbsql.engine.ddl.layouts import hub_tables_after, layouts_after
 from exdbsql.engine.ddl.node_local_rows import carry_dots
 from exdbsql.engine.ddl.stores import Verifies, altered_store, indexes_for, new_store
 from exdbsql.engine.mvcc.tables.table import StoredTable
@@ -21,7 +21,7 @@ from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.delta import apply_delta
 from exdbsql.schema.model.entries.layouts import NO_LAYOUTS
-from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.objects.table import REPLICATED, Table
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.threads.decimal_context import in_own_context
 
@@ -56,8 +56,15 @@ def prepare_schema_change(
     sequences = {ids.get(one, one): position for one, position in resolved.sequences.items()}
     touched = sorted(changed | changes.keys())
     layouts = (
-        layouts_after(database.dictionary, made, resolved, touched) if database.features.records_layouts else NO_LAYOUTS
+        layouts_after(database.dictionary, made, resolved, touched)
+        if database.features.rules.records_layouts
+        else NO_LAYOUTS
     )
+    if resolved.is_filtered:
+        new = [table.id for table in map(made.table_by_id, ids.values()) if table and table.kind is REPLICATED]
+        made = replace(made, withheld=frozenset(new).union(made.withheld or ()))
+    if database.features.has_level_6():
+        layouts = layouts._replace(hub_tables=hub_tables_after(database.dictionary, made, touched))
     made = with_column_ids(database.dictionary, replace(made, layouts=layouts), changes, touched)
     schema_change = SchemaChange(made, database.tables_by_id, touched, sequences=sequences, ids=ids)
     complete_installation_for(database, made, touched)
@@ -102,8 +109,7 @@ def _alter(
         schema_change.indexes[old] = indexes
         return
     schema_change.put(table.id, store)
-    # Below feature level 3, all nodes reset the dots of new keys.
-    if (database.in_cluster and database.features.records_layouts) or not change.has_new_keys:
+    if (database.in_cluster and database.features.rules.records_layouts) or not change.has_new_keys:
         carry_dots(old, store)
     row_change = None if change.mapping is None else change.mapping.row_change(old.definition, table)
     schema_change.rebuilt_tables[old] = store, row_change

@@ -3,12 +3,11 @@
 from collections.abc import Iterable
 
 from exdbsql.engine.ddl.own_writes import change_counts, has_client_writes
-from exdbsql.engine.ddl.padded_columns import keeping_padding, stores_padding, trimming_steps
+from exdbsql.engine.ddl.padded_columns import keeping_padding, trimming_steps
 from exdbsql.engine.ddl.private_catalog import execute_privately
 from exdbsql.engine.ddl.temporary import after_permanent_ddl, execute_temporary, for_temporary, without_objects
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.altering.catalogs import PrivateCatalog
-from exdbsql.engine.txn.altering.rebuilds import compiles_current_values
 from exdbsql.engine.txn.integrity import constraints
 from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
@@ -24,8 +23,7 @@ from exdbsql.schema.structures.copies import replace
 
 def execute_in_transaction(database: EngineState, transaction: Transaction, statement: DdlStatement) -> None:
     """Apply a statement to the private catalog of a transaction, or to its temporary tables."""
-    if stores_padding(database):
-        statement = keeping_padding(transaction.dictionary, statement)
+    statement = keeping_padding(transaction.dictionary, statement)
     before = transaction.catalog, transaction.temporary, dict(transaction.by_table), transaction.deferral
     try:
         for step in (*trimming_steps(transaction.dictionary, statement), statement):
@@ -39,26 +37,20 @@ def execute_in_transaction(database: EngineState, transaction: Transaction, stat
             transaction.deferral = transaction.deferral.renamed({old: new})
 
 
-def with_history(database: EngineState, statement: DdlStatement) -> DdlStatement:
+def with_history(statement: DdlStatement) -> DdlStatement:
     """Set `keeps_history` and `keeps_annotations`. Copy only on a change: a preview knows it by identity."""
-    keeps = database.features.has_level_4()
-    annotates = keeps and database.features.has_level_5() and compiles_current_values()
-    is_same = (statement.keeps_history, statement.keeps_annotations) == (keeps, annotates)
-    return statement if is_same else replace(statement, keeps_history=keeps, keeps_annotations=annotates)
+    is_set = statement.keeps_history and statement.keeps_annotations
+    return statement if is_set else replace(statement, keeps_history=True, keeps_annotations=True)
 
 
 def _execute(database: EngineState, transaction: Transaction, statement: DdlStatement) -> None:
     temporary, below = transaction.temporary, transaction.below
-    statement = with_history(database, statement)
+    statement = with_history(statement)
     if (own := for_temporary(statement, below)) is not None:
         transaction.temporary = execute_temporary(transaction, temporary, _ignoring_padding(own))
         return
-    if database.features.before_ddl is None or database.features.before_ddl():
-        statement = _ignoring_padding(statement)
-    else:
-        statement = replace(statement, keeps_oids=False)
-        if isinstance(statement, CreateIndex):
-            statement = replace(statement, index=statement.index.without_inert_collations())
+    database.features.check_ddl(below, statement)
+    statement = _ignoring_padding(statement)
     catalog = private_catalog_of(database, transaction)
     may_repeat = database.disk.is_open and not has_client_writes(transaction, catalog)
     try:
@@ -110,7 +102,7 @@ def drop_temporary(transaction: Transaction) -> None:
 
 
 def _ignoring_padding(statement: DdlStatement) -> DdlStatement:
-    if isinstance(statement, CreateIndex) and compiles_current_values():
+    if isinstance(statement, CreateIndex):
         index = statement.index.with_padding(is_ignored=True)
         return statement if index == statement.index else replace(statement, index=index)
     return statement

@@ -42,10 +42,6 @@ def replaceable(database: EngineState, transaction: Transaction, stores: Collect
     found = [store for store in allowed if store.count() > FEW_ROWS or store.storage.may_be_damaged]
     if database.tables_by_id[SLOTS.id].count():
         found = [store for store in allowed if store.definition.partition_key is None]
-    if found and database.features.before_ddl is not None:
-        database.features.before_ddl()
-    if not (is_standalone or database.features.sends_keys):  # below feature level 3
-        return []
     for parent in found:  # A deletion of each row would leave the children that are inserted concurrently.
         children = {table.name for table, _ in keys_to_rows(transaction.dictionary, parent.name)}
         found += [store for store in allowed if store.name in children and store not in found]

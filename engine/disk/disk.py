@@ -73,6 +73,7 @@ class Disk:
         is_committing: whether a write may belong to a logged commit, which may use the reserved free space.
         is_applying: a running node is applying a log entry. That may also use the reserve, and waits for space.
         is_closing: ends that wait.
+        before_exit: called before the interpreter's exit closes the disk.
         failure: why the contents cannot be used any more, or None.
         damage: describes a file of the database that is known to be damaged, or is "". `damaged_files` sets it.
         shortage: says why writes are refused for lack of space, or is "". `reserve` sets it.
@@ -87,6 +88,7 @@ class Disk:
         self.is_open = self.is_applying = self.is_closing = False
         self.work_s = 0.0
         self.is_committing: Callable[[], bool] = lambda: False
+        self.before_exit: Callable[[], object] = bool
         self.failure: DiskError | None = None
         self.damage = self.shortage = ""
         self.damaged_files = DamagedFiles(self)
@@ -542,6 +544,7 @@ def _usage_of(number: int, keys: int = 0, size: int = 0, deletions: int = 0) -> 
 
 def _close(reference: weakref.ref[Disk]) -> None:
     if (disk := reference()) is not None:
+        disk.before_exit()
         disk.close()
 
 

@@ -16,13 +16,14 @@ The rules:
 2. A version replaces one that its node had seen (:mod:`.causality`). :mod:`.row_merge` decides this for each row, and
    is the module to read first.
 3. Concurrent versions that differ are a conflict. It fails the exchange, unless the statement or the table's policy
-   chooses a winner (:mod:`.resolution`).
+   chooses a winner (:mod:`.resolution`). The rows that went with a losing delete are listed (:mod:`.lost_children`).
 4. Concurrent changes of a counter column add up, and each counts once (:mod:`.counter_merge`). Under the policy
    "newest_column", each other column takes its latest value (:mod:`.column_merge`).
 5. The merged rows must satisfy the receiver's constraints (:mod:`.exchange_checks`).
 6. A change that breaks rule 5 fails the exchange, or is set aside (:mod:`.rejections`, :mod:`.quarantine`). It does not
    count as received in either case, so the sender keeps it and ships it again, unless there are many (:mod:`.parking`).
-   Statements retry, accept or discard it (:mod:`.quarantine_selection`, :mod:`.acceptance`).
+   Statements retry, accept or discard it (:mod:`.quarantine_selection`, :mod:`.acceptance`). The deletes of its commit
+   wait with it (:mod:`.waiting_deletes`, :mod:`.shipment_notes`).
 7. An exchange is atomic (R11). :mod:`.exchange` prepares it and reserves its keys, and :mod:`.exchange_log` makes it
    durable. Its rows become visible in one step, however many they are (:mod:`.installation`).
 8. A delete leaves a tombstone until the other members no longer need it (:mod:`.tombstones`). Otherwise one of them
@@ -32,7 +33,7 @@ The rules:
 10. A confined site is not trusted. The hub accepts from it and delivers to it only what its role allows (:mod:`.sites`).
 
 These rules enforce no constraint across nodes, so two nodes can commit the same unique value and learn of it only in an
-exchange. They do not keep a transaction together when a filter, a conflict or the quarantine separates its rows.
+exchange. A filter, a conflict or the quarantine can still separate the rows of a transaction.
 
 This package sends no messages: cluster/exchange/ has the protocol. engine/mvcc/dots/ stores the dots, and
 schema/distribution/ has the values that both sides share. docs/reference/table-kinds.md describes what users see.

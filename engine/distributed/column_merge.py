@@ -9,6 +9,7 @@ These rules replace rules 2 to 4 of row_merge.py. They compare stamps, so they a
    The kept one gets a stamp just after that of its rival, so it beats no later change. The knowledge of a partial
    replica can include changes that it has never stored. Its value supersedes another only if its row has had that one.
    Otherwise the other is listed as a loser, but ON CONFLICT KEEP does not choose it.
+   An equal value is listed too. Without ``strict_conflicts``, it is no conflict, and its entry may be a *merge*.
 5. The result keeps a version's dot only if it equals that version, and that version supersedes or equals the other.
    Otherwise a node that has evicted the winner would keep the loser.
 6. Only a confined site's own stamps count on the hub. Its other columns lose, or count as the oldest where the hub lacks
@@ -20,7 +21,9 @@ Two stamps from before the policy may be no timestamps. The one that has succeed
 """
 
 from collections.abc import Callable, Mapping, Sequence
+from decimal import Decimal
 from functools import cached_property
+from operator import itemgetter
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from exdbsql.engine.distributed.causality import Causality
@@ -28,7 +31,9 @@ from exdbsql.engine.distributed.prepared_exchange import SETTLED_HERE
 from exdbsql.engine.distributed.resolution import Version
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.dots.column_times import KEPT, ColumnTimes, Stamp
+from exdbsql.engine.mvcc.dots.conflict_log import MERGE, REINSERT
 from exdbsql.engine.mvcc.dots.origins import WRITER_BITS, node_of, resolution_origin
+from exdbsql.engine.mvcc.dots.pn_counters import BASE_ORIGIN, PnCounter
 from exdbsql.engine.mvcc.dots.row_states import RowStates, differ
 from exdbsql.engine.mvcc.tables.catalog import definitions_in_force
 from exdbsql.engine.mvcc.tables.definition_compiler import compiler
@@ -50,13 +55,13 @@ class Loss(NamedTuple):
 
     Attributes:
         columns: the positions of the overruled values, or nothing if the whole version has lost.
-        is_blind: the winner was inserted after an eviction.
+        rule: that of the entry, unless it is an ordinary conflict.
     """
 
     loser: Version
     winner: Version
     columns: Sequence[int] = ()
-    is_blind: bool = False
+    rule: str | None = None
 
 
 class Joined(NamedTuple):
@@ -102,6 +107,8 @@ class ColumnMerge:
         self.stamped = [(at, column_id) for at, (one, column_id) in enumerate(columns) if not one.generated]
         self._sites = database.dictionary.access.admissions
         self._ids = {KEPT, *states.column_ids}
+        # Two inserts of a key with counters add up, so their equal keys hide no change either.
+        self._summed = [*states.counters.positions, *self._table.key_positions] if states.counters else []
 
     def joined(self, target: Version | None, source: Version, here: Causality, there: Causality) -> Joined:
         """Apply rules 1 to 4, and the stamps' parts of rules 6 and 7."""
@@ -162,8 +169,8 @@ class ColumnMerge:
         is_revived = winner.row and winner.times.base < loser.times.base  # A later insert overrules no delete.
         if not (is_conflict or (is_doubtful and (loser.row or is_revived))):
             return Joined(winner.row, times)
-        loss = Loss(loser.by(loser.times.newest), winner.by(winner.times.newest), (), is_blind)
-        return Joined(winner.row, times, [loss])
+        rule = REINSERT if is_blind and not self._table.strict_conflicts else None
+        return Joined(winner.row, times, [Loss(loser.by(loser.times.newest), winner.by(winner.times.newest), (), rule)])
 
     def _by_column(self, ours: _Side, theirs: _Side) -> Joined:
         """Apply rules 3 and 4."""
@@ -174,7 +181,8 @@ class ColumnMerge:
         for column_id, stamp in sent.items():
             if stamp > own.get(column_id, _UNVERIFIED):
                 changed[column_id] = stamp
-        lost: dict[tuple[bool, int, int], tuple[Version, Version, list[int]]] = {}
+        lost: dict[tuple[bool, int, int], Loss] = {}
+        of_bases: list[Loss] = []
         for at, column_id in self.stamped:
             own_stamp, sent_stamp = own.get(column_id, own_base), sent.get(column_id, sent_base)
             if own_stamp == sent_stamp:  # The values differ only if a confined site has given them to a voter.
@@ -184,21 +192,37 @@ class ColumnMerge:
             winner, won, loser, lost_at = ours, own_stamp, theirs, sent_stamp
             if _is_later(theirs, sent_stamp, ours, own_stamp):
                 winner, won, loser, lost_at = theirs, sent_stamp, ours, own_stamp
-            if (is_strict or differ(mine[at], new[at])) and (
-                (is_certain := self._is_overruled(loser, lost_at, winner, won))
-                or _may_be_overruled(loser, lost_at, winner)
+            if at in self._summed and not differ(mine[at], new[at]):
+                of_bases += self._lost_base(at, loser, lost_at, winner, won)
+            elif (is_certain := self._is_overruled(loser, lost_at, winner, won)) or _may_be_overruled(
+                loser, lost_at, winner
             ):
-                if is_certain and self._keep == (KEEP_SOURCE if loser is theirs else KEEP_TARGET):
+                is_conflict = is_strict or differ(mine[at], new[at])
+                if is_certain and is_conflict and self._keep == (KEEP_SOURCE if loser is theirs else KEEP_TARGET):
                     changed[column_id] = self._after(won)
                     winner, won, loser, lost_at = loser, lost_at, winner, won
                 entry = loser is ours, node_of(lost_at[1]), node_of(won[1])
-                lost.setdefault(entry, (loser.by(lost_at), winner.by(won), []))[2].append(at)
+                loss = lost.get(entry) or Loss(loser.by(lost_at), winner.by(won), (), MERGE)
+                lost[entry] = loss._replace(columns=(*loss.columns, at), rule=None if is_conflict else loss.rule)
             if winner is theirs:
                 values[at] = new[at]
         base = sent_base if sent_base != own_base and _is_later(theirs, sent_base, ours, own_base) else own_base
         times = _normal(base, max(own_reinserted, sent_reinserted), changed)
         row, error = self._completed(tuple(values), mine, new)
-        return Joined(row, times, [Loss(*one) for one in lost.values()] if lost else (), error)
+        return Joined(row, times, (*lost.values(), *of_bases), error)
+
+    def _lost_base(self, at: int, loser: _Side, lost_at: Stamp, winner: _Side, won: Stamp) -> list[Loss]:
+        """Return the loss of a value that was written before its column became a counter. The greater stamp wins."""
+        number, versions = self._summed.index(at), []
+        for side, (time, origin) in ((loser, lost_at), (winner, won)):
+            base = PnCounter.of(side.dot).totals.get((BASE_ORIGIN, number))
+            if base is None or side.row is None:
+                return []
+            row = (*side.row[:at], Decimal(base.amounts[number]), *side.row[at + 1 :])
+            versions.append((base.version, Version(row, (origin, time))))
+        (older, lost), (newer, kept) = sorted(versions, key=itemgetter(0))
+        is_lost = self._is_overruled(loser, lost_at, winner, won) or _may_be_overruled(loser, lost_at, winner)
+        return [Loss(lost, kept, [at])] if older != newer and (is_lost or lost_at > won) else []
 
     def _is_overruled(self, loser: _Side, lost_at: Stamp, winner: _Side, won: Stamp) -> bool:
         """Whether the winner's node may have lacked a change. In two cases, its knowledge of that stamp proves nothing.

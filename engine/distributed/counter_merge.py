@@ -3,7 +3,9 @@
 These rules replace rules 2 to 4 of row_merge.py:
 
 1. The totals of both versions are joined, whatever the nodes have received. An eviction thus loses none.
+   Of two bases, that of the later reinsert counts, then one that was cleared or overridden, and then the later one.
 2. The other columns come from the version that alone has seen the other's edit, or has resolved more conflicts.
+   Equal edits of one row are listed as a merge.
 3. A delete that has seen no total of a row concerns another row with that key. The row stays.
 4. Otherwise different edits conflict (resolution.py). A row that beats a delete keeps its counters.
 5. A result that equals one version keeps that dot, unless a node that lacks the result could skip it.
@@ -11,7 +13,7 @@ These rules replace rules 2 to 4 of row_merge.py:
    So does a delete that beats the site's row, because the site must get it again.
 7. A confined site does not make a change of its own by combining what voters have delivered.
 8. Without DELETE, a confined site cannot clear foreign totals on a voter. The site therefore restores the totals that it
-   has cleared and the voter has not.
+   has cleared and the voter has not. The voter refuses a new row that relies on such a delete (sites/submissions.py).
 9. A confined site keeps no tombstone from the hub, so its next insert of that key clears nothing. A lagging voter must
    not join that insert with the deleted row, because the result would beat the delete and keep the deleted amounts.
 
@@ -31,10 +33,10 @@ from exdbsql.engine.distributed.prepared_exchange import SETTLED_HERE
 from exdbsql.engine.distributed.resolution import Resolver, Version
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.dots.column_times import ColumnTimes
-from exdbsql.engine.mvcc.dots.conflict_log import DELETE
+from exdbsql.engine.mvcc.dots.conflict_log import DELETE, MERGE
 from exdbsql.engine.mvcc.dots.origins import node_of
-from exdbsql.engine.mvcc.dots.pn_counters import NO_RUN, Counters, PnCounter, Run, Total
-from exdbsql.engine.mvcc.dots.version_vectors import covers
+from exdbsql.engine.mvcc.dots.pn_counters import BASE_ORIGIN, NO_RUN, Counters, PnCounter, Run, Total, is_plain
+from exdbsql.engine.mvcc.dots.row_states import RowStates
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.distribution.shipment import Change
@@ -87,7 +89,7 @@ class CounterMerge:
         ours, theirs = _Side(target, PnCounter.of(target.dot)), _Side(source, self.counters.received(source.dot))
         pn_counter = _joined(ours.pn_counter, theirs.pn_counter)
         if columns is not None:
-            winner, is_ruling = _by_columns(ours, theirs, columns), bool(columns.losses)
+            winner, is_ruling = _by_columns(ours, theirs, columns), any(one.rule != MERGE for one in columns.losses)
         elif successor := self._successor(ours, theirs):
             winner, is_ruling = successor, False
         elif chosen := self._resolve(ours, theirs):
@@ -133,7 +135,10 @@ class CounterMerge:
         if has_seen and ours.pn_counter.rulings != theirs.pn_counter.rulings:
             return max(ours, theirs, key=lambda one: one.pn_counter.rulings)
         if not self.counters.is_edit(ours.version.row, theirs.version.row):
-            return max(ours, theirs, key=_edit_of)
+            loser, winner = sorted((ours, theirs), key=_edit_of)
+            if not has_seen and ours.version.row and ours.pn_counter.totals.keys() & theirs.pn_counter.totals.keys():
+                self._log(loser.version, winner.version, MERGE)
+            return winner
         if not (
             (ours.version.row and theirs.version.row) or ours.pn_counter.totals.keys() & theirs.pn_counter.totals.keys()
         ):
@@ -199,10 +204,15 @@ def as_on_hub(own: Version, delivered: Dot, site: int) -> Version:
 
 
 def has_seen_removal(site: Causality, on_hub: Version) -> bool:
-    """Whether a confined site that lacks a row of a voter has had it, and cannot have evicted it (rule 9)."""
-    if on_hub.row is None or covers(site.knowledge.evicted, on_hub.dot):
-        return False
-    return any(site.holds(run, on_hub.row) for run in PnCounter.of(on_hub.dot).totals)
+    """Whether a confined site that lacks a row of a voter may have had it (rule 9)."""
+    return on_hub.row is not None and any(site.has_seen(run, on_hub.row) for run in PnCounter.of(on_hub.dot).totals)
+
+
+def without_foreign_totals(dot: Dot, site: int) -> Dot:
+    """Return a dot with only the bases and the totals of one node, for `CounterMerge.overruling`."""
+    sent = PnCounter.of(dot)
+    totals = {run: one for run, one in sent.totals.items() if run[0] == BASE_ORIGIN or node_of(run[0]) == site}
+    return dot[0], dot[1], sent._replace(totals=totals, edit=(0, NO_RUN)).to_bytes()
 
 
 def by_author(version: Version) -> Version:
@@ -215,8 +225,17 @@ def _joined(ours: PnCounter, theirs: PnCounter) -> PnCounter:
     totals = dict(ours.totals)
     for run, total in theirs.totals.items():
         if (own := totals.setdefault(run, total)) != total:
-            totals[run] = own.joined(total)
+            if run[0] != BASE_ORIGIN:
+                totals[run] = own.joined(total)
+            elif _base_order(theirs, total) > _base_order(ours, own):
+                totals[run] = total
     return ours._replace(totals=totals, rulings=max(ours.rulings, theirs.rulings))
+
+
+def _base_order(pn_counter: PnCounter, base: Total) -> tuple[object, ...]:
+    """A base is a value and no sum, so its cleared amounts apply to no other version of it."""
+    reinserted = ColumnTimes.of((0, 0, pn_counter.times)).reinserted if pn_counter.times else 0
+    return reinserted, *base[2:], *base[:2]
 
 
 def _counting_as(pn_counter: PnCounter, kept: PnCounter) -> PnCounter:
@@ -239,11 +258,18 @@ def with_joined_totals(table: Table, row: Row, mine: PnCounter, sent: PnCounter)
 
 
 def with_own_totals(
-    store: StoredTable, change: Change, is_own: Callable[[int], bool], latest: int, *, may_delete: bool
+    store: StoredTable,
+    states: RowStates,
+    change: Change,
+    is_own: Callable[[int], bool],
+    latest: int,
+    *,
+    may_delete: bool,
 ) -> Change:
     """Return a confined sender's change, such that it adds to no total of another origin. It needs the commit lock.
 
     Such totals are not an error, because the sender may have them from another voter. They also arrive from there.
+    A base is the sender's own if it has the column's stamp.
 
     Args:
         is_own, latest: the sender's origins, and the highest counter that it may have used.
@@ -255,17 +281,21 @@ def with_own_totals(
         ProtocolError: the totals are malformed.
         OperationalError: 54000, the sender has too many.
     """
-    if not store.definition.counters or store.distributed is None:
+    if states.counters is None or store.distributed is None:
         return change
-    counters, (key, row, origin, counter) = Counters(store.definition), change[:4]
-    sent, stored = counters.received(change[2:]), PnCounter.of(store.distributed.get(key))
+    key, row, origin, counter = change[:4]
+    mine = store.distributed.get(key)
+    sent = states.counters.received(states.adopted(change[2:], row))
+    stored = PnCounter.of(mine and states.adopted(mine, store.newest(key) if is_plain(mine) else None))
+    stamps = states.counter_stamps(ColumnTimes.of(change[2:])) if (BASE_ORIGIN, 0) in sent.totals else ()
+    own_bases = {((BASE_ORIGIN, number), time) for number, (time, by) in enumerate(stamps) if is_own(by)}
     if store.definition.merges_columns and row:
         inserted = ColumnTimes.of(change[2:]).base
-        may_delete |= is_own(inserted[1]) and inserted != ColumnTimes.of(store.distributed.get(key) or change[2:]).base
+        may_delete |= is_own(inserted[1]) and inserted != ColumnTimes.of(mine or change[2:]).base
     totals: dict[Run, Total] = {}
     for run, total in sent.totals.items():
         known = stored.totals.get(run)
-        if is_own(run[0]) and max(total.version, total.cleared_at) <= latest:
+        if (is_own(run[0]) or (run, total.version) in own_bases) and max(total.version, total.cleared_at) <= latest:
             most = (known.overrides if known else 0) + _MAX_NEW_OVERRIDES
             totals[run] = total._replace(overrides=min(total.overrides, most))
         elif known is not None:

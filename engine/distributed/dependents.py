@@ -118,10 +118,7 @@ def reject_cascades(pending: PreparedExchange, links: ForeignKeyGraph) -> Steps[
             if incoming is None or one.key.on_delete in ONLY_CHECKS or (parent := store.newest(key)) is None:
                 continue
             if one not in detached:
-                detached[one] = KeyLists(one, pending.new_map)
-                for keys, rows in incoming.batches():
-                    detached[one].add(_detached(one, keys, rows))
-                    yield len(keys)
+                detached[one] = yield from detached_children(pending, one)
             message = f"the change follows the quarantined delete of {key_text(store, key)} of table {store.name}"
             reason = Reason(FOREIGN_KEY_VIOLATION, message, "", cause)
             for children in pieces(
@@ -134,6 +131,26 @@ def reject_cascades(pending: PreparedExchange, links: ForeignKeyGraph) -> Steps[
                         due += [(one.child, child, sender, author, cause)] if incoming.writes[child] is None else []
                 yield len(children)
         yield 1
+
+
+def detached_children(pending: PreparedExchange, reference: Reference) -> Steps[KeyLists]:
+    """Return the keys of the stored rows that lose their parent in an exchange, by its value."""
+    found = KeyLists(reference, pending.new_map)
+    for keys, rows in pending.incoming[reference.child].batches():
+        found.add(_detached(reference, keys, rows))
+        yield len(keys)
+    return found
+
+
+def add_quarantined_children(pending: PreparedExchange, reference: Reference, found: KeyLists) -> Steps[None]:
+    """Add the keys of the stored rows whose deletes by the senders of an exchange are in the quarantine after it."""
+    assert reference.child.distributed is not None
+    incoming, stored = pending.incoming[reference.child], reference.child.distributed.conflicts.quarantine
+    for block in stored.after(incoming.conflicts.quarantine).listed():
+        if _is_delete(block.group) and block.group.sender in incoming.senders:
+            keys = [one.key for one in block.entries()]
+            found.add(_detached(reference, keys, [None] * len(keys)))
+        yield block.rows
 
 
 def _detached(reference: Reference, keys: Collection[Key], rows: Collection[Row | None]) -> list[tuple[Key, Row]]:

@@ -64,7 +64,7 @@ def request_newer(
                 other.repeated.pop(text, None)
 
 
-def note_withdrawn(incoming: Incoming, own: Knowledge, removed: Sequence[Dot], *, has_level_5: bool) -> None:
+def note_withdrawn(incoming: Incoming, own: Knowledge, removed: Sequence[Dot]) -> None:
     """Mark the received dots that a policy hides.
 
     Too many ranges would be widened, and bring back evicted rows. The further dots are *spared* instead (eviction.py).
@@ -73,7 +73,7 @@ def note_withdrawn(incoming: Incoming, own: Knowledge, removed: Sequence[Dot], *
         united = due | own.due.get(WITHDRAWN, NO_DOTS) | incoming.gained.due.get(WITHDRAWN, NO_DOTS)
         if united == united.widened(MAX_RANGES):
             incoming.gained |= Knowledge(due={WITHDRAWN: due})
-        elif has_level_5 and (dots := incoming.store.distributed):
+        elif dots := incoming.store.distributed:
             spared = dots.conflicts.spared_dots() | incoming.conflicts.spared_dots() | due
             incoming.conflicts.spared = dict(dots.conflicts.changes_to_spare(spared))
 

@@ -323,7 +323,7 @@ def evict_keys(database: EngineState, store: StoredTable, gone: Mapping[Key, Dot
 def _spared(database: EngineState, dots: Dots, after: Knowledge, evicted: Iterable[Dot]) -> list[tuple[int, Edges]]:
     """Return the spared dots of the origins for which an eviction changes them."""
     node = node_of(database.origin)
-    if node not in database.dictionary.access.admissions or not database.features.has_level_5():
+    if node not in database.dictionary.access.admissions:
         return []
     foreign = DotSet.up_to({origin: at for origin, at in after.evicted.items() if node_of(origin) != node})
     former = dots.conflicts.spared_dots()

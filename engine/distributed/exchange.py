@@ -26,22 +26,25 @@ from exdbsql.engine.distributed.exchange_checks import ExchangeValidation
 from exdbsql.engine.distributed.exchange_log import ExchangeLog
 from exdbsql.engine.distributed.filter_cache import FilterCache
 from exdbsql.engine.distributed.installation import Installation, overflowing_tables
+from exdbsql.engine.distributed.lost_children import list_lost_children
 from exdbsql.engine.distributed.merge_target import Conflicts
 from exdbsql.engine.distributed.missed_changes import report_missed, report_overruled, report_replaced
 from exdbsql.engine.distributed.parking import Parking, with_parked, without_parked
 from exdbsql.engine.distributed.pieces import piece_rows
 from exdbsql.engine.distributed.prepared_exchange import Incoming, PreparedExchange
-from exdbsql.engine.distributed.quarantine_selection import SelectedEntries
+from exdbsql.engine.distributed.quarantine_selection import SelectedEntries, add_waiting_deletes
 from exdbsql.engine.distributed.quotas import Quotas
 from exdbsql.engine.distributed.rejections import Rejections, report_quarantined
 from exdbsql.engine.distributed.returned_parents import ReturnedParents, ShippedTable
 from exdbsql.engine.distributed.row_merge import RowMerge
+from exdbsql.engine.distributed.shipment_notes import with_notes
 from exdbsql.engine.distributed.sites.deliveries import Delivery
 from exdbsql.engine.distributed.sites.rights import SiteRights
 from exdbsql.engine.distributed.sites.shown_keys import ShownKeys
 from exdbsql.engine.distributed.sites.submissions import Submission
 from exdbsql.engine.distributed.sites.wrong_clock import retract_some
 from exdbsql.engine.distributed.tombstones import Clearances
+from exdbsql.engine.distributed.waiting_deletes import hold_deletes
 from exdbsql.engine.log.redo import take_in
 from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.dots.conflict_log import ResolvedConflict
@@ -92,6 +95,8 @@ class Exchange:
         compile_filter: compiles the text of a row filter for a table, under the commit lock.
         lock_free_rows: locks those of some rows that no session has locked. The session layer sets it.
         first_locked_row: finds a row that a session has locked. The session layer sets it too.
+        check_peer: raises an error unless this node may exchange a table with a node, or for None resolve its quarantine.
+        has_other_judges: whether other voters accept the changes that confined sites make to a table.
         save_losers: gets the name of a table and some of its losing rows, before their exchange commits.
     """
 
@@ -99,6 +104,8 @@ class Exchange:
         self.compile_filter: Callable[[StoredTable, str], RowFilter] = FilterCache(database).compile
         self.lock_free_rows: LockFreeRows = lambda space, keys: nullcontext(keys)
         self.first_locked_row: Callable[[Space, Sequence[Key]], Key | None] = lambda space, keys: None
+        self.check_peer: Callable[[str, int | None], None] = lambda table, peer: None
+        self.has_other_judges: Callable[[str], bool] = lambda table: False
         self.save_losers: Callable[[str, Sequence[ResolvedConflict]], None] | None = None
         self.site_rights = SiteRights(database)
         self._database = database
@@ -135,7 +142,7 @@ class Exchange:
     def _request(self, store: StoredTable, dots: Dots) -> Knowledge:
         parked = self._parking.parked(store, dots)
         limits = self.site_rights.clocks.limits(store, dots, self._database.clock_us)
-        if (parked or limits) and self._database.features.has_level_5():
+        if parked or limits:
             return replace(with_parked(dots.knowledge, parked), limits=limits)
         return dots.knowledge
 
@@ -155,13 +162,13 @@ class Exchange:
                     tables = [
                         ShippedTable(one.store, Knowledge.of(one.empty.vector), Knowledge.of(known), one.visible)
                         for one, known in zip(selections, wanted.values(), strict=True)
-                        if not self.is_confined(node_of(self._database.origin))
                     ]
                     parents = ReturnedParents(self._database, tables, reader)
                     break
             yield None
         try:
-            yield from parents.added_to(piece for selection in selections for piece in selection.read(reader))
+            read = (piece for selection in selections for piece in selection.read(reader))
+            yield from with_notes(self._database, tables, reader, parents.added_to(read))
         finally:
             reader.end()
 
@@ -205,9 +212,9 @@ class Exchange:
                                 asked[name], listed[name] = one.unlisted, None
                         if None not in listed.values():
                             view = stack.enter_context(self.site_rights.view(site))
-                            tables = (
+                            tables = [
                                 ShippedTable(one.store, one.own, one.target, partial(one.visible, view)) for one in made
-                            )
+                            ]
                             parents = ReturnedParents(self._database, tables, view)
                             break
                 listed = {name: keys or keys_of(name, asked[name]) for name, keys in listed.items()}
@@ -216,9 +223,10 @@ class Exchange:
             made.sort(key=lambda one: len(one.right.inputs))  # The inputs of an input are also inputs.
             contents: dict[int, bytes] = {}
             read = (piece for one in made for piece in one.read(view, listed.get(one.store.name) or (), contents))
-            yield from parents.added_to(read)
+            yield from with_notes(self._database, tables, view, parents.added_to(read))
 
     def _delivery(self, site: Admission, table: str, vector: Mapping[int, int], text: str | None) -> Delivery:
+        self.check_peer(table, site.node_id)
         (store, dots), text = self._dots(table), site_filter(text)
         right, row_filter = self.site_rights.of(site, store, "SELECT"), self.compile_filter(store, text)
         memory = self._shown_keys = self._shown_keys or ShownKeys(self._database.memory.limit)
@@ -307,18 +315,23 @@ class Exchange:
         conditions: Mapping[str, Condition | None],
         senders: Collection[int] | None,
         keep: str | None,
+        forbidden: Collection[str] = (),
     ) -> Steps[Counts]:
         """Like `prepare`, for quarantined changes. See ``DistributedTables.prepare_quarantined``."""
         database = self._database
         with database.commit_lock:
+            for name in conditions:
+                self.check_peer(name, None)
             chosen = {name: SelectedEntries(database, *self._dots(name), keep) for name in conditions}
 
         def steps() -> Steps[Counts]:
             for name, one in chosen.items():
                 yield from self._locked(one.select(conditions[name], senders))
+            if keep == DISCARD:
+                yield from self._locked(add_waiting_deletes(database, chosen, forbidden))
             shipped = [shipment for one in chosen.values() for shipment in one.shipments()]
             rejections = Rejections(Quotas.of(database), in_any_table=True, is_retry=True, sites=self._absent_sites())
-            yield from self._prepare(operation, shipped, keep, rejections)
+            yield from self._prepare(operation, shipped, keep, replace(rejections, is_discard=keep == DISCARD))
             left = dict.fromkeys(chosen, 0) | self.quarantined(operation)
             for name, one in chosen.items():
                 if keep == DISCARD:
@@ -387,6 +400,7 @@ class Exchange:
         for source, tables in shipped:
             counts: dict[str, int] = {}
             for table, shipment in groupby(tables, attrgetter("table")):
+                self.check_peer(table, source)
                 store, dots = self._dots(table)
                 pending.watch([store])
                 submission = None
@@ -421,6 +435,9 @@ class Exchange:
         yield from ExchangeValidation(pending, self._database.links).steps()
         yield from dependents.reject_dependents(pending, self._database.links)
         if not pending.rejections:
+            yield from hold_deletes(self._database, pending)
+        if not pending.rejections:
+            yield from list_lost_children(self._database, pending)
             quarantine.check_quotas(self._database, pending, self._pending.values())
         self._review_indexes(pending)
 

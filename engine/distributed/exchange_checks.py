@@ -84,8 +84,8 @@ class ExchangeValidation(ReservingValidation):
 
 
 def _may_get_invalid_rows(table: Table) -> bool:
-    """Whether a row may be older than a constraint, or may combine the columns of two versions."""
-    return table.has_late_constraints or table.merges_columns
+    """Whether a row may be older than a constraint, or may combine the columns or counters of two versions."""
+    return table.has_late_constraints or table.merges_columns or bool(table.counters and table.checks)
 
 
 def _is_excused(pending: PreparedExchange, store: StoredTable, key: Key) -> bool:

@@ -88,11 +88,10 @@ class ExchangeLog:
         """Capture the logged exchanges for a checkpoint, under the commit lock. The records may be read later."""
         self._checkpoints += 1
         position = self._database.head[1]
-        allows_pieces = self._database.features.sends_keys or not self._database.in_cluster  # feature level 3
         records: list[Iterable[bytes]] = []
         for name, pending in self._pending.items():
             if pending.is_kept:
-                is_staged = allows_pieces and pending.disk is not None
+                is_staged = pending.disk is not None
                 tables = [replace(one, rows=dict(one.rows), dots=dict(one.dots)) for one in pending.live() if is_staged]
                 staged = chain(*map(Incoming.staged_pieces, tables))
                 records.append(starmap(partial(staged_record, position, name), enumerate(staged)))

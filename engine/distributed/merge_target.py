@@ -70,7 +70,8 @@ class Conflicts:
         more = self.count - len(self._named)
         sides = f"both here ({by}) and on node {source} (by node {node_of(theirs[0])})"
         return ConflictError(
-            f"{key} of table {table} was written after an eviction, so this node and node {source} have two rows for it"
+            f"{key} of table {table} was written after an eviction or while a policy hid it, "
+            f"so this node and node {source} have two rows for it"
             if is_blind_write
             else f"{key} of table {table} was changed {sides} since their last exchange",
             detail=f"{self.count} rows conflict; the others: {others}{f', and {more} more' if more else ''}."

@@ -93,6 +93,7 @@ class Incoming:
         aside: what else the exchange knows of the quarantine. A restart forgets it.
         evicted_unheard: see missed_changes.py. A restart forgets it.
         repeated: see due_changes.py. A restart forgets it, so these changes come once more.
+        revived: by key, the deletes that have lost against a row (lost_children.py). A restart forgets them.
         senders: the sources so far. A restart forgets them.
         size: the estimated bytes that the shipped rows take in memory.
     """
@@ -112,6 +113,7 @@ class Incoming:
     aside: QuarantineEffects = field(default_factory=QuarantineEffects)
     evicted_unheard: DotSet = NO_DOTS
     repeated: dict[str, DotSet] = field(default_factory=dict)
+    revived: dict[Key, Dot] = field(default_factory=dict)
     senders: set[int] = field(default_factory=set)
 
     @property

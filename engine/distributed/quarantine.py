@@ -1,7 +1,8 @@
 """Keeps rejected rows out of an exchange (R10 h in docs/internals/consensus.md).
 
 If the checks of an exchange reject keys, it is merged again without their changes. That can reject the rows that depend
-on them (:mod:`.dependents`). The last attempt passes all checks, as any other exchange does.
+on them (:mod:`.dependents`), and the deletes of their commits (:mod:`.waiting_deletes`). The last attempt passes all
+checks, as any other exchange does.
 
 The dots of the entries are gaps in the table's knowledge. Too many gaps are joined, so they also cover changes that the
 node has received. The knowledge therefore keeps the *judged* dots: each of those without an entry is received. Such a
@@ -11,7 +12,7 @@ All functions and steps need the commit lock.
 """
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import cache, cached_property
 from typing import TYPE_CHECKING
@@ -22,6 +23,7 @@ from exdbsql.engine.distributed.pieces import cost_of, pieces
 from exdbsql.engine.distributed.prepared_exchange import Incoming, PreparedExchange
 from exdbsql.engine.distributed.rejections import Cause, Reason
 from exdbsql.engine.distributed.resolution import column_names, row_of_key
+from exdbsql.engine.distributed.waiting_deletes import waiting_among
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots.column_times import ColumnTimes
 from exdbsql.engine.mvcc.dots.quarantine import SMALL_ROWS, Quarantine
@@ -74,10 +76,10 @@ class Withholding:
         self._database, self._pending, self._incoming, self._dots = database, pending, incoming, dots
         self._source, self._is_confined = source, source in database.dictionary.access.admissions
         store, rejections = incoming.store, pending.rejections
-        self._refused, self._earlier = rejections.refused.get((source, store), {}), rejections.earlier.get(store, {})
-        self._is_rejecting = bool(self._refused or self._earlier)
+        self._refused = rejections.refused.get((source, store), {})
+        self._earlier = rejections.earlier.get(store, {})
         self._differences = incoming.conflicts.quarantine
-        self._differences.is_packed = database.features.has_level_5()
+        self._differences.is_packed = True
         self._unmerged = defaultdict[Key, set[Dot]](set)  # of the entries for the present piece
 
     def merged_of(self, key: Key, ours: Causality) -> Causality:
@@ -92,7 +94,10 @@ class Withholding:
         """Return the changes of a piece that are to be merged."""
         stored, known = self._dots.conflicts.quarantine, self._dots.knowledge
         self._unmerged.clear()
-        if not (changes and (self._is_rejecting or stored or known.judged)):
+        if waiting := waiting_among(self._pending, self._incoming, self._source, changes):
+            self._refuse(waiting)
+        is_rejecting = bool(self._refused or self._earlier)
+        if not (changes and (is_rejecting or stored or known.judged)):
             return changes
         by_key, by_dot = defaultdict[Key, list[QuarantinedChange]](list), dict[Dot, QuarantinedChange]()
         origins = {one[2] for one in changes}
@@ -111,7 +116,7 @@ class Withholding:
             former = by_dot.get(dot[:2])
             if former is None and dot in understated:
                 continue
-            is_rejected = self._is_rejecting and (key in self._refused or key in self._earlier)
+            is_rejected = is_rejecting and (key in self._refused or key in self._earlier)
             for one in by_key.get(key, ()):
                 is_later = one is not former and theirs.replaces(dot, change[1] or None, one.dot, one.written)
                 if is_later and self._may_clear(one.sender):
@@ -126,6 +131,12 @@ class Withholding:
             self._withhold(rejected, theirs, row_filter)
             yield len(rejected)
         return merged
+
+    def _refuse(self, reasons: Mapping[Key, Reason]) -> None:
+        rejections = self._pending.rejections
+        self._refused = rejections.refused.setdefault((self._source, self._incoming.store), {})
+        for key, reason in reasons.items():
+            rejections.note(self._refused, key, reason)
 
     def _may_clear(self, sender: int) -> bool:
         """Whether the source can clear the entries of a sender."""
@@ -159,8 +170,7 @@ class Withholding:
             incoming.quarantined += 1
             if entry.cause:
                 incoming.aside.causes[entry.cause] += 1
-        if self._differences.is_packed:  # Many entries are logged in pieces.
-            self._pending.cost += cost_of([one.row for one in entries])
+        self._pending.cost += cost_of([one.row for one in entries])  # Many entries are logged in pieces.
         self._differences.add(entries)
         if row_filter is not None and is_site_filter(row_filter):
             incoming.aside.filters.add(row_filter)

@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from exdbsql.engine.mvcc.dots.quarantine import SMALL_BYTES, SMALL_ROWS, Quarantine
+from exdbsql.engine.mvcc.dots.quarantine import Quarantine
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.shared.state import EngineState
@@ -22,13 +22,12 @@ class Quotas(NamedTuple):
     """The limits that depend on the node. The sizes are those of the compressed entries."""
 
     total_bytes: int
-    has_level_5: bool
 
     @staticmethod
     def of(database: EngineState) -> Quotas:
         """Return the present limits."""
         share = MOST_TOTAL_BYTES if (limit := database.memory.limit) is None else limit // _MEMORY_SHARE
-        return Quotas(min(max(share, LEAST_TOTAL_BYTES), MOST_TOTAL_BYTES), database.features.has_level_5())
+        return Quotas(min(max(share, LEAST_TOTAL_BYTES), MOST_TOTAL_BYTES))
 
     @property
     def rows_at_once(self) -> int:
@@ -41,8 +40,6 @@ class Quotas(NamedTuple):
         for one in quarantines:
             rows += one.counts()  # No statement removes a dismissed entry, so only its few bytes count.
             sizes.update({node: usage.stored_bytes for node, usage in one.usage.items()})
-            if not self.has_level_5 and sender in one.usage and one.usage[sender].is_large:
-                yield f"a table's quarantine cannot hold more than {_amounts(SMALL_ROWS, SMALL_BYTES)} of node {sender}"
         sender_bytes = min(self.total_bytes // 2, MOST_SENDER_BYTES)
         if rows[sender] > SENDER_ROWS or sizes[sender] > sender_bytes:
             yield f"the quarantine cannot hold more than {_amounts(SENDER_ROWS, sender_bytes)} of node {sender}"

@@ -27,6 +27,8 @@ _REASON_LENGTH: Final = 1000
 _SHORT_LENGTH: Final = 200
 """The length of the texts that an exchange keeps for each of many rows."""
 
+type Deletes = list[tuple[StoredTable, Key, Dot]]
+
 
 class Cause(NamedTuple):
     """A rejected row on which others depend, and the reason for its own rejection."""
@@ -71,8 +73,11 @@ class Rejections:
         rivals: keys with the unique value of another incoming row. They count only if no other key is rejected, because
             that row may be among those.
         refused: by sender and table, the keys that it may not change, or that conflict. Other senders' changes stay.
-        has_new_refusals: whether this attempt has added to those. It then ends before the constraints are checked.
+        has_new_refusals: whether this attempt has added to those, or to `waiting`. It then ends at once.
+        deleting: by outline and sender, some of the deletes that this attempt applies (:mod:`.waiting_deletes`).
+        waiting: the outlines whose deletes wait, with the cause.
         is_retry: whether the changes come from the quarantine.
+        is_discard: whether they are undone.
         sites: the confined sites, if their rows must not abort this exchange (rule 12 of row_merge.py).
         count: the rejected keys of all attempts.
     """
@@ -84,7 +89,10 @@ class Rejections:
     rivals: dict[StoredTable, dict[Key, Reason]] = field(default_factory=dict)
     refused: dict[tuple[int, StoredTable], dict[Key, Reason]] = field(default_factory=dict)
     has_new_refusals: bool = False
+    deleting: dict[tuple[bytes, int], Deletes] = field(default_factory=dict)
+    waiting: dict[bytes, Cause] = field(default_factory=dict)
     is_retry: bool = False
+    is_discard: bool = False
     sites: Collection[int] = ()
     count: int = 0
 
@@ -163,6 +171,7 @@ class Rejections:
             found={},
             rivals={},
             has_new_refusals=False,
+            deleting={},
         )
 
     def overflow(self, message: str) -> OperationalError:
@@ -178,8 +187,7 @@ class Rejections:
             message,
             sqlstate=PROGRAM_LIMIT_EXCEEDED,
             detail=f"That row was rejected with this error: {cause.reason}",
-            hint="Correct that row on either node, or resolve other entries of exdb_quarantine."
-            + ("" if self.quotas and self.quotas.has_level_5 else " ALTER CLUSTER UPGRADE raises the limit."),
+            hint="Correct that row on either node, or resolve other entries of exdb_quarantine.",
         )
 
 

@@ -14,6 +14,7 @@ from exdbsql.engine.disk.key_space import Spaces
 from exdbsql.engine.disk.spilled_map import SpilledMap
 from exdbsql.engine.distributed.pieces import piece_rows, pieces, read_slices
 from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.dots.origins import node_of
 from exdbsql.engine.mvcc.dots.version_vectors import covers, covers_all
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.reading.reads import Reads
@@ -63,10 +64,14 @@ class _Keys:
 
 
 class ReturnedParents:
-    """Follows the references of one shipment. It is made under the commit lock, with the snapshot `reads`."""
+    """Follows the references of one shipment, unless a confined site sends it.
+
+    It is made under the commit lock, with the snapshot `reads`.
+    """
 
     def __init__(self, database: EngineState, tables: Iterable[ShippedTable], reads: Reads) -> None:
-        self._lock, self._reads, tables = database.commit_lock, reads, list(tables)
+        self._lock, self._reads = database.commit_lock, reads
+        tables = [] if node_of(database.origin) in database.dictionary.access.admissions else list(tables)
         # A sender that lacks an evicted change could send an earlier version of its row.
         self._parents = {
             one.store: one for one in tables if one.target.evicted and covers_all(one.own.bound, one.target.evicted)

@@ -14,6 +14,7 @@ Rows from a source S are merged at a target T by these rules (R10, version-vecto
    supersedes it removes it without a tombstone.
 7. If the version that supersedes a row is a blind write (causality.py), the row is logged as a loser. Under
    ``strict_conflicts``, rule 4 applies instead. A blind write that wins keeps its dot, so its node can change it again.
+   A confined site's knowledge covers hidden rows, so its change is blind unless its provenance shows otherwise.
 8. A version that T has written and lost in a restore would supersede all that T has evicted since. It returns as a
    branch (mvcc/dots/version_vectors.py), so rule 7 applies to it.
 9. To discard a quarantined change, T's version wins against it with a new dot, as under ON CONFLICT KEEP TARGET.
@@ -24,6 +25,9 @@ Rows from a source S are merged at a target T by these rules (R10, version-vecto
 12. Each voter judges a site's change alone, so it can clash with another voter's rows. Between trusted nodes, a
     conflict or violation in which one row has a site as its author therefore goes to the quarantine, in any table.
 13. A reload gets all rows of S. T also takes those that it has evicted, and removes those that S has seen and lacks.
+14. One of several judging voters refuses a site's change that it cannot tell from a blind write while it lags. It refuses
+    no more, because a site that gathers from busy voters is always ahead of each. A sole judge refuses nothing,
+    because what it lacks may be lost for good.
 
 Other commits run between the pieces. A decision to take a row stays valid because its key is reserved in the same step.
 A decision to skip one stays valid because T's knowledge only grows.
@@ -44,19 +48,22 @@ from exdbsql.engine.distributed.counter_merge import (
     delivered,
     has_seen_removal,
     submitted,
+    without_foreign_totals,
 )
+from exdbsql.engine.distributed.lost_children import note_overruled
 from exdbsql.engine.distributed.merge_target import Conflicts, MergeTarget
 from exdbsql.engine.distributed.missed_changes import doubtful_dots, evicted_unheard
 from exdbsql.engine.distributed.pieces import cost_of, piece_rows, pieces
 from exdbsql.engine.distributed.prepared_exchange import SETTLED_HERE, Incoming, PreparedExchange
 from exdbsql.engine.distributed.quarantine import Withholding
 from exdbsql.engine.distributed.resolution import Resolution, Resolver, Version, are_separate_writes, row_of_key
+from exdbsql.engine.distributed.shipment_notes import without_notes
 from exdbsql.engine.distributed.sites.rights import SiteRights
-from exdbsql.engine.distributed.sites.submissions import Preview, Submission, voter_lags_error
+from exdbsql.engine.distributed.sites.submissions import Preview, Submission, lacks_changes, voter_lags_error
 from exdbsql.engine.distributed.spilled_changes import Piece
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots.column_times import ColumnTimes, check_times
-from exdbsql.engine.mvcc.dots.conflict_log import AMOUNT, EVICTED, MERGE, POLICY, REINSERT
+from exdbsql.engine.mvcc.dots.conflict_log import AMOUNT, EVICTED, IGNORED, MERGE, POLICY, REINSERT
 from exdbsql.engine.mvcc.dots.origins import is_written_on, node_of
 from exdbsql.engine.mvcc.dots.pn_counters import PnCounter
 from exdbsql.engine.mvcc.dots.version_vectors import (
@@ -111,6 +118,7 @@ class Exchanges(Protocol):
     """What a merge uses of ``distributed.Exchange``."""
 
     compile_filter: Callable[[StoredTable, str], RowFilter]
+    has_other_judges: Callable[[str], bool]
 
     def incoming_to(self, store: StoredTable) -> list[Incoming]: ...
 
@@ -145,14 +153,13 @@ class RowMerge:
         table = incoming.store.definition
         self._counting = CounterMerge(table, self._resolver, self._log_conflict) if table.counters else None
         self._columns: ColumnMerge | None = None
-        if table.merges_columns and (states := row_states_of(self._store, database.dictionary, database.origin)):
+        self._states = states = row_states_of(self._store, database.dictionary, database.origin)
+        if table.merges_columns and states:
             site = rights.admission(source)
             self._columns = ColumnMerge(database, states, keep, source if site and not site.relays else None)
         self._joined: dict[Key, Joined] = {}  # what a submission has judged of the present piece
         self._newest_wins = table.on_conflict == NEWEST_WINS and not table.counters
         self._is_strict = incoming.store.definition.strict_conflicts
-        self._has_level_3 = database.features.sends_keys or not database.in_cluster
-        self._has_level_5 = database.features.has_level_5()
         self._conflicts = conflicts
         self._compile = partial(exchanges.compile_filter, incoming.store)
         self._theirs = Causality(source, NO_KNOWLEDGE, self._compile)
@@ -167,12 +174,15 @@ class RowMerge:
     def run(self, shipment: Iterable[TableShipment], form: str) -> Steps[int]:
         """Merge all pieces, which must have this `form`. Return the number of rows and tombstones taken."""
         incoming, submission = self._incoming, self._submission
-        for number, sent in enumerate(shipment):
+        site = self._rights.admission(self._source)
+        for number, sent in enumerate(without_notes(shipment, incoming, self._dots, site)):
             if sent.form != form:
                 raise shipments.altered_table(self._store.name, self._source)
             piece = submission.screened(sent, self._exchanges.incoming_to(self._store)) if submission else sent
             if number == 0 or self._pending.rejections.is_retry:  # Each piece of a retry has its own knowledge.
                 self._begin(piece)
+            if submission:
+                self._log_ignored(submission.lost_changes(sent, incoming.conflicts))
             changes = piece.changes
             if changes and changes[0][2] == shipments.COMPLETE_ORIGIN:
                 floor = {int(origin): int(counter) for origin, counter in changes[0][1] or ()}
@@ -227,7 +237,7 @@ class RowMerge:
         if self._is_reload and _lacks_evicted(theirs, self._dots):
             raise shipments.lags_behind_eviction(self._store.name, self._source)
         self._incoming.senders.add(self._source)
-        if is_site_filter(self._filter) and self._has_level_5:
+        if is_site_filter(self._filter):
             due_changes.note_first_delivery(self._incoming, self._dots.knowledge, theirs)
             due_changes.note_shipped(self._incoming, self._dots.knowledge, theirs, node_of(self._database.origin))
         self._incoming.aside.note_source(self._source, theirs)
@@ -319,6 +329,8 @@ class RowMerge:
             elif self._store.definition.has_row_states:  # The row stays while the source may lack a part of it.
                 if self._theirs.holds(mine, row):
                     left[key] = mine
+                elif self._counting and is_site_filter(text):  # A delete of counters arrives as an excluded row.
+                    note_overruled(self._database, self._incoming, key, dot)
             elif self._theirs.supersedes(dot, None, mine, row):
                 if self._theirs.is_blind_write(dot, mine, row):
                     if self._is_strict and self._keep != KEEP_SOURCE:
@@ -331,10 +343,10 @@ class RowMerge:
             elif self._newest_wins and dot[1] >= mine[1]:
                 contested.append(dot)  # it will win without a new dot, so it has to come again
         self._remove(left)
-        due_changes.note_withdrawn(self._incoming, ours.knowledge, withdrawn, has_level_5=self._has_level_5)
+        due_changes.note_withdrawn(self._incoming, ours.knowledge, withdrawn)
         due_changes.note_unseen(self._incoming, unseen)
         due_changes.note_returned(self._incoming, ours.knowledge, remaining)
-        if is_site_filter(text) and self._has_level_5 and ours.knowledge.bookmarks.keys() - {self._source}:
+        if is_site_filter(text) and ours.knowledge.bookmarks.keys() - {self._source}:
             old = [change for change in remaining if change[1] and covers(ours.knowledge.bound, change[2:])]
             stored = self._dots.get_many([change[0] for change in old])
             arrived = [change[2:] for change, mine in zip(old, stored, strict=True) if mine is None]
@@ -344,15 +356,15 @@ class RowMerge:
         return remaining
 
     def _is_relayed(self) -> bool:
-        """Whether a filtered shipment may lack the earlier dots of its rows, and this node can mark that (level 5).
+        """Whether a filtered shipment may lack the earlier dots of its rows, and this node can mark that.
 
         A confined site needs no marks, because its voters track what it has.
         """
-        return self._has_level_5 and not (self._theirs.knowledge.is_whole or is_site_filter(self._filter))
+        return not (self._theirs.knowledge.is_whole or is_site_filter(self._filter))
 
     def _meets_hidden(self, ours: Version) -> bool:
         """Whether an excluded version must be marked as unseen. Row states record what a change has seen."""
-        return self._has_level_5 and not self._store.definition.has_row_states and self._is_unsent(ours)
+        return not self._store.definition.has_row_states and self._is_unsent(ours)
 
     def _spill_if_large(self) -> Steps[None]:
         pending = self._pending
@@ -410,13 +422,20 @@ class RowMerge:
         dots = [SETTLED_HERE] * len(keys)
         if self._store.definition.has_row_states:
             for at, (change, mine) in enumerate(zip(changes, self._target.dots_of(keys), strict=True)):
-                dots[at] = self._overruling(mine and Version(rows[at], mine), Version(change[1] or None, change[2:]))
-                if self._counting is not None:
-                    self._log_amounts(change[0], mine, change[2:], PnCounter.of(dots[at]))
+                own, theirs = mine and self._adopted(rows[at], mine), self._adopted(change[1] or None, change[2:])
+                if self._counting and not self._rights.may_clear_totals(self._store, self._source):
+                    # The site restores what it has cleared itself. The rest may be another voter's delete.
+                    theirs = Version(theirs.row, without_foreign_totals(theirs.dot, self._source))
+                dots[at] = self._overruling(own, theirs)
+                self._log_amounts(change[0], own and own.dot, theirs.dot, PnCounter.of(dots[at]))
         self._target.add(Piece(keys, rows, dots))
         self._target.reserve(keys)
         self._pending.note_size(incoming, len(rows), cost := cost_of(rows))
         return cost
+
+    def _adopted(self, row: Row | None, dot: Dot) -> Version:
+        """Return a version, with totals even if it is older than the table's counters."""
+        return Version(row, self._states.adopted(dot, row) if self._states else dot)
 
     def _overruling(self, kept: Version | None, other: Version) -> Dot:
         """Return the pending dot of a version with a row state, or of a missing row, that beats another version."""
@@ -428,9 +447,7 @@ class RowMerge:
 
     def _returns(self, dot: Dot, ours: Causality) -> bool:
         """Whether rule 8 applies to an incoming version."""
-        return (
-            bool(ours.knowledge.evicted) and is_written_on(ours.node_id, dot) and self._database.features.has_level_4()
-        )
+        return bool(ours.knowledge.evicted) and is_written_on(ours.node_id, dot)
 
     def _replaces(self, changes: ChangeColumns) -> bool:
         """Whether the source has seen every version that this node has of these rows."""
@@ -438,7 +455,8 @@ class RowMerge:
             return False
         stored = list(filter(None, own_dots := self._dots.get_many(changes.keys)))
         if self._columns is None:
-            needs_times = bool(stored and self._newest_wins and self._submission)  # `_is_later` refutes a false vector.
+            # `_is_later` and `_may_hide` refute the vector of a site.
+            needs_times = bool(stored and self._submission and (self._newest_wins or changes.provenances))
         elif self._submission:  # Its stamps are not verified yet.
             needs_times = bool(stored or changes.provenances)
         else:  # A site's row may have more than its dot tells (rule 7 of column_merge.py).
@@ -452,6 +470,7 @@ class RowMerge:
         needs_rows = bool(ours.knowledge.filtered or theirs.knowledge.filtered)
         taken: list[tuple[Key, Row | None, Dot]] = []
         absent: list[Dot] = []
+        must_catch_up = cache(lambda: self._voter_lags(ours) and self._exchanges.has_other_judges(self._store.name))
         own_dots = self._target.dots_of(changes.keys)
         for key, row, dot, mine in zip(changes.keys, changes.rows, changes.dots(), own_dots, strict=True):
             if mine and mine[:2] == dot[:2]:
@@ -462,8 +481,12 @@ class RowMerge:
             if mine is None and self._has_dropped(ours, dot, row):
                 absent.append(dot)
             elif mine is None or (theirs.supersedes(dot, row, mine, own_row) and not self._is_later(mine, dot)):
-                if mine and theirs.is_blind_write(dot, mine, own_row):
+                if mine and (theirs.is_blind_write(dot, mine, own_row) or self._may_hide(dot, mine, own_row)):
                     self._settle(key, Version(row, dot), mine, taken, blind=dot)
+                elif mine and self._continues_unseen(dot, mine, own_row) and must_catch_up():
+                    self._pending.rejections.refuse(
+                        self._source, self._store, {key: voter_lags_error(self._store, key)}
+                    )
                 else:
                     taken.append((key, row, dot))
                     self._count += 1
@@ -478,6 +501,19 @@ class RowMerge:
             if self._returns(dot, ours):
                 taken[at] = key, row, (*dot[:2], branch_from(dot))
         return self._take(taken, absent, ours)
+
+    def _continues_unseen(self, dot: Dot, mine: Dot, own_row: Row | None) -> bool:
+        """Whether a confined site's change does not show that it descends from this node's row."""
+        return bool(self._submission and own_row and is_other_provenance(dot, mine)) and node_of(dot[0]) == self._source
+
+    def _may_hide(self, dot: Dot, mine: Dot, own_row: Row | None) -> bool:
+        """Whether a confined site has made a change without this row, which its policies must have hidden.
+
+        A lagging voter cannot tell that of an update, which may continue a later version of the row (rule 14).
+        """
+        if not (self._submission and self._continues_unseen(dot, mine, own_row)):
+            return False
+        return not (is_branch(dot) and self._submission.is_site_ahead)
 
     def _previews(self) -> Preview | None:
         """Return the function with which a submission gets the merged rows. The merge then takes the same results."""
@@ -499,8 +535,8 @@ class RowMerge:
         if (made := self._joined.pop(key, None)) is None:
             made = self._columns.joined(own, theirs, self._withholding.merged_of(key, ours), self._theirs)
         for loss in made.losses:
-            self._incoming.replaced += loss.is_blind
-            self._log_conflict(loss.loser, loss.winner, REINSERT if loss.is_blind else None, loss.columns)
+            self._incoming.replaced += loss.rule == REINSERT
+            self._log_conflict(loss.loser, loss.winner, loss.rule, loss.columns)
         if made.error is not None:
             rejections = self._pending.rejections
             is_of_site = rejections.has_site(origin for _, origin in made.times.stamps)
@@ -516,7 +552,7 @@ class RowMerge:
             if mine is None and self._has_dropped(ours, dot, row):
                 absent.append(dot)
             else:
-                yield key, mine and Version(self._target.row_of(key), mine), Version(row, dot)
+                yield key, mine and self._adopted(self._target.row_of(key), mine), self._adopted(row, dot)
 
     def _merge_columns(self, columns: ColumnMerge, changes: ChangeColumns, ours: Causality) -> Sequence[Key]:
         """Apply rule 10 to a table without counters. Return the keys that get a new row or dot."""
@@ -570,7 +606,7 @@ class RowMerge:
     def _merge_counters(self, counting: CounterMerge, changes: ChangeColumns, ours: Causality) -> Sequence[Key]:
         """Apply rule 10. Return the keys that get a new row or dot."""
         incoming, taken, absent, due = self._incoming, [], list[Dot](), list[Dot]()
-        follows_hub = is_site_filter(self._filter) and not self._rights.may_clear_totals(self._store)
+        follows_hub = is_site_filter(self._filter) and not self._rights.may_clear_totals(self._store, ours.node_id)
         is_lagging = cache(partial(self._voter_lags, ours))
         for key, own, theirs in self._versions(changes, ours, absent):
             mine, dot = own.dot if own else None, theirs.dot
@@ -632,8 +668,7 @@ class RowMerge:
         admission = self._rights.admission(site.node_id)
         if self._pending.rejections.is_retry or admission is None or admission.relays:
             return False
-        foreign = {origin: last for origin, last in site.knowledge.bound.items() if node_of(origin) != site.node_id}
-        return not covers_all(voter.knowledge.bound, foreign)
+        return lacks_changes(voter.knowledge, site.knowledge, site.node_id)
 
     def _may_miss_delete(self, mine: Dot) -> bool:
         """Whether the source may have deleted this version, and has removed the tombstone."""
@@ -686,15 +721,17 @@ class RowMerge:
             if winner is theirs:
                 taken.append((key, *theirs))
                 self._count += 1
+            elif is_unsent and theirs.row and len(mine) == 3:  # The hub must see that its row was not hidden.
+                taken.append((key, ours.row, (*mine[:2], branch_from(theirs.dot))))
             return
         if loser is None or is_replaced:
-            incoming.needs_timestamps = self._has_level_3
+            incoming.needs_timestamps = True
         names = [mine, *aliases] if is_identical(winner.row, ours.row) else []
         self._count += not names
         names += [theirs.dot] if loser is not theirs else []
         is_missed = winner is not theirs and not self._newest_wins and self._theirs.may_skip(mine)
         dot = SETTLED_HERE if not keeps_dot or mine == SETTLED_HERE or is_missed else winner.dot
-        if self._has_level_3 and not self._newest_wins:  # what an operator keeps is a change of this node
+        if not self._newest_wins:  # what an operator keeps is a change of this node
             incoming.conflicts.aliases.set(key, dot, () if loser and self._keep and not is_replaced else names)
         if dot == SETTLED_HERE:
             if theirs.row is None and winner.row is not None:  # the size of the shipment does not tell of this row
@@ -745,9 +782,10 @@ class RowMerge:
     def _log_conflict(
         self, loser: Version, winner: Version, rule: str | None = None, columns: Sequence[int] = ()
     ) -> None:
-        if self._has_level_3:
-            entry = self._resolver.describe(loser, winner, self._database.clock_us(), rule, columns)
-            self._incoming.conflicts.add(entry, keeps_displaced=self._has_level_5)
+        entry = self._resolver.describe(loser, winner, self._database.clock_us(), rule, columns)
+        self._incoming.conflicts.add(entry, keeps_displaced=True)
+        if loser.row is None and winner.row and self._store.key_of:
+            note_overruled(self._database, self._incoming, self._store.key_of(winner.row), loser.dot)
 
     def _log_amounts(self, key: Key, mine: Dot | None, theirs: Dot, result: PnCounter) -> None:
         """The deleting node thus lists each dropped amount once, whichever node has dropped it."""
@@ -755,6 +793,13 @@ class RowMerge:
             row = row_of_key(self._store.definition, key)
             if amounts := self._counting.counters.dropped(row, PnCounter.of(mine), result):
                 self._log_conflict(Version(amounts, theirs), Version(None, mine), AMOUNT)
+
+    def _log_ignored(self, changes: Sequence[Change]) -> None:
+        """The entries name the site as their node, because nothing proves the origin that it claims."""
+        for key, row, *_ in changes:
+            if not is_identical(row, kept := self._target.row_of(key)):
+                here = self._database.origin, 0
+                self._log_conflict(Version(row, (self._source, 0)), Version(kept, here), IGNORED)
 
     def _log_replaced(self, row: Version, blind: Version) -> None:
         self._incoming.replaced += 1

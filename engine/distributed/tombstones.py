@@ -35,6 +35,7 @@ from exdbsql.engine.distributed.pieces import pieces
 from exdbsql.engine.distributed.shipments import form_of
 from exdbsql.engine.mvcc.dots.origins import node_of
 from exdbsql.engine.mvcc.dots.version_vectors import Dots, covers, covers_all
+from exdbsql.engine.mvcc.tables.commit_outlines import forget_swept_notes
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.distribution.dot_set import DotSet
 from exdbsql.schema.distribution.knowledge import Knowledge, merged
@@ -241,9 +242,10 @@ def sweep(
         cleared &= clearances.cleared_by(node, dots.epoch)
     yield from forget(database, store, [(yield from _cleared_prefix(store, dots, cleared))])
     linked = [node for node in members if node in neighbours]
-    if len(linked) < len(members) and database.features.sends_keys:  # feature level 3
+    if len(linked) < len(members):
         handed = yield from _cleared_prefix(store, dots, clearances.handed_to(linked))
         yield from _evict(database, store, dots, handed)
+    forget_swept_notes(dots)
 
 
 def _cleared_prefix(store: StoredTable, dots: Dots, cleared: DotSet) -> Steps[dict[int, int]]:

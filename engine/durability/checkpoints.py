@@ -94,14 +94,14 @@ class Checkpoints:
     ) -> None:
         self.is_under_way = self._is_beginning = False
         self._log, self._database, self._content, self._saves_disk = log, database, content, saves_disk
-        log.may_pad = lambda: database.features.has_level_4() and not database.disk.reserve.is_nearly_full
+        log.may_pad = lambda: not database.disk.reserve.is_nearly_full
         log.on_error = database.disk.damaged_files.note
         self._rest: tuple[CheckpointFile, Generator[bytes]] | None = None
         self._writing = new_lock()
         self._written_for = self._quiet_calls = 0
         self._covered_end = 0  # The checkpoint has written its `SHARE` of the log up to here.
         self._put_off = self._measurements = 0
-        self._last_begun = self._last_valid = self._last_failed = 0  # The attempts are numbered.
+        self._last_begun = self._last_valid = self._last_failed = self._wanted = 0  # The attempts are numbered.
         self._failure: Error | None = None
         self._awaited: list[int] = []
         self._cost = ReplayCost(database, saves_disk)
@@ -144,14 +144,18 @@ class Checkpoints:
         is_large = grown > SMALL_LOG and grown > self._log.checkpoint_size
         is_slow = self._cost_s > self._due_at_s or (self._schedule.is_due() and self._saves_disk())
         is_needed = self._space.is_due() or self._schedule.replaces_damage()
-        if not (is_large or is_slow or is_needed or (self._awaited and self._is_requested())):
+        if not (is_large or is_slow or is_needed or self._is_requested()):
             return False
         if self.is_under_way or self._is_logging_parts() or self._database.unsaved_drops or self._space.is_futile():
             return False
         return is_needed or (not self._is_recording_dots() and self._schedule.has_flushed())
 
     def _is_requested(self) -> bool:
-        return max(self._awaited, default=0) > max(self._last_valid, self._last_failed)
+        return max(self._awaited, default=self._wanted) > max(self._last_valid, self._last_failed)
+
+    def request_later(self) -> None:
+        """Make a checkpoint due, and do not wait for it."""
+        self._wanted = self._last_begun + 1
 
     def request(self) -> None:
         """Wait for a checkpoint that begins after this call. Other threads write it, so a cancellation cannot harm it.

@@ -44,7 +44,7 @@ from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_w
 from exdbsql.schema.distribution.dot_set import NO_DOTS
 from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.errors import OperationalError, ProtocolError
-from exdbsql.schema.model.objects.system_tables import SLOTS
+from exdbsql.schema.model.objects.system_tables import UNSAVED_TABLES
 from exdbsql.schema.model.objects.table import Table, TableKind
 from exdbsql.schema.sqlstate import DATA_CORRUPTED
 from exdbsql.schema.types.codec import pack, unpack
@@ -84,12 +84,14 @@ def image(
 
     With `by_column`, large tables are stored as :mod:`exdbsql.schema.types.column_batches` describes.
     Unless `saved` is None, the image refers to its tables on disk, and also to the tables with these ids.
-    Only an image of all kinds has the replication slots. The sections of a backup lack them.
+    Only an image of all kinds has the `UNSAVED_TABLES`. The sections of a backup lack them.
     """
     database.exchange.complete_installation()
     transaction = database.begin(read_only=True)
     stores = [
-        store for store in database.stores() if store.kind in kinds and (kinds == ALL or store.definition is not SLOTS)
+        store
+        for store in database.stores()
+        if store.kind in kinds and (kinds == ALL or store.definition.id not in UNSAVED_TABLES)
     ]
     numbered: list[_Numbered] = [
         (

@@ -5,7 +5,6 @@ from contextlib import ExitStack
 from functools import partial
 from typing import Any, Final
 
-from exdbsql.engine.compat import text_ddl
 from exdbsql.engine.database import Database
 from exdbsql.engine.ddl.definitions import SchemaChange, install_schema_change
 from exdbsql.engine.ddl.in_doubt_commits import prepare_with_ddl_again
@@ -25,6 +24,7 @@ from exdbsql.engine.txn.altering.resolved_ddl import ResolvedDdl, with_parts
 from exdbsql.engine.txn.certifying.write_set import WriteSet, key_from_wire, rows_by_key
 from exdbsql.engine.txn.commits import Changes, PreparedCommit, reserve
 from exdbsql.engine.txn.integrity.foreign_key_checks import Written
+from exdbsql.engine.upgrade import text_ddl
 from exdbsql.schema.distribution.knowledge import Knowledge
 from exdbsql.schema.threads.steps import run_steps
 from exdbsql.schema.types.column_batches import BY_COLUMN

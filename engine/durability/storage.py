@@ -16,7 +16,7 @@ from exdbsql.engine.durability.checkpoints import Checkpoints, Content
 from exdbsql.engine.durability.image import ALL, load
 from exdbsql.engine.durability.progress import LOADING, REPLAYING, RecoveryProgress
 from exdbsql.engine.durability.replay import Replay
-from exdbsql.engine.durability.schema_check import original_text, schema_mismatch
+from exdbsql.engine.durability.schema_check import is_of_earlier_release, original_text, schema_mismatch
 from exdbsql.engine.durability.seed import Seed
 from exdbsql.engine.durability.table_files import capture, close_disk, open_disk
 from exdbsql.engine.log.io_errors import io_error
@@ -131,10 +131,13 @@ class Storage:
     def _restore(self, schema: Dictionary | None, seed: Seed | None) -> None:
         self.schema = recover(self.engine, self._log, self._checkpoints)
         if schema is not None:
-            mismatch = schema_mismatch(self.schema, self.engine.dictionary, schema, seed, self._log.folder)
-            if mismatch is not None:
-                raise mismatch
+            self.require_schema(schema, seed)
         self._attach()
+
+    def require_schema(self, given: Dictionary, seed: Seed | None) -> None:
+        """Raise the error of `schema_mismatch` for a start-up schema."""
+        if mismatch := schema_mismatch(self.schema, self.engine.dictionary, given, seed, self._log.folder):
+            raise mismatch
 
     def _attach(self) -> None:
         """From now on changes are written."""
@@ -150,6 +153,11 @@ class Storage:
         with engine.commit_lock:
             if engine.redo is not None and engine.sequences.is_promised(sequence_id, upcoming):
                 engine.redo.sequence(sequence_id, upcoming)
+
+    @property
+    def is_of_earlier_release(self) -> bool:
+        """Whether the directory or the backup that it stems from may be from an earlier release."""
+        return is_of_earlier_release(self.schema)
 
     # ---- commits ----
 

@@ -11,7 +11,7 @@ The log cannot serve these readers: it has entries that certification aborts, an
 4. Recovery continues a run only if the files reach the place that the checkpoint or a "history" record names, and have
    no node-local commit that the log lacks.
 5. The times of marks never decrease, and a clock of another node cannot move them beyond this node's. A commit has the
-   time of its mark. From feature level 5 on, it has that of this node's clock if that is earlier.
+   time of its mark, or that of this node's clock if that is earlier. An entry below feature level 5 has the former.
 
 A small commit is encoded under the commit lock. A thread encodes a large one from a snapshot, and writes the files.
 While that thread is behind, a session waits before it commits many rows.
@@ -49,7 +49,7 @@ from exdbsql.engine.mvcc.tables.commit_dots import TableDots
 from exdbsql.schema.errors import BusyError, Error
 from exdbsql.schema.files import strict_paths
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.objects.system_tables import SLOTS
+from exdbsql.schema.model.objects.system_tables import UNSAVED_TABLES
 from exdbsql.schema.model.objects.table import REPLICATED
 from exdbsql.schema.threads.supervisor import Supervisor, Task
 from exdbsql.schema.types.codec import pack
@@ -239,10 +239,6 @@ class History:
     def _now(self) -> int:
         return max(self.place.time_us, self._database.clock_us())
 
-    def _commit_time(self) -> int:
-        now_us = self._database.clock_us()
-        return now_us if now_us >= self.place.time_us or self._database.features.has_level_5() else self.place.time_us
-
     def _replace_ended_run(self) -> None:
         writer, place = self.writer, self.place
         may_retry = writer.has_failed(place.run) and monotonic() > writer.failed_at + RETRY_S and not writer.is_full
@@ -297,7 +293,9 @@ class History:
         """Prepare for a commit before it is logged. Return the changes for `add`, or None if it is not recorded."""
         stamp, self.entry_stamp = self.entry_stamp, None
         is_entry, has_ddl = index > self._database.head[1], self._ddl is not NO_DDL
-        kept = [one for one in changes if not (one[0].definition.is_temporary or one[0].definition.id == SLOTS.id)]
+        kept = [
+            one for one in changes if not (one[0].definition.is_temporary or one[0].definition.id in UNSAVED_TABLES)
+        ]
         if has_ddl and not is_entry:  # `defining` has announced it.
             return kept if self.announced else None
         self.announced = None
@@ -318,7 +316,7 @@ class History:
         run, cluster, (entry, serial), time_us, weights = self.place
         if index <= entry:  # It was recorded before a restart.
             return None
-        now_us = self._commit_time()
+        now_us = self._database.clock_us() if self._database.features.rules.weighs_commits else self._now()
         if stamp is not None:
             time_us, role = max(time_us, min(stamp[0], now_us)), stamp[1]
         self.announced = (
@@ -330,7 +328,7 @@ class History:
 
     def announce_local(self, role: str = "") -> bool:
         """Like `announce`, for a commit outside the replicated log. Errors are those of the write-ahead log."""
-        stamp = self.logged_stamp if self._is_recovering else (self._commit_time(), role)
+        stamp = self.logged_stamp if self._is_recovering else (self._database.clock_us(), role)
         self.announced = self.logged_stamp = None
         if stamp is None or not self.is_recording:
             return False
@@ -382,12 +380,11 @@ class History:
     def _weighed(self, mark: Mark, head: list[Any], size: int) -> Mark:
         """Add the weights of a commit with so many bytes to its head, and return its mark with them."""
         (cluster, node), is_entry = mark.weights, head[1]
-        if not (
-            node or self._database.features.has_level_5()
-        ):  # Recovery can replay a commit before it knows the level.
+        is_older = is_entry and not self._database.features.rules.weighs_commits
+        if is_older and not node:  # Once a node-local commit has had a weight, each head must repeat the sums.
             return mark
-        of_entry, of_node = 0, size + _BOUNDARY_LSNS >> LSN_SHIFT
-        if is_entry:
+        of_entry, of_node = None if is_older else 0, size + _BOUNDARY_LSNS >> LSN_SHIFT
+        if is_entry and not is_older:
             cluster = self.log_weights.through(mark.position.entry)
             of_entry = cluster - self.log_weights.through(self._database.head[1])
         head[0] += cluster, node + of_node, of_entry, of_node, self.event_key if is_entry else b""

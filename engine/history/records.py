@@ -1,8 +1,8 @@
 """The format of commits in the history and in the archive.
 
 A frame has a kind, a length, a CRC-32 of these and of its data, and the data. A commit is any number of PART frames and
-one COMMIT frame. The parts of a small commit are inside its COMMIT frame. From feature level 5, the position in that
-frame is followed by the `weights`, the `own_weights` and the `event_key`.
+one COMMIT frame. The parts of a small commit are inside its COMMIT frame. The position in that frame is followed by the
+`weights`, the `own_weights` and the `event_key`, except in commits that precede all weights (:mod:`.weights`).
 """
 
 import zlib
@@ -73,7 +73,7 @@ class Commit(NamedTuple):
         tables: the ID, the stored name, and the numbers of inserted, updated and deleted rows.
         start, end: its offsets in `file`.
         weights: the sums through it.
-        own_weights: its share of them, or None below feature level 5.
+        own_weights: its shares of the cluster's and the node's sum. None stands for a sum that does not count it.
         event_key: decrypts its replicated events (:mod:`exdbsql.engine.txn.system.stream_events`).
     """
 
@@ -93,7 +93,7 @@ class Commit(NamedTuple):
     start: int
     end: int
     weights: Weights
-    own_weights: Weights | None
+    own_weights: tuple[int | None, int | None]
     event_key: bytes
 
     def parts(self) -> Iterator[Part]:
@@ -141,7 +141,7 @@ def read_commits(file: IO[bytes], start: int = 0, stop: int | None = None) -> It
     for kind, data, end in read_frames(file, start, stop):
         if kind == COMMIT:
             (entry, serial, *more), *fields = unpack_tuples(data)
-            stream = (Weights(*more[:2]), Weights(*more[2:4]), more[4]) if more else (NO_WEIGHTS, None, b"")
+            stream = (Weights(*more[:2]), (more[2], more[3]), more[4]) if more else (NO_WEIGHTS, (None, None), b"")
             yield Commit._make((Position(entry, serial), *fields, file, start, end, *stream))
             start = end
     if start != stop:

@@ -24,7 +24,7 @@ from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_w
 from exdbsql.schema.errors import Error
 from exdbsql.schema.files import strict_paths
 from exdbsql.schema.files.bad_sectors import BadSectors, Retries
-from exdbsql.schema.files.disk_sync import make_folder, sync_file, sync_folder
+from exdbsql.schema.files.disk_sync import atomic_write, make_folder, sync_file
 from exdbsql.schema.files.faults import Fault, classify
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.types.codec import pack, unpack
@@ -134,16 +134,9 @@ class SegmentFiles:
 
     def create(self, name: str, pieces: Iterable[bytes]) -> Path:
         """Write a file atomically."""
-        path, unfinished = self.path(name), self.path(f"{name}.new")
-        try:
-            with open(unfinished, "wb", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
-                file.writelines(pieces)
-            self.sync(unfinished)
-            unfinished.replace(path)
-        finally:
-            unfinished.unlink(missing_ok=True)
-        if self.is_durable:
-            sync_folder(path.parent)
+        path = self.path(name)
+        with atomic_write(path, path.with_name(f"{name}.new"), durable=self.is_durable) as file:
+            file.writelines(pieces)
         return path
 
     def sync(self, path: Path) -> None:

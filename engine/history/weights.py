@@ -1,8 +1,9 @@
 """The positions of the change stream, which leave room for an LSN for each change.
 
-A *stream position* counts blocks of 256 LSNs. A commit takes one block, and from feature level 5 one more for each 256
-bytes. These further blocks are its *weight*. A stream position is therefore a log index, or a node's commit number,
-plus all weights so far. Below level 5 that sum is 0, so the positions that were stored then keep their meaning.
+A *stream position* counts blocks of 256 LSNs. A commit takes one block, and one more for each 256 bytes. These further
+blocks are its *weight*. A stream position is therefore a log index, or a node's commit number, plus all weights so far.
+Entries below feature level 5 add nothing to the cluster's sum, and earlier releases gave no commit a weight below that
+level. The positions that were stored then keep their meaning.
 
 The cluster's weights count the bytes of the replicated log, which all nodes receive alike. Each change takes at least
 one of them. The sum is part of the replicated state, and the rule is part of the protocol.

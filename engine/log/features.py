@@ -1,33 +1,46 @@
-"""The forms that a database may use in its logs and definitions. They depend on its cluster's feature level."""
+"""What depends on the feature level of a database's cluster."""
 
 from collections.abc import Callable
+from typing import NamedTuple
+
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.statements.ddl_statements import DdlStatement
+
+
+class EntryRules(NamedTuple):
+    """How log entries are applied. Only older entries have other rules (:mod:`exdbsql.engine.upgrade.levels`).
+
+    Attributes:
+        stores_columns: a snapshot has large tables by column. Rows let 0.1.x open the directory until an activation.
+        has_keys: entries carry the keys of functional indexes, so only the origin of DDL verifies such an index.
+        records_layouts: DDL maintains the dictionary's row layouts, and keeps the dots of converted keys.
+        has_ranges: the ledgers of sequence ranges follow DDL and setval.
+        casts_references: a foreign key converts its values to the referenced types.
+        marks_redefinitions: the certification history may have the key `REDEFINED`.
+        weighs_commits: each change of an entry has its own LSN, and the entry has the time of this node's clock.
+    """
+
+    stores_columns: bool = True
+    has_keys: bool = True
+    records_layouts: bool = True
+    has_ranges: bool = True
+    casts_references: bool = True
+    marks_redefinitions: bool = True
+    weighs_commits: bool = True
 
 
 class Features:
-    """What the active feature level allows. Replication sets these attributes.
+    """Replication sets these attributes. A standalone database has the newest level.
 
     Attributes:
-        sends_keys: whether entries carry index keys and the origins of moved rows. That needs a cluster at level 3.
-        records_layouts: whether DDL maintains the dictionary's row layouts, which need level 3.
-        marks_redefinitions: whether the certification history may have the key `REDEFINED`, which needs level 5.
-        has_level_4, has_level_5, has_level_6: tell whether that level is active. A standalone database has every level.
-        before_ddl: called before each DDL statement on permanent objects. It tells whether level 3 is active.
+        rules: those of the log at the applied position.
+        has_level_6: tells whether that level is active.
+        check_ddl: raises an error if a statement must not change these permanent definitions now.
     """
 
-    __slots__ = (
-        "before_ddl",
-        "has_level_4",
-        "has_level_5",
-        "has_level_6",
-        "marks_redefinitions",
-        "records_layouts",
-        "sends_keys",
-    )
+    __slots__ = ("check_ddl", "has_level_6", "rules")
 
     def __init__(self) -> None:
-        self.sends_keys = self.marks_redefinitions = False
-        self.records_layouts = True
-        self.has_level_4: Callable[[], bool] = lambda: True
-        self.has_level_5: Callable[[], bool] = lambda: True
+        self.rules = EntryRules()
         self.has_level_6: Callable[[], bool] = lambda: True
-        self.before_ddl: Callable[[], bool] | None = None
+        self.check_ddl: Callable[[Dictionary, DdlStatement], None] = lambda dictionary, statement: None

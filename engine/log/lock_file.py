@@ -45,7 +45,7 @@ def lock(folder: Path) -> int:
         raise OperationalError(
             f"the database in {folder} is open already" + (f", in process {process}" if process else ""),
             sqlstate=OBJECT_IN_USE,
-            hint="Only one process can open a durable database. Use exdbsql serve to share it with other processes.",
+            hint="Processes of one account share a folder through exdbsql.open or connect, if they have the same /tmp or EXDBSQL_SHARED_DIR. On Windows, use a server.",
         )
     _write(descriptor, 0, b"%-*d\n" % (_OWNER_BYTES - 1, os.getpid()))
     return descriptor

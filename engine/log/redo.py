@@ -41,6 +41,7 @@ from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
 from exdbsql.engine.mvcc.dots.version_vectors import DotRun, Dots
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.commit_dots import LoggedRuns, TableDots
+from exdbsql.engine.mvcc.tables.commit_outlines import forget_swept_notes
 from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.distribution.knowledge import Knowledge, merged
 from exdbsql.schema.errors import OperationalError
@@ -141,7 +142,7 @@ class Redo:
         self, changes: LoggedChanges, lock: AbstractContextManager[Any], run: Callable[[Iterator[int]], object] = sum
     ) -> Iterator[None]:
         """Log the parts of spilled writes for the commit in the block. `run` takes the steps, which take the `lock`."""
-        spilled = spilled_of(self._database, [change for change in changes if self.keeps(change[0])])
+        spilled = spilled_of([change for change in changes if self.keeps(change[0])])
 
         def steps() -> Iterator[int]:
             for number, writes in spilled.items():
@@ -162,7 +163,7 @@ class Redo:
 
     def with_parts(self, changes: LoggedChanges, by_column: bool = False) -> list[Any]:
         """Return `changes_to_wire`, after logging those parts that the segment lacks."""
-        spilled = spilled_of(self._database, changes)
+        spilled = spilled_of(changes)
         for number, writes in spilled.items():
             if self._ahead.get(number) != self.segment:
                 for record in part_records(self._database.head[1], number, writes):
@@ -235,10 +236,8 @@ def _pairs(mapping: Mapping[int, int]) -> list[tuple[int, int]]:
     return list(mapping.items())
 
 
-def spilled_of(database: LoggedDatabase, changes: LoggedChanges) -> dict[int, SpilledWrites]:
-    """Return by number the writes that are logged in parts, which needs feature level 3."""
-    if database.in_cluster and not database.features.sends_keys:
-        return {}
+def spilled_of(changes: LoggedChanges) -> dict[int, SpilledWrites]:
+    """Return by number the writes that are logged in parts."""
     return {writes.rows.number: writes for _, writes in changes if type(writes) is SpilledWrites}
 
 
@@ -263,7 +262,7 @@ def dots_to_wire(database: LoggedDatabase, dots: Sequence[TableDots]) -> list[An
     """Dots as the records have them."""
     return [
         [store.definition.id, made.origin, made.first, *filter(None, [made.provenance])]
-        if isinstance(made, DotRun) and spilled_of(database, [(store, made.writes)])
+        if isinstance(made, DotRun) and spilled_of([(store, made.writes)])
         else [store.definition.id, [[key, *dot] for key, dot in store.distributed.listed(made)]]
         for store, made in dots
         if made and store.distributed is not None
@@ -293,6 +292,8 @@ def take_in(
         dots.forget(gone)
         dots.conflicts.extend(conflicts, knowledge)
         dots.conflicts.aliases.extend(conflicts.aliases, dots.get)
+        if conflicts.deletes.outlines:
+            forget_swept_notes(dots)
 
 
 def read(record: bytes) -> Any:

@@ -751,7 +751,7 @@ class CheckpointFile:
                 if self.table_files is not None:
                     self._sync_table_files(self.table_files[0])
                     sync_folder(self._path.parent)  # the name of the folder must be durable first
-                self._aside.rename(self._path)
+                self._aside.rename(self._path)  # No `atomic_write`, because many calls write a checkpoint.
             self._owner.table_files, self._owner.unfinished_bytes = self.table_files, 0
             sync_folder(self._path.parent)
             self._owner.counters.checkpoints += 1

@@ -71,6 +71,7 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.names.search_path import Names, SearchPath
 from exdbsql.schema.model.objects.table import REPLICATED, Table, TableKind
 from exdbsql.schema.model.partitioning.partition_tree import keys_from_rows, keys_to_rows, with_partitions
+from exdbsql.schema.model.withheld_tables import require_rows
 from exdbsql.schema.syntax.parse import Placeholders, parse_statement
 from exdbsql.schema.types.sql_types import TEXT
 
@@ -297,8 +298,19 @@ def _plan(
     except ProgrammingError as error:
         error._table_ids = tuple(table.id for table in context.tables.values())
         raise
+    if database.dictionary.withheld:
+        require_rows(database.dictionary, _used_tables(bound, context, database.dictionary))
     statistics.ask_samples(bound.query if bound.change is None else bound.change.source)
     return _Planned(parsed.placeholders, context, bound, statistics)
+
+
+def _used_tables(bound: BoundStatement, context: StatementContext, dictionary: Dictionary) -> list[Table]:
+    """The tables that a statement names, and those that the foreign keys of its changes may read."""
+    tables = list(context.tables.values())
+    for change in _table_changes(bound):
+        tables += [dictionary.tables[key.parent] for key in keys_from_rows(dictionary, change.row.table)]
+        tables += [child for child, _ in keys_to_rows(dictionary, change.row.table.name) if _may_replace(change)]
+    return with_partitions(dictionary, tables)
 
 
 def _listing(bound: BoundStatement, database: Catalog) -> str:

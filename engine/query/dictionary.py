@@ -1,6 +1,7 @@
 """The class of all dictionaries. Internal signatures name its base, :mod:`exdbsql.schema.model.dictionary`."""
 
 from collections.abc import Mapping
+from hashlib import sha256
 from typing import Final, Self, cast
 
 from exdbsql.engine.query.bound.service import BINDER
@@ -8,10 +9,10 @@ from exdbsql.schema.changes.apply import apply_ddl
 from exdbsql.schema.model import dictionary as model
 from exdbsql.schema.model.binder import Binder
 from exdbsql.schema.model.names.search_path import STORED_PATH, Names
-from exdbsql.schema.model.script import dictionary_sql
+from exdbsql.schema.model.script import canonical_sql
 from exdbsql.schema.model.statements.ddl_statements import DdlStatement
 from exdbsql.schema.types.sql_types import SqlType
-from exdbsql.schema.versioning.overrides import active_overrides, former_rules
+from exdbsql.schema.versioning.overrides import active_overrides
 
 
 class Dictionary(model.Dictionary):
@@ -39,8 +40,10 @@ class Dictionary(model.Dictionary):
         return Names(self, STORED_PATH).types
 
     def to_sql(self) -> str:
-        with former_rules():  # The text omits the default names of all versions that compare its digest.
-            return "\n\n".join(dictionary_sql(self))
+        return canonical_sql(self, explicit=["strict_conflicts"])
+
+    def digest(self) -> str:
+        return sha256(canonical_sql(self).encode("utf-8", "surrogatepass")).hexdigest()
 
 
 new_dictionary: Final[type[model.Dictionary]] = Dictionary

@@ -30,7 +30,10 @@ from exdbsql.engine.txn.exported_rows import exported_rows
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.dictionary_wire import dictionary_to_wire
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.objects.system_tables import LARGE_OBJECTS
 from exdbsql.schema.model.objects.table import TableKind
+from exdbsql.schema.model.withheld_tables import replicated_tables
+from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.codec import pack
 from exdbsql.schema.types.column_batches import BY_COLUMN, pack_batches, suits_columns
 
@@ -53,6 +56,7 @@ def export_replicated(
     max_bytes: int = 0,
     by_column: bool = False,
     without: Collection[int] = (),
+    given: Collection[int] | None = None,
 ) -> Iterator[bytes]:
     """The replicated state at the position applied when this is called, as chunks.
 
@@ -60,6 +64,7 @@ def export_replicated(
         max_rows, max_bytes: bounds of one chunk; 0 for none. A single row larger than `max_bytes` travels alone.
         by_column: whether large tables are stored by column, which requires feature level 2.
         without: the ids of tables whose rows are left out, because a checkpoint refers to their files.
+        given: the ids of a confined site's tables. The others are withheld, and so is the history with its keys.
     """
     with database.commit_lock:
         transaction = database.begin(read_only=True)
@@ -75,6 +80,10 @@ def export_replicated(
             "sequence versions": database.sequences.versions(),
             "sequence ledgers": [[one, ledger.to_wire()] for one, ledger in sorted(database.sequences.ledgers.items())],
         }
+    if given is not None:
+        withheld = frozenset(table.id for table in (*replicated_tables(dictionary), LARGE_OBJECTS)).difference(given)
+        dictionary, memory, claims = replace(dictionary, withheld=withheld), [], iter(())
+        tables = [store for store in tables if store.definition.id in given]
     max_rows = max_rows or ROWS_PER_CHUNK
     chunks = _chunks(
         transaction, dictionary, tables, memory, claims, sequences, max_rows, max_bytes, by_column, without

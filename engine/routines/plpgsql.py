@@ -49,7 +49,6 @@ from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.pseudo_types import EVENT_TRIGGER, POLYMORPHIC, TRIGGER, VOID, is_polymorphic, is_pseudo
 from exdbsql.schema.types.sql_types import BOOLEAN, INTEGER, NAME, OID, RECORD, TEXT, SqlType, array_of, record_of
 from exdbsql.schema.values.array import Array
-from exdbsql.schema.values.array_bounds import zero_based
 
 Setting = Callable[[str], str]
 """Returns the value of a setting of the session."""
@@ -151,7 +150,7 @@ def _trigger_frame(call: TriggerCall, routine: Routine, oid: int) -> _Frame:
         "tg_table_name": table,
         "tg_table_schema": schema,
         "tg_nargs": len(trigger.arguments),
-        "tg_argv": zero_based(Array(trigger.arguments)) if trigger.arguments else None,
+        "tg_argv": Array(trigger.arguments).with_bounds(0) if trigger.arguments else None,
     }
     frame = _Frame(routine, (), call.row_type, values)
     frame.result = Result(call.row_type, "row trigger" if trigger.for_each_row else "statement trigger")

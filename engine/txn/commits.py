@@ -200,7 +200,7 @@ def read_set_of(transaction: Transaction, reads: ReadSet) -> tuple[SerializedRea
     are_locked = transaction.takes_locks and not (
         transaction.isolation == SERIALIZABLE or transaction.has_unlisted_locks
     )
-    return serialize_reads(reads, are_locked=are_locked and transaction._database.features.has_level_5())
+    return serialize_reads(reads, are_locked=are_locked)
 
 
 def _stays_parent(store: StoredTable, key: Key, row: Row | None) -> bool:
@@ -273,9 +273,6 @@ def changes_of(transaction: Transaction) -> Changes:
 def _with_origins(
     transaction: Transaction, store: StoredTable, writes: Mapping[Key, Row | None]
 ) -> Mapping[Key, Row | None]:
-    database = transaction._database
-    if database.in_cluster and store.kind is REPLICATED and not database.features.sends_keys:  # below feature level 3
-        return writes
     origins = {key: origin for key, origin in transaction.origins.get(store, {}).items() if key != origin}
     if departed := transaction.departures.get(store.definition.id):
         origins[None] = tuple(departed)

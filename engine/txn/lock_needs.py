@@ -24,7 +24,6 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.waivers import is_enforced
 from exdbsql.schema.isolation.lock_modes import EXCLUSION, EXCLUSIVE, KEY_SHARE, PROBE, REPLACED, UPDATED
 from exdbsql.schema.threads.preemption import give_way, preempted
-from exdbsql.schema.values.array_bounds import without_bounds
 
 RowChange = tuple[Key, Row | None, Row | None]
 """A key with its committed row and its new row."""
@@ -79,8 +78,6 @@ def new_values(store: StoredTable, changes: list[RowChange]) -> NewValues:
 def value_lock(index: Index, values: list[Any]) -> Need:
     """The lock of new values. The space of an exclusion constraint names the types of its keys, which are compared."""
     store = index.store
-    if index.is_costly:  # A routine can give lower bounds that a leader of feature level 4 cannot read.
-        values = list(map(without_bounds, values))
     if not isinstance(index, ExclusionIndex):
         return ("unique", store.definition.id), [(index.name, value) for value in values], EXCLUSIVE
     parts = tuple(part.expression or part.name for part in index.definition)

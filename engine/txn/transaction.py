@@ -283,12 +283,7 @@ class Transaction(Reads):
         if store not in self.origins:
             self.origins = {**self.origins, store: {}}
         origins, database = self.origins[store], self._database
-        if (
-            self.is_bulk
-            and len(origins) > most_keys(database)
-            and not self.reinsertions
-            and database.features.has_level_4()
-        ):
+        if self.is_bulk and len(origins) > most_keys(database) and not self.reinsertions:
             if self.departures.get(store.definition.id, [])[-1:] != [UNRECORDED]:
                 self.note_departure(store, UNRECORDED)
             return [None] * len(new)

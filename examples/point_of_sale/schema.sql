@@ -1,6 +1,6 @@
--- A chain of shops. Run this on the hub that `exdbsql init --sites … --confined --schedules schedules.toml` wrote.
+-- A chain of shops. Run this on the hub that `exdbsql init --sites … --schedules schedules.toml` wrote.
 
--- Every site reads all REPLICATED tables.
+-- A site gets a REPLICATED table only with the grant below.
 CREATE TABLE product (sku text PRIMARY KEY, cents integer NOT NULL);
 
 -- All shops sell from one warehouse. Their concurrent changes of a counter add up.

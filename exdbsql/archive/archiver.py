@@ -29,7 +29,6 @@ from exdbsql.archive.shipping import ForkError, GapError, Shipper
 from exdbsql.backup.information import ArchiveParams, ArchiveStatus, archive_store, canceled
 from exdbsql.backup.source import BackupSource
 from exdbsql.backup.stores import is_url
-from exdbsql.cluster.features import LEVEL_4_ROWS
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.history.recorder import ARCHIVE
 from exdbsql.engine.history.segments import Mark, Segment
@@ -55,7 +54,7 @@ _CLOCK_STEP_US: Final = 60_000_000
 """A clock that is set back further causes a backup, whose name records the step."""
 _STATE: Final = "archive-position"
 _CHAIN: Final = "archive-chain"
-"""Repeats the state, with the chain. Release 0.4.0 reads and updates only `_STATE`."""
+"""Repeats the state, with the chain. It may be missing."""
 
 
 class Archiver:
@@ -159,8 +158,6 @@ class Archiver:
 
     def _is_recording(self) -> bool:
         if not self._is_retained and self._may_back_up():
-            if self._replication is not None and not self._replication.is_detached:
-                self._replication.node.require_level(LEVEL_4_ROWS, "archiving")
             with self._engine.commit_lock:
                 self._history.retain(ARCHIVE, self._needs)
             self._is_retained = True
@@ -292,6 +289,12 @@ class Archiver:
             raise BusyError("the history of commits is not being recorded")
         return mark, Base(Point(mark.time_us, *mark.position), as_microseconds(taken)), pieces
 
+    def _timeline_in(self, cluster: int) -> str:
+        """A confined site lacks the commits to withheld tables, so a restore must never mix its series with others."""
+        node, engine = self._engine.node_id, self._engine
+        is_filtered = node in engine.dictionary.access.admissions and engine.features.has_level_6()
+        return f"c{cluster ^ (node + 1) if is_filtered else cluster:016x}"
+
     def _begin_series(self) -> None:
         """Commits wait for the first backup, because they are useless without it.
 
@@ -303,8 +306,10 @@ class Archiver:
             if self._shipper is None:
                 self._needed = self._history.place.run, self._history.place.position.number
             mark, base, pieces = self._snapshot(stack)
-            if mark.cluster or not self._timeline.startswith("s"):
-                self._timeline = f"c{mark.cluster:016x}" if mark.cluster else f"s{secrets.token_hex(8)}"
+            if mark.cluster:
+                self._timeline = self._timeline_in(mark.cluster)
+            elif not self._timeline.startswith("s"):
+                self._timeline = f"s{secrets.token_hex(8)}"
             series = Series(self._store, self._timeline, self._engine.node_id, secrets.token_hex(4))
             shipper = Shipper(self._history, series, mark.run, base.point, self._proceed)
             shipper.is_writer = True

@@ -1,11 +1,12 @@
 """Finds the steps of a node's clock that keep a time from identifying a commit.
 
 A clock that is set back passes some times twice, and the archive cannot tell which reading was right. Until the clock
-has caught up, points *hold* its highest reading, so consecutive objects have the same time in their names. From feature
-level 5 on, the commits in them have the clock's own times. Below it they are *tied*: all have the held time.
+has caught up, points *hold* its highest reading, so consecutive objects have the same time in their names. The commits
+in them have the clock's own times. Those from before feature level 5 are *tied*: all have the held time.
 
 Replicated commits are also tied when they overtake each other, so only a long or lasting tie of them indicates a step.
-A node that catches up after a commit of its own also ties them. Only from level 5 on can that be told from a step.
+A node that catches up after a commit of its own also ties them. That differs from a step only if the commit
+has its own time.
 """
 
 import heapq
@@ -52,14 +53,17 @@ class Step(NamedTuple):
 
 
 class _Reading(NamedTuple):
-    """A reading of the clock by a commit, or by a backup, which has no `id`. `start` is the point of its object."""
+    """A reading of the clock by a commit, or by a backup, which has no `id`. `start` is the point of its object.
+
+    `has_own_time` marks a node-local commit whose time was not raised to that of the preceding commit.
+    """
 
     number: int
     time_us: int
     start: Point
     id: str | None = None
     is_entry: bool = False
-    has_level_5: bool = False
+    has_own_time: bool = False
 
 
 @dataclass
@@ -67,7 +71,7 @@ class _Hold:
     """A highest reading, and the commits that follow until the clock exceeds it at `next_us`.
 
     Attributes:
-        may_catch_up: the reading is a node-local commit of level 5, so tied entries can simply be older.
+        may_catch_up: the reading is a node-local commit with its own time, so tied entries can simply be older.
     """
 
     time_us: int
@@ -128,7 +132,7 @@ class _Scan:
             if self._hold.time_us <= time_us:
                 early_us = self._hold.time_us
             if reading.id and self._advance(reading.time_us, reading.id):
-                self._hold.may_catch_up = reading.has_level_5 and not reading.is_entry
+                self._hold.may_catch_up = reading.has_own_time
             else:
                 self._hold.add(reading)
             if early_us - TOLERANCE_US <= reading.time_us <= time_us:
@@ -232,5 +236,5 @@ def _of_object(series: Series, start: Point) -> Iterator[_Reading]:
     with noting_damage(bool), noting_other_key(), series.open(start) as (file, _):
         for one in read_commits(file, SALT_BYTES):
             if one.role or not one.is_entry:
-                name, has_level_5 = commit_id(series, one), one.own_weights is not None
-                yield _Reading(one.position.number, one.time_us, start, name, one.is_entry, has_level_5)
+                name, has_own_time = commit_id(series, one), not one.is_entry and one.own_weights[1] is not None
+                yield _Reading(one.position.number, one.time_us, start, name, one.is_entry, has_own_time)

@@ -6,7 +6,7 @@ from typing import Any, Final
 from exdbsql.backup.files import Write, as_path, extra, file_errors
 from exdbsql.backup.information import PathName
 from exdbsql.schema.errors import InvalidParameterError, OperationalError
-from exdbsql.schema.files.encodings import BYTE_ORDER_MARK, marked_encoding
+from exdbsql.schema.files.encodings import decode_file
 from exdbsql.schema.sqlstate import DATA_CORRUPTED
 
 AGE_MAGIC: Final = b"age-encryption.o"
@@ -28,8 +28,7 @@ class Keys:
             if "AGE-SECRET-KEY-1" in str(identity):
                 raise InvalidParameterError("identity: expected the name of a file, not the key itself")
             with file_errors(path := as_path(identity, "identity")), path.open("rb") as file:
-                data = file.read(_IDENTITY_BYTES)
-            content = data.decode(marked_encoding(data) or "utf-8", "replace").removeprefix(BYTE_ORDER_MARK)
+                content = decode_file(file.read(_IDENTITY_BYTES), errors="replace")
             problem = f"identity: {path} must contain age secret keys (AGE-SECRET-KEY-1...), one per line"
             secrets = [line for line in map(str.strip, content.splitlines()) if line and not line.startswith("#")]
             self._identities = [_key("Identity", text, problem) for text in secrets or [""]]

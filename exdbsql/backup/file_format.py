@@ -38,8 +38,8 @@ from exdbsql.schema.types.codec import pack, unpack
 
 MAGIC: Final = b"exdbsql backup\n\0"
 VERSION: Final = 5
-EARLIER_VERSIONS: Final = {0: 1, 1: 1, 2: 1, 3: 2, 4: 3, 5: 4}
-"""By feature level. The layout is the same, but a release would skip or misread the contents of a later level."""
+PREVIOUS_VERSION: Final = 4
+"""That of 0.5.0. All versions have one layout, but a release would skip or misread the contents of a later one."""
 DIGEST_BYTES: Final = hashlib.sha256().digest_size
 REPLICATED: Final = -1
 """The section of the replicated rows. The section of a node's own rows is its ID."""

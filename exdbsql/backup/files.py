@@ -4,7 +4,7 @@ import errno
 import os
 import secrets
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from functools import partial
 from importlib import import_module
 from pathlib import Path
@@ -14,7 +14,7 @@ from exdbsql.backup.information import PathName
 from exdbsql.engine.log.io_errors import io_error
 from exdbsql.schema.errors import InvalidParameterError, NotSupportedError
 from exdbsql.schema.files import strict_paths
-from exdbsql.schema.files.disk_sync import sync_data, sync_file, sync_folder
+from exdbsql.schema.files.disk_sync import atomic_write, sync_data
 from exdbsql.schema.files.local_paths import local_path, refuse_url
 
 Write = Callable[[bytes], object]
@@ -77,29 +77,8 @@ def atomic_file(path: Path, *, replace: bool = True) -> Iterator[Callable[[bytes
             sync_data(file.fileno())
             unsynced = 0
 
-    try:
-        with file_errors(path):
-            if strict_paths.exists(path) and not strict_paths.is_file(path):
-                raise OSError(errno.EINVAL, "not a regular file")
-            with open(temporary, "xb", buffering=0, opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
-                yield write
-                sync_file(file.fileno())
-            if replace or not _linked(temporary, final):
-                temporary.replace(final)
-            sync_folder(final.parent)
-    except BaseException:
-        with suppress(OSError):
-            temporary.unlink()
-        raise
-
-
-def _linked(temporary: Path, final: Path) -> bool:
-    """Rename a file unless the name exists. Return False on a file system without hard links."""
-    try:
-        os.link(temporary, final)
-    except OSError:
-        if strict_paths.exists(final):
-            raise FileExistsError(errno.EEXIST, "File exists") from None
-        return False
-    temporary.unlink()
-    return True
+    with file_errors(path):
+        if strict_paths.exists(path) and not strict_paths.is_file(path):
+            raise OSError(errno.EINVAL, "not a regular file")
+        with atomic_write(final, temporary, exclusive=True, replace=replace, buffering=0) as file:
+            yield write

@@ -2,7 +2,7 @@
 
 import os
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, BinaryIO, Literal, get_args
 
@@ -101,6 +101,12 @@ class ArchiveParams:
         archive_store(self)
 
 
+class ArchiveUrl(ArchiveParams):
+    """An archive for which only the URL was given. A folder completes it with the settings that it has recorded."""
+
+    __slots__ = ()
+
+
 def archive_store(params: ArchiveParams) -> ObjectStore:
     """Check the location and the keys, without contacting the store."""
     from exdbsql.backup.encryption import Keys
@@ -109,9 +115,16 @@ def archive_store(params: ArchiveParams) -> ObjectStore:
     return open_store(params.url, Keys(params.recipients), "archive")
 
 
+def with_absolute_url(params: ArchiveParams) -> ArchiveParams:
+    """The same settings for a process with another working directory."""
+    from exdbsql.backup.stores import is_url
+
+    return params if is_url(params.url) else replace(params, url=archive_store(params).location)
+
+
 def archive_params(given: PathName | ArchiveParams | None) -> ArchiveParams | None:
     """Check an `archive` argument."""
-    return given if isinstance(given, ArchiveParams | None) else ArchiveParams(given)
+    return given if isinstance(given, ArchiveParams | None) else ArchiveUrl(given)
 
 
 def check_without_archive(given: object) -> None:

@@ -141,7 +141,7 @@ class BackupSchedule(Schedule):
         made = info.created_at
         while strict_paths.exists(path := self._folder / f"{self._name}-{made:{_TIME}}-{info.source_id:016x}{suffix}"):
             made += timedelta(microseconds=1)  # A clock can repeat a time.
-        unnamed.replace(path)
+        unnamed.replace(path)  # The file is complete and synced. Only its name had to wait for its content.
         sync_folder(self._folder)
         return path, info
 

@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.backup.database_id import database_id
 from exdbsql.backup.file_format import (
-    EARLIER_VERSIONS,
     MANIFEST,
+    PREVIOUS_VERSION,
     REPLICATED,
     VERSION,
     Manifest,
@@ -26,7 +26,6 @@ from exdbsql.backup.file_format import (
 )
 from exdbsql.backup.information import ArchiveStatus, BackupInfo, ScheduleStatus, canceled, stale_error
 from exdbsql.backup.left_out_rows import nodes_with_other_chunks
-from exdbsql.cluster.features import SUPPORTED_LEVEL
 from exdbsql.cluster.replica.file_spool import FileSpool
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.image import OWN, image
@@ -36,7 +35,7 @@ from exdbsql.replication.peers.backup_marks import MARK, missed_mark
 from exdbsql.schema.changes.sealing import for_backup
 from exdbsql.schema.errors import BusyError, ClusterError, Error, InternalError, ProtocolError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.objects.system_tables import SLOTS
+from exdbsql.schema.model.objects.system_tables import UNSAVED_TABLES
 from exdbsql.schema.model.objects.table import Table, TableKind
 from exdbsql.schema.types.codec import pack
 
@@ -95,7 +94,7 @@ class BackupSource:
             case ["begin"] | ["begin", "all"]:
                 # A client of 0.5.0 sends a bare "begin" by default, and means one node. It gets all nodes on purpose,
                 # because its user has not accepted a partial backup. Only a newer client can ask for less.
-                self._streams[session] = self._stream(EARLIER_VERSIONS[5], all_nodes=True, allow_stale=False)
+                self._streams[session] = self._stream(PREVIOUS_VERSION, all_nodes=True, allow_stale=False)
             case words if words != ["read"]:
                 raise ProtocolError(f"unknown backup step {step!r}")
         stream = self._streams.get(session)
@@ -117,7 +116,9 @@ class BackupSource:
         """
         snapshot = _Snapshot(self._engine, stack, is_marked=True)
         manifest = replace(self._capture(snapshot, all_nodes=False, allow_stale=True), dictionary=snapshot.dictionary)
-        version = max(self._version(), EARLIER_VERSIONS[4])  # A detached node can archive below that level.
+        # Until the activation, 0.5.0 may restore the backup. A detached node can have definitions that it would misread.
+        is_detached = self._replication is not None and self._replication.is_detached
+        version = VERSION if is_detached or self._engine.features.has_level_6() else PREVIOUS_VERSION
         return snapshot.mark, manifest.info.created_at, encode(snapshot.records(manifest, version), version)
 
     def members_with_other_rows(self, tables: Collection[Table]) -> list[int]:
@@ -129,11 +130,6 @@ class BackupSource:
                 return []
             spools = {node: snapshot.spool(node) for node in info.nodes}
         return nodes_with_other_chunks(spools.__getitem__, info, [info.node_id], tables)
-
-    def _version(self) -> int:
-        """The format that all releases of the cluster's feature level can read."""
-        level = SUPPORTED_LEVEL if self._replication is None else self._replication.node.feature_level
-        return EARLIER_VERSIONS.get(level, VERSION)
 
     @cached_property
     def _database_id(self) -> int:
@@ -153,7 +149,8 @@ class BackupSource:
             snapshot = _Snapshot(self._engine, stack)
             manifest = self._capture(snapshot, all_nodes=all_nodes, allow_stale=allow_stale)
             yield info_to_bytes(manifest.info, client_version)
-            version = self._version()
+            # Only the newest format records which nodes a backup lacks.
+            version = VERSION if self._engine.features.has_level_6() else client_version
             for piece in _in_pieces(encode(snapshot.records(manifest, version), version)):
                 yield [piece, snapshot.rows_read]
 
@@ -184,7 +181,7 @@ class _Snapshot:
         engine = self._engine
         for section, kinds in ((REPLICATED, {TableKind.REPLICATED}), (engine.node_id, OWN)):
             self._sections[section] = self._stack.enter_context(closing(image(engine, kinds)))
-        self._rows = sum(store.count() for store in engine.stores() if store.definition is not SLOTS)
+        self._rows = sum(store.count() for store in engine.stores() if store.definition.id not in UNSAVED_TABLES)
         self.dictionary, self._position = engine.dictionary, engine.applied_position
         if self._is_marked:
             self.mark = engine.history.mark()

@@ -73,7 +73,11 @@ class Hosts:
 
     def _greet(self, address: Address | SharedName) -> Greeting:
         connected = open_socket(address, self.options.connect_timeout)
-        wire = WireSocket(connected, OPEN_AGAIN) if isinstance(address, SharedName) else WireSocket(connected)
+        wire = (
+            WireSocket(connected, OPEN_AGAIN)
+            if isinstance(address, SharedName) and not address.is_folder
+            else WireSocket(connected)
+        )
         try:
             welcome = log_in(wire, address, self.target, self.options)
         except ProtocolError as error:

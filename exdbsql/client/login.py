@@ -21,6 +21,7 @@ from exdbsql.protocol.wire_socket import WireSocket
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.credentials.accounts import account_password, account_password_file
 from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.files.encodings import read_text
 from exdbsql.schema.versioning.version import PACKAGE_VERSION
 
 CLIENT: Final = f"exdbsql-python {PACKAGE_VERSION}"
@@ -39,7 +40,7 @@ def log_in(wire: WireSocket, address: Address | SharedName, target: Target, opti
     """Log in on a new connection, and return the fields of the welcome.
 
     Raises:
-        OperationalError: the node refuses, TLS fails (08001), or the connection is lost (08006).
+        OperationalError: the node refuses, is too old or fails at TLS (08001), or the connection is lost (08006).
         ProtocolError: the node's reply is invalid.
         InterfaceError: `sslrootcert` cannot be loaded.
     """
@@ -47,12 +48,12 @@ def log_in(wire: WireSocket, address: Address | SharedName, target: Target, opti
 
     def hello(*, tls: bool) -> list[Any]:
         if tls and options.requires_tls:
-            return login_messages.hello(CLIENT, None, None, tls=True, has_password=False)
+            return login_messages.hello(CLIENT, None, None, tls=True)
         return login_messages.hello(
             CLIENT, target.database, target.user, tls=tls, has_password=bool(password), settings=options.settings
         )
 
-    if isinstance(address, SharedName) or options.sslmode == "disable":
+    if isinstance(address, SharedName) or address.is_socket or options.sslmode == "disable":
         reply = _ask(wire, hello(tls=False))
     elif (reply := _ask(wire, hello(tls=True))) == login_messages.START_TLS:
         _start_tls(wire, address, options)
@@ -80,12 +81,7 @@ def log_in(wire: WireSocket, address: Address | SharedName, target: Target, opti
                 "By default, a role without a password admits only the server's own account and root.",
             )
     welcome = messages.check_welcome(reply)
-    if options.settings and not welcome.get("takes_settings"):
-        raise OperationalError(
-            f"the node at {address} is too old for the URL options application_name and options",
-            sqlstate=states.CANNOT_CONNECT,
-            hint="Upgrade the node, or use SET. PGAPPNAME and PGOPTIONS also set these options.",
-        )
+    login_messages.check_release(welcome, address)
     return welcome
 
 
@@ -146,6 +142,6 @@ def _lines(path: Path) -> list[str]:
     with suppress(OSError, ValueError):
         mode = path.stat().st_mode
         if stat.S_ISREG(mode) and (os.name == "nt" or not mode & 0o077):
-            return path.read_text("utf-8-sig", "replace").split("\n")
+            return read_text(path, "replace").split("\n")
         logging.getLogger("exdbsql").warning('password file "%s" is ignored: it must be a file with mode 0600', path)
     return []

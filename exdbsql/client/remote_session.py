@@ -44,7 +44,7 @@ from exdbsql.schema.errors import (
     OperationalError,
     ProtocolError,
 )
-from exdbsql.schema.lexer.identifiers import quote_name, quote_text
+from exdbsql.schema.lexer.identifiers import quote_name, quote_setting
 from exdbsql.schema.threads.locks import new_lock
 
 if TYPE_CHECKING:
@@ -80,22 +80,24 @@ class RemoteSession:
 
     def __init__(self, hosts: Hosts) -> None:
         self._hosts = hosts
-        self._autocommit = False
+        self._autocommit = self._has_postgresql_defaults = self._may_have_run = False
         self._notices: list[str] = []
         self._request_ids = itertools.count(1)
         self._shapes: dict[int, tuple[Any, Shape]] = {}
         """The last shape of each statement, as sent and as decoded, by the hash of its text."""
         self._busy = new_lock()
         self.cluster = RemoteCalls(lambda name, arguments: self._ask("call", name, arguments))
-        self._begin(hosts.first())
+        self._begin(self._first_greeting())
         close_in_children(self)
+
+    def _first_greeting(self) -> Greeting:
+        return self._hosts.first()
 
     def _begin(self, greeting: Greeting) -> None:
         """Be a new session of the node that has greeted."""
         welcome = self.welcome = greeting.welcome
         node_id, names = welcome.get("node_id"), welcome.get("names")
         self._wire = greeting.wire
-        self._page_rows = -PAGE_ROWS if welcome.get("columnar") else PAGE_ROWS
         self._address = greeting.address
         self._database = str(welcome.get("database"))
         self._node_id = node_id if isinstance(node_id, int) else None
@@ -145,14 +147,21 @@ class RemoteSession:
         return False
 
     def _go_on_after(self, address: Address | SharedName) -> None:
+        self._continue_with(self._hosts.first_after(address), catches_up=True)
+
+    def _continue_with(self, greeting: Greeting, *, catches_up: bool) -> None:
+        """Be a new session with the settings of the present one."""
         autocommit, own = self._autocommit, self._own
         assert own is not None
-        self._begin(self._hosts.first_after(address))
+        self._begin(greeting)
         try:
             self.autocommit = True
+            if self._has_postgresql_defaults:
+                self.use_postgresql_defaults()
             for name, value in own.items():
-                self.run(f"SET {quote_name(name)} = {quote_text(value)}")
-            if self._node_id is not None:
+                # SET needs no privilege on set_config(). A node of 0.5.0 reads a name like session.x only if it is quoted.
+                self.run(f"SET {quote_name(name)} = {quote_setting(name, value)}")
+            if catches_up and self._node_id is not None:
                 self.cluster.catch_up()
             self.autocommit = autocommit
         except BaseException:
@@ -171,6 +180,11 @@ class RemoteSession:
     def transaction_state(self) -> str:
         """ "idle", "open", "failed" or "disconnected", as of the last reply."""
         return self._state
+
+    @property
+    def may_have_uncommitted_settings(self) -> bool:
+        """True after an uncommitted SET, but also with a temporary table, an advisory lock or LISTEN."""
+        return self._own is None
 
     @property
     def target_description(self) -> tuple[str, int | None]:
@@ -198,9 +212,10 @@ class RemoteSession:
         return dictionary_from_wire(new_dictionary, self._ask("dictionary"))
 
     def use_postgresql_defaults(self) -> None:
-        """Give a new session the defaults of PostgreSQL's clients, unless the server is too old for that."""
+        """Give a new session the defaults of PostgreSQL's clients, unless the server runs 0.5.0."""
         if self.welcome.get("has_postgresql_defaults"):
             self._ask("call", "postgresql_defaults", [])
+            self._has_postgresql_defaults = True
 
     def receive_notifications(self, timeout_s: float) -> list[Notification]:
         """Wait for the next batch of notifications. Return none after the timeout."""
@@ -225,10 +240,10 @@ class RemoteSession:
                 check_text(sql)
                 parameters = sendable(parameters)
         if sql in _PLAIN_BEGIN and self._state == IDLE and not parameters and self.copying is None:
-            payload = self._ask("begin") if self._has_begun else self._ask("execute", sql, None, self._page_rows)
+            payload = self._ask("begin") if self._has_begun else self._ask("execute", sql, None, -PAGE_ROWS)
             self._has_begun = type(payload) is tuple
         else:
-            payload = self._ask("execute", sql, parameters, self._page_rows)
+            payload = self._ask("execute", sql, parameters, -PAGE_ROWS)
         return payload if type(payload) is tuple else self._answer(payload, sql)
 
     def run_many(self, sql: str, rows: Sequence[Any]) -> Answer:
@@ -299,7 +314,7 @@ class RemoteSession:
                 rows.extend(unpack_page(received.pop()))
 
         for _ in range(READ_AHEAD_PAGES):
-            match self._ask("next", result_id, self._page_rows, meanwhile=decode):
+            match self._ask("next", result_id, -PAGE_ROWS, meanwhile=decode):
                 case [bytes(data) | [bytes(data)] as page, bool(is_last)]:
                     received.append(page)
                 case _:
@@ -435,8 +450,9 @@ class RemoteSession:
                 self._fail_unsent(operation)
                 raise
             self._disconnect()
+            self._may_have_run = was_sent
             if commits and was_sent:  # what is not whole is never carried out
-                raise self._unknown(operation, request_id, error) from error
+                raise self._unknown(operation, arguments, request_id, error) from error
             raise
         self._wire.forget()
         return reply
@@ -497,19 +513,23 @@ class RemoteSession:
             self._notices = [*self._notices, *reply.notices][-max(KEPT_NOTICES, len(reply.notices)) :]
         return reply
 
-    def _unknown(self, operation: str, request_id: int, error: Error) -> Error:
+    def _unknown(self, operation: str, arguments: Sequence[Any], request_id: int, error: Error) -> Error:
         what = "transaction" if operation == "commit" else "statement"
-        bound = self._alone if operation.endswith(messages.NAMED) else self._bound
         message = f"{error.message}; whether the {what} took effect is not known"
-        if self._names is None:
+        if (commit_id := self._commit_id(operation, arguments, request_id)) is None:
             return OperationalError(
                 message, sqlstate=states.TRANSACTION_RESOLUTION_UNKNOWN, hint="check the data before you retry"
             )
         return CommitOutcomeUnknownError(
-            message,
-            transaction_id=text_of_bound(bound, request_id) if bound else text_of(name_of(self._names, request_id)),
-            hint="call transaction_status(transaction_id) on another node before you retry",
+            message, transaction_id=commit_id, hint="call transaction_status(transaction_id) before you retry"
         )
+
+    def _commit_id(self, operation: str, arguments: Sequence[Any], request_id: int) -> str | None:
+        del arguments
+        if self._names is None:
+            return None
+        bound = self._alone if operation.endswith(messages.NAMED) else self._bound
+        return text_of_bound(bound, request_id) if bound else text_of(name_of(self._names, request_id))
 
     def _disconnect(self) -> None:
         self._state = DISCONNECTED

@@ -7,12 +7,11 @@ write transactions.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from contextlib import closing, contextmanager
+from contextlib import contextmanager
 from copy import copy
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Protocol, cast
 
-from exdbsql.cluster.features import LEVEL_5_FORMS, PARTIAL_REPLICAS, SUPPORTED_LEVEL
 from exdbsql.cluster.information import ClusterInfo, ExchangeNodes, ExchangeReport, NodeInfo
 from exdbsql.cluster.parameters import ClusterParams, ClusterWindow, wrong
 from exdbsql.cluster.threads.waits import Wait
@@ -22,13 +21,13 @@ from exdbsql.common.interface import Where
 from exdbsql.engine.distributed.missed_changes import overruled_warning, replaced_warning, report_replaced
 from exdbsql.engine.distributed.rejections import quarantine_warning
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.distribution.shipment import ACCEPT, RELOAD, SIDES
-from exdbsql.schema.errors import BusyError, ClusterError, NotClusterError, OperationalError
+from exdbsql.schema.distribution.shipment import ACCEPT, DISCARD, RELOAD, SIDES
+from exdbsql.schema.errors import BusyError, ClusterError, NotClusterError, OperationalError, ProgrammingError
 from exdbsql.schema.model.names.routine_lookup import written_name
 from exdbsql.schema.model.objects.admissions import Admission
+from exdbsql.schema.model.objects.table import TableKind
 from exdbsql.schema.model.statements.access_actions import RemoveSite
 from exdbsql.schema.model.statements.ddl_statements import AccessChange
-from exdbsql.schema.threads.cancellation import Cancellation
 
 if TYPE_CHECKING:
     from exdbsql.cluster.host.node import ClusterNode
@@ -38,19 +37,12 @@ if TYPE_CHECKING:
 class SessionWait(Wait):
     """A blocking call, with the session and the role that made it."""
 
-    __slots__ = ("_statement", "pid", "role")
+    __slots__ = ("pid", "role")
 
     def __init__(self, session: Any, is_statement: bool) -> None:
-        super().__init__()
+        super().__init__(session.cancellation.check if is_statement else bool)
         self.pid: int = session.pid
         self.role: str = session.settings.session_user
-        self._statement: Cancellation | None = session.cancellation if is_statement else None
-
-    def check(self) -> None:
-        """For a statement, also raise if it is cancelled or has timed out, or if its session has ended."""
-        super().check()
-        if self._statement is not None:
-            self._statement.check()
 
 
 class NodeCalls:
@@ -196,15 +188,35 @@ class NodeCalls:
         if self.replication.is_detached:
             raise ClusterError(f"a detached node cannot run {what}")
         self._leave_transaction_for(what)
-        change = AccessChange("ALTER CLUSTER", action, role=self._session.settings.current_user)
-        with closing(self._database.open_session()) as own:  # the caller's transaction cannot undo it
-            own.autocommit = True
-            own.perform(lambda transaction: transaction.execute_ddl(change))
+        self._database.commit_ddl(AccessChange("ALTER CLUSTER", action, role=self._session.settings.current_user))
 
     def set_rank(self, node_id: int, rank: int) -> None:
         """Give a member another rank."""
         self._require_operator("change a rank")
+        if rank == 0 and self.replication.can_commit():
+            self.catch_up()
+            for database, home in self._database.engine.dictionary.database_homes.items():
+                if home.node == node_id:
+                    name = self.replication.homes.shown(database)
+                    raise ClusterError(
+                        f'node {node_id} must stay a voter, because it is the home of database "{name}"',
+                        hint="Run ALTER CLUSTER MOVE HOME first.",
+                    )
         self.node.operator.set_rank(node_id, rank)
+
+    def move_home(self, name: str, node_id: int, *, force: bool) -> list[str]:
+        """Make a voter the home of a database, and wait until it serves that. Return warnings."""
+        with self._placing("move a home") as wait:
+            self._leave_transaction_for("ALTER CLUSTER MOVE HOME")
+            self.catch_up()
+            engine, keeper = self._database.engine, self._database.home_keeper
+            database = name if engine.dictionary.has_database(name) else ""
+            if not database and name != self._database.name:
+                raise ProgrammingError(f'database "{name}" does not exist', sqlstate=states.INVALID_CATALOG_NAME)
+            if not engine.features.has_level_6():
+                raise ClusterError("no database has a home before the upgrade", hint="Run ALTER CLUSTER UPGRADE.")
+            assert keeper is not None
+            return keeper.moves.move(database, node_id, wait.check, force=force)
 
     def transfer_leadership(self, node_id: int) -> None:
         """Make a voter the leader, and wait until it leads."""
@@ -215,11 +227,7 @@ class NodeCalls:
         """Store the nodes that should lead, the best first. An empty list clears the preference."""
         with self._placing("prefer a leader") as wait:
             self.node.operator.check_voters(node_ids, wait)
-            if node_ids:
-                self.node.require_level(LEVEL_5_FORMS, "ALTER CLUSTER PREFER LEADER")
-            self.catch_up()
-            if node_ids or self.node.operator.preferred_leaders():  # clearing nothing must not need the level
-                self.node.operator.prefer_leaders(node_ids, wait)
+            self.node.operator.prefer_leaders(node_ids, wait)
 
     @contextmanager
     def _placing(self, what: str) -> Iterator[Wait]:
@@ -231,14 +239,33 @@ class NodeCalls:
             self.replication.wait_ready(wait)
             yield wait
 
-    def upgrade(self) -> None:
-        """Activate this version's feature level. Raises NotSupportedError if a member lacks it."""
+    def upgrade(self, *, skips_absent_sites: bool = False, withholds_tables: bool = False) -> list[str]:
+        """Activate this version's feature level, and respell the definitions of earlier releases. Return warnings.
+
+        Raises:
+            NotSupportedError: a member lacks the level.
+            OperationalError: confined sites would lose tables, without `withholds_tables`.
+        """
+        from exdbsql.engine.upgrade.respelling import respell
+        from exdbsql.replication.site_upgrade import refuse_losses, send_first_result
+
         self._require_operator("upgrade the cluster")
         if self.replication.is_detached:
             raise ClusterError("a detached node cannot upgrade its cluster")
+        self._leave_transaction_for("ALTER CLUSTER UPGRADE")
         with self._cancellable() as wait:
             self.replication.wait_member(wait)
-        self.node.require_level(SUPPORTED_LEVEL, "ALTER CLUSTER UPGRADE")
+        tables = self._database.engine.dictionary.tables.values()
+        is_volatile = self.replication.storage is None and any(one.kind is TableKind.DISTRIBUTED for one in tables)
+        skipped = self.node.upgrade(
+            skips_absent_sites=skips_absent_sites,
+            would_lose_rows=is_volatile,
+            check=lambda: None if withholds_tables else refuse_losses(self._database.engine),
+        )
+        send_first_result(self._database.engine, self.replication)
+        self.catch_up()
+        warnings = [f"site {node_id} cannot connect until it runs this version" for node_id in skipped]
+        return warnings + respell(self._database.engine.dictionary, self._database.commit_ddl)
 
     def info(self) -> ClusterInfo:
         """The node's counters."""
@@ -278,8 +305,9 @@ class NodeCalls:
             if tables is not None and call == "gather":
                 chosen.require_deliverable()
             if filters := chosen.filters():
-                self._prepare_partial_replica("a row filter")
+                self._session.renew()  # the constants of the conditions may have taken a snapshot
             keep = _keep_of(call, on_conflict)
+            nodes = self.replication.homes.route(self._session.names.path.database, nodes)
             report = self.node.exchange.ship(
                 call, chosen.names, nodes, keep=keep, wait=wait, filters=filters, may_skip=self.is_scheduled
             )
@@ -303,10 +331,14 @@ class NodeCalls:
             chosen = ExchangeTables(self._session, tables, where)
             if keep == ACCEPT:
                 chosen.require_owner()
-            chosen.require("SELECT", "INSERT", "UPDATE", "DELETE")
+            chosen.require(*(needed := ("SELECT", "INSERT", "UPDATE", "DELETE")))
+            others = ExchangeTables(self._session, None if keep == DISCARD else (), None)
+            forbidden = others.forbidden(*needed).difference(chosen.names)
             predicates = chosen.predicates()
             self._session.renew()  # the constants of the conditions may have taken a snapshot
-            report = self.node.exchange.resolve_quarantined(predicates, senders, keep, chosen.check_unchanged, wait)
+            report = self.node.exchange.resolve_quarantined(
+                predicates, senders, keep, forbidden, chosen.check_unchanged, wait
+            )
         done, kept = ({written_name(name): n for name, n in part.items()} for part in (report.resolved, report.kept))
         return ExchangeReport(resolved=done, kept=kept)
 
@@ -319,15 +351,13 @@ class NodeCalls:
             if cascade:
                 chosen.cascade()
             chosen.require("DELETE")
+            chosen.require_evictable()
+            self.replication.homes.check_eviction(self._session.names.path.database)
             predicates = chosen.predicates()
-            self._prepare_partial_replica("EVICT")
+            self._session.renew()  # the constants of the conditions may have taken a snapshot
             report: ExchangeReport = self.node.exchange.evict(predicates, nodes, chosen.check_unchanged, wait)
         evicted, kept = ({written_name(name): n for name, n in part.items()} for part in (report.evicted, report.kept))
         return replace(report, evicted=evicted, kept=kept)
-
-    def _prepare_partial_replica(self, feature: str) -> None:
-        self._session.renew()  # the constants of the conditions may have taken a snapshot
-        self.node.require_level(PARTIAL_REPLICAS, feature)
 
     @contextmanager
     def _exchanging(self, call: str) -> Iterator[Wait]:
@@ -375,6 +405,14 @@ class NodeCalls:
 
     def transaction_status(self, transaction_id: str) -> str:
         """ "committed", "void" or "unknown"."""
+        storage, last_commits = self._database.storage, self._database.system_keeper.last_commits
+        if (
+            self._database.replication is None
+            and storage is not None
+            and (status := last_commits.status(transaction_id))
+        ):
+            storage.settle(wait=True, own_bytes=0)
+            return status
         return self.replication.transaction_status(transaction_id)
 
     def catch_up(self) -> None:

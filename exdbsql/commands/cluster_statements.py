@@ -12,7 +12,9 @@
     ALTER CLUSTER NODE 2 RANK 0                   change a member's rank
     ALTER CLUSTER TRANSFER LEADERSHIP TO NODE 2   make a voter the leader now
     ALTER CLUSTER PREFER LEADER {2, 0 | NONE}     store the nodes that should lead, the best first
-    ALTER CLUSTER UPGRADE                         activate this version's feature level, which is permanent
+    ALTER CLUSTER MOVE HOME OF app TO NODE 2      make a voter serve a database; FORCE goes on without a lost one
+    ALTER CLUSTER UPGRADE [SKIP ABSENT SITES] [WITHHOLD TABLES]
+                                                  activate this version's feature level, which is permanent
     ALTER CLUSTER FORCE RECOVERY                  continue from this node's data after losing the others
 """
 
@@ -39,7 +41,10 @@ def alter_cluster(session: ClusterSession, statement: AlterCluster) -> None:
         case "STOP":
             calls.stop()
         case "UPGRADE":
-            calls.upgrade()
+            for warning in calls.upgrade(
+                skips_absent_sites=statement.skips_absent_sites, withholds_tables=statement.withholds_tables
+            ):
+                session.notice(f"WARNING: {warning}")
         case "REMOVE NODE":
             calls.remove_node(statement.node)
         case "ADMIT SITE":
@@ -51,5 +56,8 @@ def alter_cluster(session: ClusterSession, statement: AlterCluster) -> None:
             calls.transfer_leadership(statement.node)
         case "PREFER LEADER":
             calls.prefer_leaders(statement.nodes)
+        case "MOVE HOME":
+            for warning in calls.move_home(statement.database, statement.node, force=statement.force):
+                session.notice(f"WARNING: {warning}")
         case _:
             session.notice(f"WARNING: {calls.force_recovery()}")

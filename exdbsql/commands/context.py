@@ -24,11 +24,13 @@ if TYPE_CHECKING:
     from exdbsql.engine.txn.session_sequences import SessionValues
     from exdbsql.engine.txn.transaction import Transaction
     from exdbsql.replication.durability.node_storage import NodeStorage
+    from exdbsql.replication.home_keeper import HomeKeeper
     from exdbsql.replication.replicator import Replication
+    from exdbsql.replication.system_keeper import SystemKeeper
     from exdbsql.schema.isolation.lock_modes import TableLocks
     from exdbsql.schema.model.dictionary import Dictionary
     from exdbsql.schema.model.objects.table import Table
-    from exdbsql.schema.model.statements.ddl_statements import AlterDatabase, CreateDatabase, DropDatabase
+    from exdbsql.schema.model.statements.ddl_statements import AlterDatabase, CreateDatabase, DdlStatement, DropDatabase
 
 
 class CommandModes(Protocol):
@@ -79,6 +81,9 @@ class CommandBlock(Protocol):
 
     def begin(self, modes: Modes) -> None:
         """Open an explicit transaction block."""
+
+    def open_for_setting(self) -> None:
+        """Begin the transaction of a setting that ends with it."""
 
     def rollback(self) -> None:
         """Roll back the transaction."""
@@ -304,10 +309,15 @@ class CommandDatabase(Protocol):
     statements: StatementCache
     replication: Replication | None
     backups: BackupSource
+    system_keeper: SystemKeeper
+    home_keeper: HomeKeeper | None
     storage: Storage | NodeStorage | None
 
     def open_session(self) -> Any:
         """Open a session of the built-in superuser."""
+
+    def commit_ddl(self, statement: DdlStatement) -> None:
+        """Commit a statement in a session of its own."""
 
     def rehearse(self, transaction: Transaction) -> None:
         """Build the tables and indexes of a transaction's DDL on all nodes, ahead of its commit."""
@@ -317,9 +327,6 @@ class CommandDatabase(Protocol):
 
     def require_quorum(self) -> None:
         """Raise an error if the node cannot write to replicated tables."""
-
-    def require_level(self, level: int, feature: str) -> None:
-        """Require a feature level on all members."""
 
     def follow_early_data(self) -> None:
         """Pass the node's early data setting to all sessions."""

@@ -13,12 +13,12 @@ from exdbsql.engine.query.filters.predicates import local_predicate, row_filter
 from exdbsql.engine.query.filters.stored_text import to_stored
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.distribution.shipment import RowChoice
-from exdbsql.schema.errors import ConflictError, ProgrammingError
+from exdbsql.schema.errors import ConflictError, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.names.search_path import Names
 from exdbsql.schema.model.objects.access import ObjectKey, denied
 from exdbsql.schema.model.objects.table import Table, TableKind
-from exdbsql.schema.model.partitioning.partition_tree import subtree_of
+from exdbsql.schema.model.partitioning.partition_tree import ancestors_of, subtree_of
 from exdbsql.schema.model.row_security import has_row_privilege, require_unrestricted
 
 
@@ -80,16 +80,30 @@ class ExchangeTables:
         Exchanges cannot apply its policies, so the role must also bypass them. A confined site's own role is exempt there,
         because the hub applies its rights.
         """
+        self._require_on(self.names, self._partitioned, privileges)
+
+    def forbidden(self, *privileges: str) -> set[str]:
+        """Return the tables for which `require` would fail."""
+        found = set()
+        for name in self.names:
+            parents = [one.name for one in ancestors_of(self._dictionary, self._dictionary.table(name))]
+            try:
+                self._require_on([name], parents, privileges)
+            except ProgrammingError:
+                found.add(name)
+        return found
+
+    def _require_on(self, names: Sequence[str], parents: Sequence[str], privileges: Sequence[str]) -> None:
         access, user = self._dictionary.access, self._session.settings.current_user
         if self._site and not access.is_superuser(user) and access.is_member(user, self._site.role, inherited=True):
             return
         if self._dictionary.access.is_superuser(self._session.settings.current_user):
             self._session.require_superuser("exchange rows")  # fails if the session's role was dropped
             return
-        for name in self.names:
+        for name in names:
             for privilege in (*privileges, "SELECT") if name in self._where else privileges:
                 self._session.require_privilege(self._dictionary.table(name), privilege)
-        for name in (*self._partitioned, *self.names):
+        for name in (*parents, *names):
             require_unrestricted(self._dictionary, name, self._session.settings.current_user, "exchanging rows")
 
     def require_owner(self) -> None:
@@ -107,6 +121,15 @@ class ExchangeTables:
                 error = denied(f"permission denied for table {bare_name(name)}")
                 error.detail = f'The site\'s role "{self._site.role}" lacks SELECT.'
                 raise error
+
+    def require_evictable(self) -> None:
+        """Raise 0A000 for a table with counters. The insert of an evicted key would add to the evicted row."""
+        for name in self.names:
+            if self._dictionary.table(name).counters:
+                raise NotSupportedError(
+                    f"cannot evict rows of table {bare_name(name)}, because it has counters",
+                    hint="Evict the other tables without CASCADE.",
+                )
 
     def filters(self) -> dict[str, str]:
         """Return the stored text of each condition."""

@@ -9,6 +9,7 @@ These are statements so that embedded and remote clients get the same results::
     SHOW CLUSTER                      property, value: state, term, leader, log, quorum, members, counters
     SHOW NODES                        node, address, rank, state, role
     SHOW QUORUM                       why can or can't I write: by node and rank
+    SHOW HOMES                        database, node, state: the voter that serves each distributed database
     SHOW UNSHIPPED                    table, node, rows: the DISTRIBUTED rows that each other member lacks
     SHOW EXCHANGES                    pid, command, phase, rows done, rows total
     SHOW TRANSACTION STATUS 'id'      what became of a transaction: committed, void or unknown
@@ -30,6 +31,7 @@ from exdbsql.commands.context import CommandSession
 from exdbsql.commands.syntax.control import Show
 from exdbsql.commands.syntax.exchange_syntax import QUARANTINE_HINT
 from exdbsql.common.result import Answer, ColumnInfo, Row, Shape
+from exdbsql.monitoring.homes import home_statuses
 from exdbsql.monitoring.status import cluster_status
 from exdbsql.monitoring.warnings import cluster_warnings
 from exdbsql.schema import sqlstate as states
@@ -51,6 +53,7 @@ from exdbsql.schema.model.printing.printer import (
     sequence_owner_sql,
 )
 from exdbsql.schema.model.script import identity_sql
+from exdbsql.schema.model.withheld_tables import is_withheld
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.nested_types import is_user_defined, with_element
 from exdbsql.schema.types.sql_types import enum_type
@@ -102,6 +105,9 @@ def _show(session: ClusterSession, statement: Show) -> Answer:
             return _nodes(session)
         case ("quorum",):
             return _quorum(session)
+        case ("homes",):
+            homes = home_statuses(session.engine.dictionary, session.cluster.replication)
+            return _answer(_HOMES, [(one.database, one.node_id, one.state) for one in homes])
         case ("unshipped",):
             return _with_shown_names(session, _unshipped(session))
         case ("exchanges",):
@@ -139,7 +145,7 @@ def _value_of(session: CommandSession, name: str) -> str:
     try:
         return session.settings.get(name.lower())
     except ProgrammingError as error:
-        forms = ("tables", "indexes", "cluster", "nodes", "quorum", "unshipped", "exchanges")
+        forms = ("tables", "indexes", "cluster", "nodes", "quorum", "homes", "unshipped", "exchanges")
         close = difflib.get_close_matches(name, forms, n=1, cutoff=0.75)
         if close:
             error.hint = f"did you mean SHOW {close[0].upper()}?"
@@ -191,6 +197,9 @@ def _tables(session: CommandSession) -> Answer:
     tables = sorted(_own_tables(session), key=lambda table: split_name(table.name))
     access, user = session.dictionary.access, session.settings.current_user
     hidden = [name for name in counts if not access.allows(user, ObjectKey("table", name), "SELECT")]
+    hidden += [
+        t.name for t in tables if any(is_withheld(session.dictionary, one) for one in leaves_of(session.dictionary, t))
+    ]
     totals = {
         t.name: sum(counts.get(leaf.name, 0) for leaf in leaves_of(session.dictionary, t))
         for t in tables
@@ -289,6 +298,7 @@ FORGOTTEN_AFTER_MS: Final = 30_000
 
 _CLUSTER: Final = _shape("SHOW", "property", "value")
 _NODES: Final = _shape("SHOW", "node:integer", "address", "rank:integer", "state", "role")
+_HOMES: Final = _shape("SHOW", "database", "node:integer", "state")
 _QUORUM: Final = _shape("SHOW", "node", "address", "rank:integer", "counts:integer", "state")
 
 

@@ -1,7 +1,5 @@
 """Checks the settings that ALTER ROLE and ALTER DATABASE store."""
 
-from exdbsql.cluster.features import LEVEL_3_DDL
-from exdbsql.commands.configuration.server_settings import server_settings
 from exdbsql.commands.configuration.setting_definitions import find_setting
 from exdbsql.commands.configuration.settings import Settings
 from exdbsql.commands.context import CommandSession
@@ -21,6 +19,4 @@ def with_checked_setting[Change: (ConfigureRole, AlterDatabase)](session: Comman
         session.require_superuser(f"set {name}")
     value = session.settings.get(name) if change.from_current else change.value
     Settings().set(name, value)
-    if value is not None and name in server_settings():  # An older node would refuse the logins.
-        session.database.require_level(LEVEL_3_DDL, f"storing the setting {name}")
     return replace(change, value=value)

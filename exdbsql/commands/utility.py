@@ -280,6 +280,7 @@ def _set_modes(session: CommandSession, modes: Modes, for_session: bool) -> Answ
     elif session.block.autocommitting:
         _warn_of_no_block(session, "SET TRANSACTION")
     else:
+        session.block.open_for_setting()
         session.block.set_modes(modes)
     return _done("SET")
 
@@ -356,6 +357,8 @@ def _set(session: CommandSession, statement: SetVariable) -> Answer:
         elif statement.value is not None:
             session.settings.check_identity(name, statement.value)
     else:
+        if statement.local:
+            session.block.open_for_setting()
         undone = statement.local or _is_undone(session, name)
         change = partial(session.settings.set, name, statement.value, local=statement.local, in_transaction=undone)
         if name in DECLARED:  # Its value may name an object.

@@ -39,14 +39,21 @@ LIBPQ_VARIABLES = {
 
 @dataclass(frozen=True, slots=True)
 class Address:
-    """A host (name or number, without brackets) and a TCP port."""
+    """A host (name or number, without brackets) and a TCP port. As in libpq, a host can be a socket's directory."""
 
     host: str
     port: int
 
     def __str__(self) -> str:
+        if self.is_socket:
+            return f"{quote(self.host, safe='')}:{self.port}"
         host = f"[{self.host}]" if ":" in self.host else self.host
         return f"{host}:{self.port}"
+
+    @property
+    def is_socket(self) -> bool:
+        """Whether the host is the directory of a Unix socket."""
+        return self.host.startswith("/")
 
     @property
     def is_loopback(self) -> bool:
@@ -56,12 +63,13 @@ class Address:
 
 @dataclass(frozen=True, slots=True)
 class SharedName:
-    """A database that a process of this machine shares (``is_shm=True``), by its `dbname`."""
+    """A database that a process of this machine shares. `dbname` is its name, or the path of its folder."""
 
     dbname: str
+    is_folder: bool = False
 
     def __str__(self) -> str:
-        return f"{SCHEME}:///{quote(self.dbname, safe='')}"
+        return self.dbname if self.is_folder else f"{SCHEME}:///{quote(self.dbname, safe='')}"
 
 
 def parse_address(text: str, *, default_port: int | None = None, lowest_port: int = 1) -> Address:
@@ -249,10 +257,14 @@ def paired_addresses(hosts: str, ports: str) -> tuple[Address, ...]:
         numbers *= len(names)
     if len(numbers) != len(names):
         raise InterfaceError(f"could not match {len(numbers)} port numbers to {len(names)} hosts")
-    if any(name.startswith("/") for name in names):
-        raise InterfaceError(f"host {hosts!r} is a socket directory, but exdbsql servers listen only on TCP")
-    names = [f"[{name}]" if ":" in name else name or "127.0.0.1" for name in names]
-    return tuple(parse_address(f"{name}:{port or LIBPQ_PORT}") for name, port in zip(names, numbers, strict=True))
+    return tuple(map(_libpq_address, names, numbers))
+
+
+def _libpq_address(host: str, port: str) -> Address:
+    if host.startswith("/"):
+        return Address(host, _libpq_address("localhost", port).port)
+    name = f"[{host}]" if ":" in host else host or "127.0.0.1"
+    return parse_address(f"{name}:{port or LIBPQ_PORT}")
 
 
 def _without_password(text: str) -> str:

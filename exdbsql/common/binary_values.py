@@ -17,7 +17,6 @@ from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values import object_names
 from exdbsql.schema.values.array import MAX_DIMENSIONS, Array
-from exdbsql.schema.values.array_bounds import keeps_former_result
 from exdbsql.schema.values.interval import MICROSECONDS_PER_DAY, Interval
 from exdbsql.schema.values.record import Record
 
@@ -193,7 +192,7 @@ def _decode_array(element: Codec, oid: int, data: bytes) -> Array:
     for length in reversed(lengths[1:] if values else ()):
         values = tuple(Array.of_elements(values[at : at + length]) for at in range(0, len(values), length))
     array = Array.of_elements(values)
-    if bounds.count(1) == count or not values or keeps_former_result("the bounds of a binary value are ignored"):
+    if bounds.count(1) == count or not values:
         return array
     return array.with_bounds(*bounds)
 

@@ -9,8 +9,10 @@ open its own connections. The parent is unaffected.
 import contextlib
 import os
 from collections.abc import Iterable
-from typing import Protocol
+from typing import Final, Protocol
 from weakref import WeakSet
+
+from exdbsql.schema.threads.locks import new_reentrant_lock
 
 HINT = "a forked process cannot use its parent's databases and connections: open them after the fork"
 
@@ -30,15 +32,18 @@ class _Process:
         self.closed_something = False
 
     def after_fork(self) -> None:
-        for thing in list(self.there):
+        inherited, self.there = list(self.there), WeakSet()
+        for thing in inherited:
             thing.after_fork()
             self.closed_something = True
-        self.there = WeakSet()
 
 
 _process = _Process()
+NO_FORK: Final = new_reentrant_lock()
+"""While a thread holds it, other threads do not fork."""
 if hasattr(os, "register_at_fork"):  # not on Windows, which has no fork
     os.register_at_fork(after_in_child=_process.after_fork)
+    os.register_at_fork(before=NO_FORK.acquire, after_in_parent=NO_FORK.release, after_in_child=NO_FORK.release)
 
 
 def close_in_children(thing: Forkable) -> None:

@@ -134,6 +134,10 @@ class SessionInterface(Protocol):
         """ "idle", "open", "failed" or "disconnected"."""
 
     @property
+    def may_have_uncommitted_settings(self) -> bool:
+        """Whether a rollback might undo a SET. That is possible in an idle session too."""
+
+    @property
     def target_description(self) -> tuple[str, int | None]:
         """The database's name, and the node's id where it is in a cluster."""
 

@@ -39,10 +39,10 @@ def suits_columns(rows: Sequence[Row]) -> bool:
     return len(rows) >= MIN_ROWS and 0 < len(rows[0]) <= len(rows)
 
 
-def pack_columns(rows: Sequence[Row], positions: Iterable[int] | None = None, *, forms: int = codec.ALL_FORMS) -> bytes:
+def pack_columns(rows: Sequence[Row], positions: Iterable[int] | None = None) -> bytes:
     """Encode all columns of at least one row, or those at `positions`."""
     positions = range(len(rows[0])) if positions is None else positions
-    return codec.pack_for_client([_column([row[at] for row in rows]) for at in positions], forms)
+    return codec.pack_for_client([_column([row[at] for row in rows]) for at in positions])
 
 
 def _column(values: list[Any]) -> tuple[str | None, Any]:

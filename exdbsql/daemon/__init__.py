@@ -1,5 +1,1 @@
-"""The node process: configuration, initialization and start-up.
-
-This package may import `schema`, `engine` and `cluster`. Within `exdbsql`, it may import `common`, `replication`,
-`commands`, `session`, `protocol`, `client`, `dbapi`, `database`, `server`, `api`.
-"""
+"""A node's configuration, initialization and start-up, in a server or in an application."""

@@ -63,7 +63,7 @@ def _initial_verifier(config: NodeConfig) -> str | None:
             if os.name == "posix" and path.stat().st_mode & stat.S_IROTH:
                 log.warning("every user can read the administrator's password in %s: set its mode to 0600", path)
         except (OSError, ValueError) as error:
-            why = error.strerror if isinstance(error, OSError) else "it is not text"
+            why = error.strerror if isinstance(error, OSError) else "it is not UTF-8 text"
             raise file_error(path, f"sql.{key} cannot be read: {why}") from None
     else:
         return None

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from exdbsql.daemon.generated_files import create_files, invalid, replace_file
 from exdbsql.daemon.host_names import HOST_NAME, checked_host
-from exdbsql.schema.files import strict_paths
+from exdbsql.schema.files import encodings, strict_paths
 
 _PAIRS: Final = (("node.crt", "node.key"), ("tls.crt", "tls.key"))
 """The second pair has the names in a TLS secret of Kubernetes."""
@@ -41,7 +41,7 @@ def require_name(ssl_params: dict[str, Any], host: str) -> None:
 
     path = Path(ssl_params["cert_file_pem"])
     try:
-        names = [name.lower() for name in names_of(path.read_text(encoding="utf-8"))]
+        names = [name.lower() for name in names_of(encodings.read_text(path, errors="replace"))]
     except OSError, ValueError:  # Loading the certificate reports a faulty file.
         return
     if host not in names and f"*.{host.partition('.')[2]}" not in names:

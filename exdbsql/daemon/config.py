@@ -50,10 +50,11 @@ from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.query.filters.constants import with_parameters
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, InterfaceError, InvalidParameterError
-from exdbsql.schema.files.encodings import decode_file
+from exdbsql.schema.files.encodings import decode_file, read_text
 from exdbsql.schema.files.local_paths import local_path, refuse_url
 from exdbsql.schema.model.objects.table import StorageOption
 from exdbsql.schema.syntax.parse import parse_expression
+from exdbsql.server.drain import DEFAULT_TIMEOUT_S
 
 log = logging.getLogger("exdbsql.cluster")
 
@@ -186,7 +187,7 @@ class ShutdownSection(_Section):
     """``[shutdown]``: how a node drains after SIGTERM, in seconds."""
 
     delay: float = Field(default=0.0, ge=0, le=86_400)
-    timeout: float = Field(default=7.0, ge=0, le=86_400)
+    timeout: float = Field(default=DEFAULT_TIMEOUT_S, ge=0, le=86_400)
 
 
 class _ScheduleSection(_Section):
@@ -410,7 +411,7 @@ def _read_secret(key: str, path: Path) -> str:
         if os.name == "posix" and path.stat().st_mode & stat.S_IROTH:
             log.warning("every user can read the cluster secret in %s: set its mode to 0600", path)
     except (OSError, UnicodeError) as error:
-        why = error.strerror if isinstance(error, OSError) else "it is not text"
+        why = error.strerror if isinstance(error, OSError) else "it is not UTF-8 text"
         raise file_error(path, f"cluster.{key} cannot be read: {why}") from None
     except InvalidParameterError as error:
         raise file_error(path, error.message) from None
@@ -495,13 +496,13 @@ def load_config(path: str | Path) -> NodeConfig:
 def read_config(path: Path) -> dict[str, Any]:
     """Parse a configuration file without checking its keys. Raises like :func:`load_config`."""
     try:
-        text = decode_file(path.read_bytes())
+        text = read_text(path)
     except FileNotFoundError:
         raise file_error(path, "no such file", hint="`exdbsql init --nodes 3 DIR` writes configurations") from None
     except (OSError, UnicodeError) as error:
         raise file_error(path, f"cannot be read: {error}") from None
     try:
-        return tomllib.loads(text.replace("\r\n", "\n").replace("\r", "\n"))
+        return tomllib.loads(text)
     except tomllib.TOMLDecodeError as error:
         raise file_error(path, f"not TOML: {error}", hint=_syntax_hint(text, error)) from None
 
@@ -509,7 +510,7 @@ def read_config(path: Path) -> dict[str, Any]:
 def _syntax_hint(text: str, error: tomllib.TOMLDecodeError) -> str | None:
     """Names a character in the faulty line that word processors or Windows paths introduce."""
     place = re.search(r"at line (\d+)", str(error))
-    line = re.split(r"\r\n?|\n", text)[int(place[1]) - 1] if place else ""
+    line = text.split("\n")[int(place[1]) - 1] if place else ""
     if odd := re.search("[\0\u00a0\u200b\u2018-\u201e\ufeff]", line):
         name = unicodedata.name(odd[0], "null").lower()
         return (

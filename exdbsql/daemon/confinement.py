@@ -26,7 +26,6 @@ from exdbsql.daemon.generated_files import invalid, replace_file
 from exdbsql.daemon.site_roles import GROUP, SAMPLE_GRANTS, SAMPLE_POLICIES
 from exdbsql.daemon.site_schedules import SAMPLE_SCHEMA
 from exdbsql.schema.credentials.passwords import make_verifier
-from exdbsql.schema.files.encodings import decode_file
 
 _NEXT: Final = "next"
 _SECRET: Final = deployment.SECRET_LINE + "\n"
@@ -102,7 +101,7 @@ def _edited(folder: Path, lines: str) -> str:
     """A node's configuration with other lines about the secret. The user's settings and comments stay."""
     path = folder / "node.toml"
     values = read_config(path)
-    before, *after = _SECRET_LINES.split(re.sub(r"\r\n?", "\n", decode_file(path.read_bytes())) + "\n")
+    before, *after = _SECRET_LINES.split(read_text(path) + "\n")
     text = (before + lines + "".join(after)).removesuffix("\n")
     cluster = values.get("cluster")
     if after and isinstance(cluster, dict) and "secret" not in cluster:

@@ -27,7 +27,7 @@ from exdbsql.daemon.new_node import with_settings_of
 from exdbsql.daemon.ports import LOOPBACK
 from exdbsql.daemon.site_roles import ADMIT_SCRIPT, GROUP, SAMPLE_GRANTS, SAMPLE_POLICIES, admit_script
 from exdbsql.daemon.site_schedules import SAMPLE_SCHEMA, hub_schedules, read_schedules, sample_schedules
-from exdbsql.schema.files import strict_paths
+from exdbsql.schema.files import encodings, strict_paths
 
 CERTIFICATE_DAYS: Final = 365
 
@@ -260,15 +260,23 @@ def add_host(
     days: int = CERTIFICATE_DAYS,
     *,
     is_site: bool = False,
+    is_confined: bool = True,
     schedules: Path | None = None,
 ) -> Path:
     """Write and return the folder of a new node, which gets the next id.
 
     A voter gets the last voter's settings. A site gets only the file `schedules`, or else the deployment's schedules.
-    Raises InterfaceError or OSError. The manifest changes last, so a failed call can be repeated.
+    The first site decides whether all are confined. Raises InterfaceError or OSError. The manifest changes last, so a
+    failed call can be repeated.
     """
     manifest, authority = open_deployment(folder)
     common_names = [] if is_site else manifest.common_names()
+    starts_confining = is_site and is_confined and not (manifest.sites or manifest.is_confined)
+    manifest.is_confined |= starts_confining
+    if is_site and is_confined and not manifest.is_confined:
+        raise invalid(f"the sites of {folder} are trusted", "Convert them with exdbsql confine, or add --trusted.")
+    if is_site and manifest.is_confined and not is_confined:
+        raise invalid(f"the sites of {folder} are confined", "Omit --trusted, and grant the site's role what it needs.")
     host = manifest.add(host, is_site)
     manifest.set_alt_names(host, [*dict.fromkeys([*common_names, *alt_names])])
     shared = {name: read_text(folder / name) for name in _SHARED}
@@ -281,6 +289,8 @@ def add_host(
     voters = [folder / manifest.hosts[voter] / "node.toml" for voter in manifest.voters]
     model = None if is_site else next(filter(strict_paths.exists, reversed(voters[:-1])), None)
     files = _host_files(manifest, host, authority, shared, days, model)
+    if starts_confining:
+        files[f"{host}/{ADMIT_SCRIPT}"] = GROUP.lstrip() + files[f"{host}/{ADMIT_SCRIPT}"]
     config = f"{host}/node.toml"
     if (
         strict_paths.is_file(folder / config)
@@ -396,11 +406,11 @@ def open_deployment(folder: Path, *, is_confining: bool = False) -> tuple[Manife
 def read_text(path: Path) -> str:
     """Read a file of a deployment. Raises InterfaceError."""
     try:
-        text = path.read_text(encoding="utf-8-sig")
+        text = encodings.read_text(path)
     except FileNotFoundError:
         hint = "Give the folder that `exdbsql init --hosts` or `--sites` wrote."
         raise invalid(f"{path} does not exist", hint) from None
-    except UnicodeError:
+    except UnicodeError:  # Its message would show a byte of a secret.
         raise invalid(f"{path} is not UTF-8 text") from None
     if len(text.strip()) < {".secret": MIN_SECRET_LENGTH, ".password": 1}.get(path.suffix, 0):
         raise invalid(f"{path} is {'too short' if text.strip() else 'empty'}", "Copy it from the folder of a voter.")

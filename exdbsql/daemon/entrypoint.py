@@ -7,6 +7,7 @@ from typing import Final
 
 from exdbsql.daemon.initdb import Account, Initdb
 from exdbsql.daemon.standalone import serve_folder
+from exdbsql.database.folder_settings import FolderSettings
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import InterfaceError
 from exdbsql.schema.files import strict_paths
@@ -28,7 +29,7 @@ def serve_container(folder: Path, scripts: Path) -> None:
             log.warning("environment variable %s is ignored", name)
     if not (os.environ.get(_ADMIN_PASSWORD) or os.environ.get(f"{_ADMIN_PASSWORD}_FILE")):
         os.environ[_ADMIN_PASSWORD] = account.password
-    serve_folder(folder, None, None, initialize=lambda node: Initdb(node, account, scripts).run())
+    serve_folder(folder, FolderSettings(), initialize=lambda node: Initdb(node, account, scripts).run())
 
 
 def _account() -> Account:
@@ -47,7 +48,7 @@ def _value(name: str) -> str:
     try:
         return decode_file(Path(path).read_bytes()).rstrip("\r\n")
     except (OSError, ValueError) as error:
-        why = error.strerror if isinstance(error, OSError) else "it is not text"
+        why = error.strerror if isinstance(error, OSError) else "it is not UTF-8 text"
         raise _error(f"cannot read {path}, which {name}_FILE names: {why}") from None
 
 

@@ -10,7 +10,7 @@ from typing import Final
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import InterfaceError
 from exdbsql.schema.files import strict_paths
-from exdbsql.schema.files.disk_sync import sync_file
+from exdbsql.schema.files.disk_sync import atomic_write, sync_file
 
 _SECRET_SUFFIXES: Final = (".key", ".secret", ".password")
 
@@ -48,17 +48,24 @@ def create_files(folder: Path, files: Mapping[str, str], mode: int = 0o666) -> l
 def replace_file(path: Path, text: str) -> None:
     """Write a file atomically and keep its mode, because a running node may read it. Raises OSError."""
     temporary = path.with_name(f".{secrets.token_hex(4)}.{path.name}")
-    with ExitStack() as undo:
-        _create(temporary, text, undo)
+    _make_parent(path)
+    with atomic_write(path, temporary, mode=_mode(path), exclusive=True) as file:
         with suppress(FileNotFoundError):
             temporary.chmod(path.stat().st_mode)
-        temporary.replace(path)
+        file.write(text.encode())
 
 
-def _create(path: Path, text: str, undo: ExitStack, mode: int = 0o666) -> None:
+def _make_parent(path: Path) -> None:
     path.parent.mkdir(0o700, parents=True, exist_ok=True)  # the folder will also hold the data
-    mode = 0o600 if path.suffix in _SECRET_SUFFIXES else mode
-    with open(path, "x", encoding="utf-8", opener=lambda name, flags: os.open(name, flags, mode)) as file:
+
+
+def _mode(path: Path, usual: int = 0o666) -> int:
+    return 0o600 if path.suffix in _SECRET_SUFFIXES else usual
+
+
+def _create(path: Path, text: str, undo: ExitStack, mode: int) -> None:
+    _make_parent(path)
+    with open(path, "x", encoding="utf-8", opener=lambda name, flags: os.open(name, flags, _mode(path, mode))) as file:
         undo.callback(path.unlink, missing_ok=True)
         file.write(text)
         file.flush()

@@ -123,4 +123,4 @@ def _unique(members: Iterable[Member]) -> tuple[Member, ...]:
 def _reason(founder: Address, answer: Discovery | str) -> str:
     if isinstance(answer, str):
         return answer
-    return f"{founder} answers: {answer.assigned or 'it runs an earlier release, which cannot assign node IDs'}"
+    return f"{founder} answers: {answer.assigned or 'it runs a release before 0.5.0'}"

@@ -6,10 +6,10 @@ The node's address is the entry of ``--join`` that names this machine. Its ID co
 import re
 import socket
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from copy import deepcopy
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final
 
@@ -18,12 +18,12 @@ from exdbsql.cluster.parameters import ClusterParams, NotifyCallback
 from exdbsql.common.address import Address, parse_address
 from exdbsql.daemon.certificate_folder import require_name, use_certificates
 from exdbsql.daemon.config import ClusterSection, NodeConfig
-from exdbsql.daemon.folder_options import JOIN_VARIABLES, FolderOptions, checked, exposed, require_password
+from exdbsql.daemon.folder_options import FolderOptions, exposed, require_password
 from exdbsql.daemon.generated_files import invalid
 from exdbsql.daemon.host_names import HOST_NAME, checked_host
 from exdbsql.daemon.identity import Identity, ask_for_identity, stored_identity
 from exdbsql.daemon.log_writer import Output
-from exdbsql.schema.files.local_paths import local_path
+from exdbsql.database.folder_settings import NO_TLS_VARIABLE, FolderSettings
 
 _IMPLIED: Final = tuple(f"EXDBSQL_CLUSTER_{key}" for key in ("NODEID", "NODES", "FOUNDING", "HUB_ONLY", "CONFINED"))
 
@@ -32,34 +32,6 @@ _PORT_DISTANCE: Final = 100
 """The SQL port is this far below the cluster port by default, and the HTTP port this far above."""
 
 DEFAULT_CLUSTER_PORT: Final = 5600
-
-
-@dataclass(frozen=True)
-class JoinOptions:
-    """The options ``--join``, ``--advertise``, ``--certs`` and ``--no-tls``. An empty value is absent."""
-
-    founders: str = ""
-    advertise: str = ""
-    certs: Path | None = None
-    no_tls: bool = False
-
-    def with_variables(self, environment: Mapping[str, str]) -> JoinOptions:
-        """These options, with the missing ones from their variables. Raises InterfaceError."""
-        texts = {field: environment.get(name, "").strip() for field, name in JOIN_VARIABLES.items()}
-        if (no_tls := texts["no_tls"].lower()) not in ("", "true", "false"):
-            raise invalid(f"environment variable {JOIN_VARIABLES['no_tls']}: expected true or false, not {no_tls!r}")
-        certs, without_tls = self.certs, self.no_tls
-        if not (certs or without_tls):
-            certs = local_path(JOIN_VARIABLES["certs"], texts["certs"]) if texts["certs"] else None
-            without_tls = no_tls == "true"
-        options = JoinOptions(
-            self.founders or texts["founders"], self.advertise or texts["advertise"], certs, without_tls
-        )
-        if options != JoinOptions() and not options.founders:
-            raise invalid("--advertise, --certs and --no-tls, or their variables, need --join or EXDBSQL_CLUSTER_JOIN")
-        if options.certs and options.no_tls:
-            raise invalid("--certs and --no-tls cannot be combined")
-        return options
 
 
 class _ProvisionalSection(ClusterSection):
@@ -79,13 +51,17 @@ class JoiningNode:
         InterfaceError: from any call. An option or a variable is invalid, or the node would be unprotected.
     """
 
-    def __init__(self, folder: FolderOptions, join: JoinOptions) -> None:
+    def __init__(self, folder: FolderOptions, join: FolderSettings) -> None:
+        if not join.join:
+            raise invalid("--advertise, --certs and --no-tls, or their variables, need --join or EXDBSQL_CLUSTER_JOIN")
+        if join.certs and join.no_tls:
+            raise invalid("--certs and --no-tls cannot be combined")
         self.is_provisional = False
-        self._options, self._founders, self._no_tls = folder, founders_in(join.founders), join.no_tls
+        self._options, self._founders, self._no_tls = folder, founders_in(join.join), join.no_tls
         self._advertised = cluster_address(join.advertise) if join.advertise else None
         self._values = folder.values(refused=_IMPLIED, reason="cannot be combined with --join")
         if join.certs:
-            use_certificates(self._values, join.certs)
+            use_certificates(self._values, Path(join.certs))
         for address in [self._advertised, *self._founders]:
             self._require_protection(address)
 
@@ -128,7 +104,7 @@ class JoiningNode:
 
     def _config(self, own: Address, identity: Identity) -> NodeConfig:
         values, host = deepcopy(self._values), _bind_host(own)
-        sql, http, cluster = (values.setdefault(section, {}) for section in ("sql", "http", "cluster"))
+        sql, cluster = values.setdefault("sql", {}), values.setdefault("cluster", {})
         cluster |= {"nodeId": identity.node_id, "nodes": identity.nodes(own, self._founders)}
         cluster.setdefault("tls_required", not self._no_tls)
         for address in own, _listen(cluster, Address(host, own.port)):
@@ -138,13 +114,16 @@ class JoiningNode:
             sql.setdefault("auth", "password")
         sql.setdefault("activity_scope", "cluster")
         sql.setdefault("require_ssl", "ssl_cert_file" in sql and not self._no_tls)
-        self._options.choose_sql_address(sql, Address(host, max(own.port - _PORT_DISTANCE, 0)))
-        status_page = _listen(http, Address(host, (own.port + _PORT_DISTANCE) % 65536))
-        if HOST_NAME.fullmatch(own.host) and isinstance(names := http.setdefault("allowed_hosts", []), list):
-            names.append(own.host)
-        for address in parse_address(sql["listen"], lowest_port=0), status_page:
-            self._require_protection(address, is_cluster_port=False)
-        config, self.is_provisional = checked(values), identity.is_provisional
+        if self._options.has_sql_port:
+            self._options.choose_sql_address(sql, Address(host, max(own.port - _PORT_DISTANCE, 0)))
+            self._require_protection(parse_address(sql["listen"], lowest_port=0), is_cluster_port=False)
+        if "http" in values or not self._options.is_embedded:
+            http = values.setdefault("http", {})
+            status_page = _listen(http, Address(host, (own.port + _PORT_DISTANCE) % 65536))
+            if HOST_NAME.fullmatch(own.host) and isinstance(names := http.setdefault("allowed_hosts", []), list):
+                names.append(own.host)
+            self._require_protection(status_page, is_cluster_port=False)
+        config, self.is_provisional = self._options.checked(values), identity.is_provisional
         if identity.is_provisional:
             return config.model_copy(update={"cluster": _ProvisionalSection.model_validate(cluster)})
         return config
@@ -158,12 +137,13 @@ class JoiningNode:
             raise exposed(address, "a cluster secret", hint)
         if is_cluster_port and cluster.get("secret_required") is False:
             raise exposed(address, "a cluster secret", "Unset EXDBSQL_CLUSTER_SECRET_REQUIRED.")
-        require_password(dict(sql), address)
+        if not (is_cluster_port and self._options.is_embedded):
+            require_password(dict(sql), address)
         has_peer_tls = not is_cluster_port or cluster.get("nwparams", {}).get("ssl_params")
         if not (self._no_tls or (has_peer_tls and sql.get("ssl_cert_file"))):
             hint = (
                 "Give --certs a folder that exdbsql certs DIR --create has written. On a trusted network, --no-tls "
-                f"or {JOIN_VARIABLES['no_tls']}=true sends all data in clear text."
+                f"or {NO_TLS_VARIABLE}=true sends all data in clear text."
             )
             raise exposed(address, "TLS", hint)
 

@@ -24,6 +24,7 @@ from exdbsql.daemon.ports import reserve_ports
 from exdbsql.dbapi.connection import Connection
 from exdbsql.schema.errors import Error
 from exdbsql.schema.files import strict_paths
+from exdbsql.schema.files.encodings import read_text
 from exdbsql.schema.files.local_paths import local_path
 
 START_TIMEOUT_S: Final = 60.0
@@ -99,7 +100,7 @@ class LocalCluster:
     def config(self, node: int) -> dict[str, Any]:
         """The parsed configuration file."""
         try:
-            return tomllib.loads(self._file(node, "toml").read_text(encoding="utf-8"))
+            return tomllib.loads(read_text(self._file(node, "toml")))
         except FileNotFoundError:
             raise NodeError(f"the cluster has no node {node}") from None
 

@@ -1,4 +1,4 @@
-"""The SQL with which ``exdbsql init --confined`` and ``exdbsql confine`` give each site a role and admit it."""
+"""The SQL with which ``exdbsql init --sites`` and ``exdbsql confine`` give each site a role and admit it."""
 
 from typing import Final
 

@@ -5,7 +5,7 @@ from pathlib import Path
 from typing import Final
 
 from exdbsql.daemon.config import check_config, file_error, read_config
-from exdbsql.schema.files.encodings import decode_file
+from exdbsql.schema.files.encodings import read_text
 
 SAMPLE_SCHEMA: Final = """\
 -- The start-up schema. It must be the same on all nodes. Make later changes with DDL on the hub.
@@ -75,7 +75,7 @@ def read_schedules(path: Path, hub: list[int]) -> str:
     values = read_config(path)
     if not values:
         raise file_error(path, "the file has no schedule")
-    text = re.sub(r"\r\n?", "\n", decode_file(path.read_bytes()))
+    text = read_text(path)
     # A key before the first header would become a part of the section after which the text is appended.
     if values.keys() - _SECTIONS or not re.match(r"(?>\s|#.*)*+\[", text):
         raise file_error(path, "the schedules of a site can only have [[scatter]], [[gather]] and [[evict]] sections")

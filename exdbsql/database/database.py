@@ -13,11 +13,10 @@ from contextvars import copy_context
 from functools import partial
 from pathlib import Path
 from time import monotonic
-from typing import TYPE_CHECKING, Final, Self, cast
+from typing import TYPE_CHECKING, Final, cast
 
 from exdbsql.backup.files import file_errors
 from exdbsql.backup.source import BackupSource
-from exdbsql.cluster.features import LEVEL_3_DDL
 from exdbsql.cluster.threads import callbacks
 from exdbsql.cluster.threads.fibers import offload
 from exdbsql.commands.planning.cache_budget import CacheBudget
@@ -25,6 +24,7 @@ from exdbsql.commands.planning.statement_cache import DdlText, StatementCache
 from exdbsql.common.forking import close_in_children, hint_after_fork
 from exdbsql.common.notifications import NotificationBroker, Sent
 from exdbsql.database.reclaimer import Reclaimer
+from exdbsql.dbapi import database as public
 from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.bulk.costs import spill_for_commit
 from exdbsql.engine.database import Database as Engine
@@ -47,7 +47,8 @@ from exdbsql.schema.files import strict_paths
 from exdbsql.schema.files.disk_sync import make_folder, sync_folder
 from exdbsql.schema.model.names.search_path import SearchPath
 from exdbsql.schema.model.objects.access import SUPERUSER
-from exdbsql.schema.sqlstate import OBJECT_NOT_IN_PREREQUISITE_STATE
+from exdbsql.schema.model.statements.ddl_statements import DdlStatement
+from exdbsql.schema.sqlstate import ADMIN_SHUTDOWN, OBJECT_NOT_IN_PREREQUISITE_STATE
 from exdbsql.schema.threads.locks import new_reentrant_lock
 from exdbsql.session.databases import CLOSE_WAIT_S
 from exdbsql.session.group_commit import GroupCommit
@@ -62,9 +63,9 @@ from exdbsql.session.system.setting_functions import SettingFunctions
 if TYPE_CHECKING:
     from exdbsql.archive.archiver import Archiver
     from exdbsql.backup.information import ArchiveParams, WithoutArchive
-    from exdbsql.dbapi.async_connection import AsyncConnection
     from exdbsql.engine.durability.storage import Storage
     from exdbsql.replication.durability.node_storage import NodeStorage
+    from exdbsql.replication.home_keeper import HomeKeeper
     from exdbsql.replication.replicator import Replication
     from exdbsql.streaming.slots import SessionSlots
 
@@ -72,11 +73,12 @@ _END_TIMEOUT_S: Final = 5.0
 """How long `close` waits for what other threads run to stop."""
 
 
-class Database:
-    """An open database.
+class Database(public.Database):
+    """An open database whose rows are in this process.
 
     Attributes:
         name: the `dbname`.
+        other_names: those under which a login also finds the default database.
         engine: the tables and transactions.
         statements: the statement cache.
         locks: the lock manager.
@@ -89,6 +91,7 @@ class Database:
         group_commit: flushes the storage of a standalone database, or None.
         backups: the running backups, and the status of scheduled ones.
         system_keeper: assigns and aborts transaction IDs.
+        home_keeper: copies and moves the databases that have a home, or None outside a cluster.
         is_stopping: its server drains or stops, and reports that it is not ready.
         activity: reports and signals the sessions.
     """
@@ -101,6 +104,7 @@ class Database:
         storage: Storage | NodeStorage | None = None,
     ) -> None:
         self.name = name
+        self.other_names: Collection[str] = ()
         self.engine = engine
         engine.name = name
         with engine.commit_lock:
@@ -120,6 +124,7 @@ class Database:
         self.group_commit = GroupCommit(cast("Storage", storage)) if storage and not replication else None
         self.backups = BackupSource(engine, replication, storage.folder if storage and not replication else None)
         self._archiver: Archiver | None = None
+        self._may_migrate = self.group_commit is not None and cast("Storage", storage).is_of_earlier_release
         self.system_keeper = SystemKeeper(engine, replication)
         if self.group_commit is not None:
             self.system_keeper.slots.flush = partial(self.group_commit.settle, wait=True, own_bytes=0)
@@ -127,6 +132,12 @@ class Database:
         self.pids = Pids[Session](self.node_id or 0)
         self.activity = NodeActivity(self)
         self._sessions = self.pids.sessions.values()
+        self.home_keeper: HomeKeeper | None = None
+        if replication is not None:
+            from exdbsql.replication import home_keeper  # Only a node loads the cluster.
+
+            self.home_keeper = home_keeper.HomeKeeper(engine, replication, self.commit_ddl)
+        engine.hooks.on_access_changed = partial(_follow_access, self._sessions, replication, self.home_keeper)
         engine.hooks.on_database_removed = partial(_end_sessions, self._sessions)
         engine.hooks.has_other_writers = partial(_has_other_writers, self._sessions, replication is not None)
         engine.hooks.on_late_constraint = ViolationScans(engine).request
@@ -141,11 +152,12 @@ class Database:
             replication.forget_plans = self.statements.forget_plans
             if replication.uses_tls:
                 self.certificates.add("cluster", replication.node.certificates)
-        engine.features.before_ddl = self._prefer_newest_ddl
         self._lock = new_reentrant_lock()  # a forgotten connection may be collected, and forgets its session, inside it
         self._closed = self.is_stopping = False
         engine.history.ready()
         close_in_children(self)
+        if self.home_keeper is not None:
+            self.home_keeper.wake()
 
     @property
     def dictionary(self) -> Dictionary:
@@ -163,17 +175,11 @@ class Database:
         Raises:
             InterfaceError: the database is closed.
         """
-        return Connection(self._log_in(self.open_session(), database), plain_values=plain_values)
+        return Connection(self.log_in(database), plain_values=plain_values)
 
-    def connect_async(self, database: str | None = None, *, plain_values: bool = False) -> AsyncConnection:
-        """Open a connection for this thread's event loop. This method is not a coroutine.
-
-        Raises:
-            InterfaceError: the database is closed, or no event loop is running.
-        """
-        from exdbsql.dbapi.async_connection import AsyncConnection  # loads asyncio
-
-        return AsyncConnection(self.connect(database, plain_values=plain_values))
+    def log_in(self, database: str | None) -> Session:
+        """Open the session of a connection."""
+        return self._log_in(self.open_session(), database)
 
     def open_session(self, database: str | None = None) -> Session:
         """Open a session. Without `database` it has not logged in, and so lacks the stored settings.
@@ -202,10 +208,12 @@ class Database:
             raise
         return session
 
-    def start_archive(
+    def finish_opening(
         self, params: ArchiveParams | None, without_archive: WithoutArchive | None = None, marker: Path | None = None
     ) -> None:
-        """Archive until the database closes, unless `params` is None. A database in memory notes that in `marker`.
+        """Migrate the directory of an earlier release, and archive until the database closes if `params` is given.
+
+        A database in memory notes in `marker` that it archives.
 
         Raises:
             OperationalError: 55000, the directory has been archived, and the first two arguments are None. 58030, the
@@ -216,19 +224,27 @@ class Database:
                 on_error.callback(self.close)
                 _update_marker(marker, self.name, params, without_archive)
                 on_error.pop_all()
-        if params is None and self._archiver is None and self.engine.history.is_archived:
+        if params is None and self.engine.history.is_archived:
             if without_archive is None:
                 self.close()
                 raise _lacks_archive(self.name)
             if without_archive == "end":
                 self.engine.history.end_archiving()
-        if params is not None and self._archiver is None:
+        if self.storage is not None and (params is not None or without_archive == "end"):
+            from exdbsql.database.folder_settings import update_recorded_archive
+
+            folder = self.storage.folder.resolve()
+            update_recorded_archive(folder if self.replication is None else folder.parent, params)
+        if self._may_migrate:  # Only now, because a refused start must leave the directory to its former release.
+            from exdbsql.engine.upgrade.directories import migrate
+
+            self._may_migrate = False
+            migrate(cast("Storage", self.storage))
+        if params is not None:
             from exdbsql.archive.archiver import Archiver
 
             self._archiver = Archiver(params, self.engine, self.replication, self.backups)
             self.backups.archive_status = self._archiver.status
-        elif self._archiver is not None and params not in (None, self._archiver.params):
-            raise InterfaceError(f"the database {self.name} is already open with other archive settings")
 
     def sessions(self) -> list[Session]:
         """The open sessions."""
@@ -337,21 +353,6 @@ class Database:
         if self.replication is not None:
             self.replication.require_quorum()
 
-    def supports_level(self, level: int) -> bool:
-        """Whether all members are known to support a feature level. True without a cluster."""
-        return self.replication is None or bool(self.replication.node.supports_level(level))
-
-    def require_level(self, level: int, feature: str) -> None:
-        """Call this before proposing a log entry that needs a feature level. The first call activates the level.
-
-        Raises:
-            NotSupportedError: a member is not known to support the level; the message names `feature`.
-            NoQuorumError: the activation cannot be committed.
-        """
-        if self.replication is not None and not self.replication.is_detached:
-            self.replication.wait_member()
-            self.replication.node.require_level(level, feature)
-
     def wait_ready(self) -> None:
         """Before the first use of a replicated table: wait until this node has the cluster's rows.
 
@@ -373,12 +374,6 @@ class Database:
         is_member = replication is None or replication.is_ready or replication.is_detached
         return is_member and not self.engine.commit_lock.locked()
 
-    def _prefer_newest_ddl(self) -> bool:
-        if self.replication is None:
-            return True
-        self.replication.prefer_level(LEVEL_3_DDL)
-        return bool(self.replication.node.feature_level >= LEVEL_3_DDL)
-
     def execute_ddl(self, ddl: DdlText) -> None:
         """Execute DDL in a separate transaction, on all nodes of a cluster.
 
@@ -390,6 +385,12 @@ class Database:
         with closing(self.open_session()) as session:
             session.autocommit = True
             session.run(ddl.text)
+
+    def commit_ddl(self, statement: DdlStatement) -> None:
+        """Commit a statement in a session of its own, so that no caller's transaction can undo it."""
+        with closing(self.open_session()) as session:
+            session.autocommit = True
+            session.perform(lambda transaction: transaction.execute_ddl(statement))
 
     def rehearse(self, transaction: Transaction) -> None:
         """Build the tables and indexes of a transaction's DDL on all nodes, ahead of its commit (R15)."""
@@ -416,13 +417,14 @@ class Database:
         Raises:
             ClusterError: the caller is a cluster callback. The database stays open.
         """
-        if self.replication is not None:
-            callbacks.refuse("close()")
+        self.refuse_close_in_callback()
         with self._lock:
             if self._closed:
                 return
             self._closed = True
             sessions = list(self._sessions)
+        if self.home_keeper is not None:
+            self.home_keeper.task.stop(0)
         for session in sessions:  # all at once: none goes on while others are waited for
             session.begin_shutdown()
         deadline = monotonic() + _END_TIMEOUT_S
@@ -431,6 +433,8 @@ class Database:
         if self.replication is not None:
             self.replication.close()
             self.replication.peer_sessions.close()
+        if self.home_keeper is not None:
+            self.home_keeper.task.join(_END_TIMEOUT_S)
         self.certificates.close()
         self.system_keeper.close()
         if self._archiver is not None:
@@ -441,6 +445,11 @@ class Database:
             self.storage.close()  # its last checkpoint begins a transaction
         self.engine.close()
         self.engine.disk.close()
+
+    def refuse_close_in_callback(self) -> None:
+        """Raise ClusterError in a callback of the cluster, for which a close would wait."""
+        if self.replication is not None:
+            callbacks.refuse("close()")
 
     def after_fork(self) -> None:
         """Close the database in a forked child without sending messages."""
@@ -453,15 +462,20 @@ class Database:
         if self.storage is not None:
             self.storage.after_fork()
 
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(self, *exception: object) -> None:
-        self.close()
-
 
 def _has_other_writers(sessions: Collection[Session], is_member: bool) -> bool:
     return is_member or len(sessions) > 1
+
+
+def _follow_access(sessions: Collection[Session], replication: Replication | None, keeper: HomeKeeper | None) -> None:
+    """End the sessions whose provisional login was revoked, or whose home has moved. They may be listening or streaming."""
+    if replication is not None and not replication.is_ready:  # A joining node replays earlier states of the roles.
+        return
+    for session in list(sessions):
+        if session.terminated_by is None and (error := session.login_refusal() or session.home_refusal(ADMIN_SHUTDOWN)):
+            session.terminate(error)
+    if keeper is not None:
+        keeper.wake()
 
 
 def _end_sessions(sessions: Collection[Session], name: str) -> None:

@@ -3,6 +3,8 @@
 Each other node gets an exchange of its own. One exchange for all would be atomic, so a single offline node or conflict
 would stop every delivery. The usable tables of a database stay together, which keeps their foreign keys intact. An
 eviction names all its nodes at once, because a row must have reached each of them.
+
+In a database with a home, a site exchanges with that voter in place of all others, and the voters need no schedule.
 """
 
 import logging
@@ -10,7 +12,7 @@ import random
 import textwrap
 import threading
 from abc import abstractmethod
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import dataclass, replace
 from itertools import chain
@@ -28,6 +30,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ClusterError, ConflictError, Error, InternalError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import PUBLIC_SCHEMA, bare_name
 from exdbsql.schema.model.names.search_path import Names
+from exdbsql.schema.model.objects.homes import Home
 from exdbsql.schema.model.objects.table import TableKind
 from exdbsql.schema.model.partitioning.partition_tree import subtree_of
 from exdbsql.schema.syntax.parse import parse_expression
@@ -41,6 +44,9 @@ REMINDER_S: Final = 600.0
 
 REPORT_S: Final = 2.0
 """A site renews its report to the hub at this interval."""
+
+MOVE_S: Final = 2.0
+"""A refusal counts as a failure unless the move of a home begins or ends within this time."""
 
 _PAUSES_S: Final = (0.05, 0.2, 0.8)
 """The mean pauses before an exchange is repeated, because another exchange or commit had reserved one of its rows."""
@@ -163,7 +169,7 @@ class ExchangeSchedule(NodeSchedule):
     ) -> None:
         super().__init__(command, interval_s)
         assert database.replication is not None
-        self._database, self._node = database, database.replication.node
+        self._database, self._node, self._homes = database, database.replication.node, database.replication.homes
         self._name, self._command, self._database_name = name, command, database_name
         self._tables, self._nodes, self._where, self._on_conflict = tables, nodes, where, on_conflict
         self._all_databases, self._role, self._cascade = all_databases, role, cascade
@@ -184,9 +190,9 @@ class ExchangeSchedule(NodeSchedule):
 
     def targets(self) -> list[Nodes]:
         """Return the nodes of each exchange. The statuses follow the members."""
-        members = self._node.quorum_report().members
-        listed = self._nodes or [member.node_id for member in members if member.state != "unlinked"]
-        nodes = [node for node in dict.fromkeys(listed) if node != self._node.node_id]
+        nodes = self._listed()
+        if self._database.dictionary.database_homes and (databases := self._databases()):
+            nodes = list(dict.fromkeys(node for name in databases for node in self._peers_in(name, nodes)))
         with self._lock:
             self._statuses = {
                 node: self._statuses.get(node) or ExchangeStatus(self._name, self._command, node, self.interval_s)
@@ -194,6 +200,20 @@ class ExchangeSchedule(NodeSchedule):
             }
             self._publish()
         return [tuple(nodes)] if self._command == "evict" else [(node,) for node in nodes]
+
+    def _listed(self) -> list[int]:
+        members = self._node.quorum_report().members
+        listed = self._nodes or [member.node_id for member in members if member.state != "unlinked"]
+        return [node for node in dict.fromkeys(listed) if node != self._node.node_id]
+
+    def _databases(self) -> list[str | None]:
+        if self._all_databases:
+            return [name or None for name in distributed_tables(self._database.dictionary)]
+        return [self._database_name]
+
+    def _peers_in(self, database: str | None, listed: Sequence[int]) -> Sequence[int]:
+        stored = "" if database in (None, self._database.name) else database
+        return listed if self._command == "evict" else self._homes.scheduled_peers(stored or "", listed)
 
     def reachable(self) -> set[int]:
         """Return the connected nodes, or none while this node is joining."""
@@ -214,12 +234,23 @@ class ExchangeSchedule(NodeSchedule):
         """Run one exchange and record its outcome. Return False if it failed."""
         if self.stopped.is_set() or any(map(self._is_awaited, nodes)):
             return True
+        homes = self._database.dictionary.database_homes
         rows, errors = self._exchange(nodes)
+        if errors and self._has_met_move(homes, nodes, errors):
+            return False
         with self._lock:
             for node in nodes:
                 if node in self._statuses and not self.stopped.is_set():
                     self._record(node, rows, errors)
         return not errors
+
+    def _has_met_move(self, homes: Mapping[str, Home], nodes: Nodes, errors: list[Error]) -> bool:
+        """Whether a run has only failed because a home has moved. A site can hear of the move a little later."""
+        if not (homes and all(error.retryable for error in errors)):
+            return False
+        if self._database.dictionary.database_homes == homes and self.reachable().issuperset(nodes):
+            self.stopped.wait(MOVE_S)
+        return self._database.dictionary.database_homes != homes
 
     def _is_awaited(self, node: int) -> bool:
         """Whether this node is starting and has yet to reach `node`. That is no failure."""
@@ -242,12 +273,11 @@ class ExchangeSchedule(NodeSchedule):
         with _collecting(errors):
             for node in nodes:
                 self._check_reachable(node)
-            if not self._all_databases:
-                return self._exchange_in(self._database_name, nodes, errors), errors
-            for name in distributed_tables(self._database.dictionary):
-                if not self.stopped.is_set():
-                    with _collecting(errors, f'database "{name or self._database.name}": '):
-                        rows += self._exchange_in(name or None, nodes, errors)
+            for name in self._databases():
+                if not self.stopped.is_set() and nodes[0] in self._peers_in(name, self._listed()):
+                    prefix = f'database "{name or self._database.name}": ' if self._all_databases else ""
+                    with _collecting(errors, prefix):
+                        rows += self._exchange_in(name, nodes, errors)
         return rows, errors
 
     def _exchange_in(self, database: str | None, nodes: Nodes, errors: list[Error]) -> int:

@@ -9,15 +9,18 @@
 4. A detached node does not wait for its cluster, and uses the roles that it has.
 5. A site does not catch up, because its link may be slow. The exception is a name that could mean the superuser only
    because the first role has not arrived yet.
+6. A login is provisional if the node could not catch up before it checked the password. The session then ends if the
+   node learns that the login was revoked. A site is always behind, so this applies there only to the superuser, before
+   the first roles have arrived.
 """
 
-from contextlib import suppress
+from collections.abc import Mapping
 from typing import Final
 
 from exdbsql.database.database import Database
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, OperationalError
-from exdbsql.schema.model.objects.access import SUPERUSER
+from exdbsql.schema.model.objects.access import SUPERUSER, Role
 
 REFRESH_TIMEOUT_S: Final = 1.0
 """The longest wait for the cluster's answer. A node notices silent peers only later."""
@@ -50,13 +53,28 @@ def needs_refresh(database: Database, user: str | None) -> bool:
     return bool(replication.node.status().has_quorum and not replication.node.reads.is_cut_off)
 
 
-def refresh_roles(database: Database, timeout_s: float = REFRESH_TIMEOUT_S) -> None:
-    """Wait until the node has applied all that its cluster has committed. Return at once if it has no quorum."""
+def refresh_roles(database: Database, timeout_s: float = REFRESH_TIMEOUT_S) -> bool:
+    """Wait until the node has applied all that its cluster has committed, and return whether it has.
+
+    A node without a quorum does not wait.
+    """
     assert database.replication is not None
     node = database.replication.node
-    with suppress(Error):
+    try:
         node.require_quorum()
         node.read_mark(timeout_s)
+    except Error:
+        return False
+    return True
+
+
+def provisional_roles(database: Database) -> Mapping[str, Role]:
+    """The roles whose logins are provisional if the node has not caught up for them (rule 6)."""
+    replication, roles = database.replication, database.dictionary.access.roles
+    if replication is not None and not replication.hub_only:
+        return roles
+    lacks_roles = database.is_joining and database.engine.keyring.site is None and roles[SUPERUSER].verifier is None
+    return {SUPERUSER: roles[SUPERUSER]} if lacks_roles else {}
 
 
 def roles_unavailable() -> OperationalError:

@@ -21,5 +21,5 @@ class _PrivateDatabase(Database):
 def connect_private(archive: ArchiveParams | None = None) -> Connection:
     """A connection to a new in-memory database."""
     database = _PrivateDatabase("memory", Engine(Dictionary()))
-    database.start_archive(archive)
+    database.finish_opening(archive)
     return database.connect()

@@ -9,8 +9,6 @@ not know yet which it will open. The dictionary of such a script carries the err
 
 import logging
 import re
-from collections.abc import Callable
-from contextlib import suppress
 from dataclasses import dataclass, field, fields, replace
 from functools import partial
 from pathlib import Path
@@ -26,11 +24,14 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.seed import Seed
 from exdbsql.engine.query import dictionary as public
 from exdbsql.engine.query.dictionary import new_dictionary
+from exdbsql.engine.upgrade.schema_files import former_reading, was_always_refused
 from exdbsql.schema import sqlstate
 from exdbsql.schema.credentials.passwords import redact
-from exdbsql.schema.ddl.files import is_path, schema_text
-from exdbsql.schema.ddl.parser import is_ddl, parse_ddl
+from exdbsql.schema.ddl.files import canonical, schema_text
+from exdbsql.schema.ddl.parser import is_ddl
 from exdbsql.schema.errors import DataError, Error, NotSupportedError, ProgrammingError
+from exdbsql.schema.files.encodings import with_line_feeds
+from exdbsql.schema.files.schema_sources import is_path
 from exdbsql.schema.lexer.statements import Splitter, StatementText, first_keywords
 from exdbsql.schema.lexer.tokens import TokenKind, scan, unfinished_error
 from exdbsql.schema.model.dictionary import Dictionary
@@ -38,7 +39,6 @@ from exdbsql.schema.model.objects.admissions import NO_CLUSTER, Admission
 from exdbsql.schema.model.objects.system_tables import LARGE_OBJECTS
 from exdbsql.schema.model.statements.ddl_statements import AccessChange
 from exdbsql.schema.values.input_clock import is_relative
-from exdbsql.schema.versioning.overrides import fallbacks, former_rules, overriding
 from exdbsql.session.session import Session
 
 log = logging.getLogger("exdbsql")
@@ -48,23 +48,7 @@ _IGNORED_COMMAND: Final = re.compile(
 )
 _CONNECT: Final = re.compile(r"\\(c|connect)\b")
 _DATABASE_STATEMENTS: Final = frozenset((verb, "DATABASE") for verb in ("CREATE", "DROP", "ALTER"))
-_ADDITIONS: Final = frozenset(
-    ("CREATE", word)
-    for word in [
-        "TABLE",
-        "LOCAL",
-        "REPLICATED",
-        "DISTRIBUTED",
-        "INDEX",
-        "UNIQUE",
-        "SEQUENCE",
-        "TYPE",
-        "DOMAIN",
-        "VIEW",
-        "EXTENSION",
-    ]
-)
-"""The statements that all earlier releases read with `parse_ddl`, and that name no role."""
+_DISTRIBUTED_DATABASE: Final = "CREATE", "DISTRIBUTED", "DATABASE"
 _COPY_LINE: Final = re.compile(r", line (\d+)")
 
 _END_OF_DATA: Final = re.compile(r"^\\\.[ \t]*\r?$", re.MULTILINE)
@@ -94,30 +78,43 @@ def _definitions(dictionary: Dictionary) -> dict[str, Any]:
     return {part.name: getattr(dictionary, part.name) for part in fields(Dictionary) if part.init}
 
 
+def read_startup_schema(source: str | Path) -> str:
+    """A text that means the same as this file or text."""
+    with schema_text(source) as text:
+        return _with_uniform_lines(text) if is_path(source) else text
+
+
 def load_startup_schema(source: str | Path) -> Dictionary:
     """Read a start-up schema from a file or a text. Errors carry the file, line and column.
 
     An error of a statement becomes `Seed.refusal`. It is raised at once if no earlier release can have accepted the
     script.
     """
-    with schema_text(source) as text:
-        text = _with_uniform_lines(text) if is_path(source) else text
+    text = read_startup_schema(source)
     try:
         dictionary, seed = _run(text)
     except Error as error:
         error.file = str(Path(source)) if is_path(source) else None
-        if _was_always_refused(text, error):
+        run = partial(_run, text, is_quiet=True)
+        if was_always_refused(text, iter(ScriptReader(text).next_statement, None), error, run):
             raise
         log.warning("the start-up schema cannot create a database, so it needs an existing one: %s", error)
-        dictionary, seed = _former_reading(text), Seed({}, {}, refusal=error)
+        dictionary, seed = former_reading(text, lambda: run(skips_errors=True)[0]), Seed({}, {}, refusal=error)
     return dictionary if seed is None else SeededDictionary(**_definitions(dictionary), seed=seed)
+
+
+def check_startup_schema(source: str | Path, database: Database) -> None:
+    """Raise the error that a durable database would give for this schema at its start."""
+    assert database.storage is not None
+    given, seed = split_seed(load_startup_schema(source))
+    database.storage.require_schema(given if database.replication is None else canonical(given), seed)
 
 
 def _with_uniform_lines(text: str) -> str:
     """The line endings of a file of plain DDL must not change its digest."""
     statements = iter(ScriptReader(text).next_statement, None)
     is_plain = "\r" in text and all(is_ddl(first_keywords(one.text)) for one in statements)
-    return re.sub(r"\r\n?", "\n", text) if is_plain else text
+    return with_line_feeds(text) if is_plain else text
 
 
 def _run(text: str, *, is_quiet: bool = False, skips_errors: bool = False) -> tuple[Dictionary, Seed | None]:
@@ -129,49 +126,6 @@ def _run(text: str, *, is_quiet: bool = False, skips_errors: bool = False) -> tu
         script.run(is_quiet=is_quiet, skips_errors=skips_errors)
         seed = Seed.of(database.engine)
         return database.dictionary, replace(seed or Seed({}, {}), reads_clock=True) if script.reads_clock else seed
-
-
-def _was_always_refused(text: str, refusal: Error) -> bool:
-    """Whether it is certain that no earlier release accepted a script. A doubt only delays the error.
-
-    Those releases only parsed plain DDL, and skipped INCLUDE. They ran other scripts in a session, where only a syntax
-    error is independent of results that have been corrected since.
-    """
-    is_syntax = refusal.sqlstate == sqlstate.SYNTAX_ERROR
-    if not is_syntax and (refusal.sqlstate == sqlstate.FEATURE_NOT_SUPPORTED or not _only_adds(text)):
-        return False
-    run = partial(_run, text, is_quiet=True)
-    for rules in fallbacks():  # Any overrides switch off the refusals that stored text is spared.
-        with overriding(rules):
-            parsing = _state_after(lambda: new_dictionary().with_all(parse_ddl(text)))
-            if parsing is None or (_state_after(run) if is_syntax else parsing) != refusal.sqlstate:
-                return False
-    return True
-
-
-def _only_adds(text: str) -> bool:
-    with suppress(Error):
-        statements = iter(ScriptReader(text).next_statement, None)
-        return "include" not in text.lower() and all(first_keywords(one.text) in _ADDITIONS for one in statements)
-    return False
-
-
-def _state_after(read: Callable[[], object]) -> str | None:
-    try:
-        read()
-    except Error as error:
-        return error.sqlstate
-    return None
-
-
-def _former_reading(text: str) -> Dictionary:
-    """Approximate what earlier releases made of a refused script, for the application. No database gets the result."""
-    with former_rules():
-        with suppress(Error):
-            return new_dictionary().with_all(parse_ddl(text))
-        with suppress(Error):
-            return _run(text, is_quiet=True, skips_errors=True)[0]
-    return new_dictionary()
 
 
 class _Script:
@@ -220,7 +174,7 @@ class _Script:
             self.reads_clock = any(one.kind is TokenKind.STRING and is_relative(one.value) for one in scan(sql))
         if _IGNORED_COMMAND.match(sql) or words == ("SET", "CLIENT_ENCODING"):  # the text is already decoded
             return
-        if _CONNECT.match(sql) or words in _DATABASE_STATEMENTS:
+        if _CONNECT.match(sql) or words in _DATABASE_STATEMENTS or first_keywords(sql, 3) == _DISTRIBUTED_DATABASE:
             if self._session.engine.dictionary.relation_names():
                 raise NotSupportedError(
                     "a start-up schema defines one database",

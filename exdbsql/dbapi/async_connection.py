@@ -26,7 +26,7 @@ from typing import TYPE_CHECKING, Any, Final, NoReturn, Self, cast
 from exdbsql.client.remote_session import RemoteSession
 from exdbsql.cluster.threads import fibers
 from exdbsql.cluster.threads.fibers import Fiber, Fibers
-from exdbsql.common.interface import DISCONNECTED
+from exdbsql.common.interface import DISCONNECTED, SessionInterface
 from exdbsql.common.notifications import Notification
 from exdbsql.common.result import Parameters
 from exdbsql.dbapi.async_cluster_calls import AsyncClusterCalls
@@ -329,6 +329,10 @@ class _Bridge:
     def transaction_state(self) -> str:
         return self._connection.transaction_state
 
+    @property
+    def session(self) -> SessionInterface:
+        return self._connection._connection.session
+
     def execute(self, sql: str) -> object:
         return _fiber().ask(self._connection.execute(sql))
 
@@ -343,7 +347,7 @@ class _Bridge:
 
     def resume(self) -> bool:
         """Go on at another node."""
-        resume: Callable[[], bool] | None = getattr(self._connection._connection.session, "resume", None)
+        resume: Callable[[], bool] | None = getattr(self.session, "resume", None)
         return resume is not None and _fiber().ask(self._connection.run(resume))
 
 

@@ -18,7 +18,7 @@ from contextlib import suppress
 from typing import Protocol
 
 from exdbsql.cluster.threads import fibers
-from exdbsql.common.interface import DISCONNECTED
+from exdbsql.common.interface import DISCONNECTED, IDLE, SessionInterface
 from exdbsql.schema.errors import (
     ClusterStoppedError,
     CommitOutcomeUnknownError,
@@ -42,6 +42,10 @@ class Transactional(Protocol):
     @property
     def transaction_state(self) -> str:
         """ "idle", "open", "failed" or "disconnected"."""
+
+    @property
+    def session(self) -> SessionInterface:
+        """Its session."""
 
     def execute(self, sql: str) -> object:
         """Run a statement."""
@@ -83,6 +87,8 @@ def run_transaction[T](
 ) -> T:
     """Run `work` in a transaction and commit it, again after each of `waits` where an error is retryable.
 
+    An earlier SET is committed first.
+
     Args:
         con: the connection.
         work: the transaction.
@@ -96,6 +102,8 @@ def run_transaction[T](
     """
     if con.transaction_state in ("open", "failed"):
         raise within_another()
+    if con.transaction_state == IDLE and con.session.may_have_uncommitted_settings:
+        con.commit()  # Otherwise the rollback before a retry would undo a SET ROLE.
     while True:
         try:
             return _once(con, work, isolation, waits, resume)

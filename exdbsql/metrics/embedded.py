@@ -11,7 +11,7 @@ from exdbsql.database.database import Database
 from exdbsql.metrics.service import HttpService
 from exdbsql.schema.errors import InvalidParameterError
 from exdbsql.schema.files.local_paths import refuse_url
-from exdbsql.server.shared_database import SharedDatabase
+from exdbsql.sharing.shared_database import SharedDatabase
 
 
 def serve_http(

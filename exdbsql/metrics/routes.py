@@ -17,7 +17,7 @@ from exdbsql.database.database import Database
 from exdbsql.metrics import prometheus
 from exdbsql.metrics.access import AccessRules, check_connect
 from exdbsql.metrics.statements import statements_report
-from exdbsql.monitoring.readiness import INITIALIZING
+from exdbsql.monitoring.readiness import INITIALIZING, NOT_HOME, STOPPING
 from exdbsql.monitoring.statements import BOUNDS_S
 from exdbsql.monitoring.status import database_status
 from exdbsql.monitoring.status_types import Status
@@ -86,7 +86,7 @@ class Routes:
         if path == "/health":
             return web.Response(text="ok\n")
         if path == "/ready":
-            if reason := self._status(SUPERUSER, tables=False).why_not_ready:
+            if reason := self._why_not_ready(request.query.get("database")):
                 raise web.HTTPServiceUnavailable(text=f"not ready: {reason}\n" if is_own_host else "not ready\n")
             return web.Response(text="ready\n")
         if path not in ("/metrics", "/status.json", "/statements.json", *self._files):
@@ -97,6 +97,25 @@ class Routes:
         role = await _run_in(self._workers, partial(self._log_in, request, peer, is_encrypted))
         workers = self._gatherers if path == "/statements.json" else self._workers
         return await _run_in(workers, partial(self._content, path, role))
+
+    def _why_not_ready(self, database: str | None) -> str:
+        """A home stays ready for its database while it drains, because no other voter serves that until then.
+
+        A database that does not exist has no home either, so a client without a login cannot tell the two apart.
+        """
+        status = self._status(SUPERUSER, tables=False)
+        if database is None:
+            return status.why_not_ready
+        if database != status.database and not self._database.dictionary.has_database(database):
+            return status.why_not_ready or NOT_HOME
+        home = next((one for one in status.homes if one.database == database), None)
+        if home is not None and (home.node_id, home.state) == (self._database.node_id, "open"):
+            return "" if status.why_not_ready == STOPPING else status.why_not_ready
+        replication = self._database.replication
+        is_closed = replication is not None and replication.homes.is_closed(
+            "" if database == status.database else database
+        )
+        return status.why_not_ready or (NOT_HOME if is_closed else "")
 
     def _log_in(self, request: web.BaseRequest, peer: Peer, is_encrypted: bool) -> str:
         role = self._rules.log_in(peer, request.headers.get("Authorization"), is_encrypted=is_encrypted)

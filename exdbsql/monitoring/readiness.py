@@ -6,6 +6,7 @@ from exdbsql.monitoring.status_types import ClusterStatus
 
 INITIALIZING: Final = "initializing"
 STOPPING: Final = "stopping"
+NOT_HOME: Final = "not the home"
 MAX_LAG_S: Final = 10.0
 """The limit for a node that its leader does not monitor, such as a site."""
 

@@ -9,6 +9,7 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.mvcc.dots.origins import node_of
 from exdbsql.monitoring.status_types import CertificateStatus, ClusterStatus, ExchangeStatus, SiteStatus
 from exdbsql.schema.distribution.knowledge import Knowledge
+from exdbsql.schema.lexer.stored_names import split_name
 
 if TYPE_CHECKING:
     from exdbsql.cluster.host.node import ClusterNode
@@ -17,15 +18,22 @@ if TYPE_CHECKING:
 def report_to_hub(
     engine: Engine, node: ClusterNode, exchanges: Iterable[ExchangeStatus], certificates: Iterable[CertificateStatus]
 ) -> None:
-    """Tell each connected node about the schedules that name it, once one of them has run."""
+    """Tell each connected node about the schedules that name it, once one of them has run.
+
+    The other voters get the report for a home, which stands for them in the schedules.
+    """
     held, connected = _quarantined(engine).total(), {one.node_id for one in node.active_nodes()}
     end = min((int(one.expires_at) for one in certificates), default=None)
     version = engine.dictionary.version
-    node.member_progress.own_reports = {
+    reports = {
         peer: SiteReport(_last_success(own), _backlog(engine, node, peer), held, _error(own), end, version)
         for peer, own in _by_node(exchanges).items()
         if peer in connected and any(one.successes or one.failures for one in own)
     }
+    for home in engine.dictionary.database_homes.values():
+        if home.node in reports:
+            reports = dict.fromkeys(connected & node.exchange.voters(), reports[home.node]) | reports
+    node.member_progress.own_reports = reports
 
 
 def site_statuses(
@@ -89,7 +97,8 @@ def _quarantined(engine: Engine) -> Counter[int]:
 def _backlog(engine: Engine, node: ClusterNode, peer: int) -> int:
     total = 0
     for store in list(engine.tables.values()):
-        if (dots := store.distributed) is not None:
+        home = engine.dictionary.database_homes.get(split_name(store.name)[0])
+        if (dots := store.distributed) is not None and (home is None or home.node == peer):
             foreign = {origin: last for origin, last in dict(dots.vector).items() if node_of(origin) != node.node_id}
             known = node.exchange.offered_to(peer, store.definition.id)
             total += engine.exchange.count_unknown_to(store.name, known | Knowledge(foreign))

@@ -22,6 +22,7 @@ from exdbsql.engine.mvcc.base.row_sizes import KEY_ENTRY_BYTES, row_size_functio
 from exdbsql.engine.mvcc.places import row_cache_counts
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.monitoring.certificates import CertificateWatch
+from exdbsql.monitoring.homes import home_statuses, home_warnings
 from exdbsql.monitoring.query_text import HIDDEN
 from exdbsql.monitoring.readiness import STOPPING, why_not_ready
 from exdbsql.monitoring.sites import site_statuses
@@ -41,6 +42,7 @@ from exdbsql.monitoring.warnings import certificate_warnings, cluster_warnings
 from exdbsql.replication.durability.storage_health import has_failing_storage, storage_state
 from exdbsql.schema.lexer.stored_names import split_name
 from exdbsql.schema.model.objects.access import SUPERUSER, Access, ObjectKey
+from exdbsql.schema.model.withheld_tables import is_withheld
 from exdbsql.schema.threads.preemption import blocking
 from exdbsql.schema.threads.supervisor import PROCESS
 
@@ -50,6 +52,7 @@ if TYPE_CHECKING:
     from exdbsql.engine.durability.storage import Storage
     from exdbsql.engine.txn.transaction import Transaction
     from exdbsql.replication.durability.node_storage import NodeStorage
+    from exdbsql.replication.home_keeper import HomeKeeper
     from exdbsql.replication.replicator import Replication
 
 LOCK_WAIT_S: Final = 0.5
@@ -93,6 +96,7 @@ class MonitoredDatabase(Protocol):
     storage: Storage | NodeStorage | None
     backups: BackupSource
     is_stopping: bool
+    home_keeper: HomeKeeper | None
     certificates: CertificateWatch
 
     @property
@@ -131,6 +135,15 @@ def database_status(database: MonitoredDatabase, user: str = SUPERUSER, *, table
     certificates = database.certificates.statuses() if tables else ()
     failures = PROCESS.failures | database.engine.supervisor.failures
     tasks = tuple(TaskStatus(name, *failures[name]) for name in sorted(failures))
+    homes = (
+        () if database.replication is None else tuple(home_statuses(database.engine.dictionary, database.replication))
+    )
+    problems = {} if database.home_keeper is None else database.home_keeper.problems
+    warnings = (
+        *(cluster_warnings(cluster) if cluster else ()),
+        *home_warnings(homes, problems if access.is_superuser(user) else dict.fromkeys(problems)),
+        *certificate_warnings(certificates, sites, time()),
+    )
     if not access.is_superuser(user):
         tasks = tuple(replace(one, last_error=None) for one in tasks)
         archive = archive and replace(archive, url=None, last_error=None)
@@ -151,7 +164,8 @@ def database_status(database: MonitoredDatabase, user: str = SUPERUSER, *, table
         exchanges=exchanges,
         sites=sites,
         certificates=certificates,
-        warnings=(*(cluster_warnings(cluster) if cluster else ()), *certificate_warnings(certificates, sites, time())),
+        warnings=warnings,
+        homes=homes,
         failed_tasks=tasks,
         oldest_snapshot=_oldest_snapshot(database),
         durable=database.storage is not None,
@@ -224,8 +238,11 @@ def _tables(database: MonitoredDatabase, user: str) -> Iterator[TableStatus]:
         return
     unshipped: dict[str, dict[int, int]] = {}
     if database.replication is not None:
+        gate = database.replication.homes
+        is_site = gate.node_id not in gate.voters()
         for (table, node_id), count in _unshipped(database.engine, database.replication.node).items():
-            unshipped.setdefault(table, {})[node_id] = count
+            if not is_site or node_id in gate.scheduled_peers(split_name(table)[0], [node_id]):
+                unshipped.setdefault(table, {})[node_id] = count
     for store in sorted(database.engine.tables.values(), key=lambda store: split_name(store.name)):
         its_database, schema, name = split_name(store.name)
         if not access.allows(user, ObjectKey("database", its_database), "CONNECT"):
@@ -234,7 +251,8 @@ def _tables(database: MonitoredDatabase, user: str) -> Iterator[TableStatus]:
         place = "disk" if store.is_on_disk else "memory"
         policy = None if store.distributed is None else str(store.definition.on_conflict)
         rules, counters = (store.definition.strict_conflicts, store.definition.on_error), store.definition.counters
-        if access.allows(user, ObjectKey("table", store.name), "SELECT"):
+        is_stored = not is_withheld(database.engine.dictionary, store.definition)
+        if is_stored and access.allows(user, ObjectKey("table", store.name), "SELECT"):
             conflicts = database.statistics.conflicts.get(store.definition.id, 0)
             figures = store.count(), estimated_bytes(store), conflicts, unshipped.get(store.name, {})
             move = database.engine.placement.moves.get(store)

@@ -255,6 +255,20 @@ class SnapshotStatus:
 
 
 @lazy_dataclass(frozen=True)
+class HomeStatus:
+    """The home of a database whose new tables are DISTRIBUTED by default.
+
+    Attributes:
+        node_id: None while the state is "pending".
+        state: "open", "moving", "offline", "lost" if the node is no voter any more, or "pending".
+    """
+
+    database: str
+    node_id: int | None
+    state: str
+
+
+@lazy_dataclass(frozen=True)
 class Status:
     """The status of one node or standalone database.
 
@@ -272,7 +286,7 @@ class Status:
         discarded_files: the names of the scripts with discarded rows in `state_dir`.
         failed_tasks: the background tasks of the database and its process that have ever failed.
         oldest_snapshot: None if no snapshot keeps old rows.
-        warnings: the problems with members and certificates, each with its remedy.
+        warnings: the problems with members, homes and certificates, each with its remedy.
     """
 
     database: str
@@ -301,3 +315,4 @@ class Status:
     archive: ArchiveStatus | None = None
     certificates: tuple[CertificateStatus, ...] = ()
     warnings: tuple[str, ...] = ()
+    homes: tuple[HomeStatus, ...] = ()

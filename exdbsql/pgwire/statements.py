@@ -5,7 +5,7 @@ planner infers the other types. Values never become part of a statement's text.
 """
 
 from collections.abc import Callable, Sequence
-from functools import lru_cache, partial
+from functools import lru_cache
 from itertools import chain
 from struct import Struct
 from typing import Any, Final
@@ -40,7 +40,6 @@ from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import CHAR, REAL, TEXT, SqlType, array_of
 from exdbsql.schema.types.type_names import stored_type_sql
-from exdbsql.schema.values.array_bounds import with_restriction
 from exdbsql.schema.values.date_style import DEFAULT
 from exdbsql.schema.values.input_clock import is_relative
 from exdbsql.schema.values.object_names import with_names
@@ -164,7 +163,7 @@ class ParsedStatement(Statement):
             self.locate(error)
             raise
         self._first_plan, self._cache = self.plan, ref(session.plans.statements)
-        self._object_names, self._restriction = session.plans.object_names, session.restriction
+        self._object_names = session.plans.object_names
         self._used = len(inferred)
         inferred += [TEXT] * (len(oids) - len(inferred))
         self._types = [declared.get(n, kind) for n, kind in enumerate(inferred)]
@@ -250,9 +249,6 @@ class ParsedStatement(Statement):
         self._decoders = [
             _decoder(self._types[n], flags[n], encoding) if n < self._used else bytes for n in range(count)
         ]
-        for n in range(self._used) if self._restriction else ():
-            if self._types[n].is_array or self._types[n].is_record:
-                self._decoders[n] = partial(with_restriction, self._restriction, self._decoders[n])
         self._encoding, self._header = encoding, data[: len(formats) + 4]
 
 

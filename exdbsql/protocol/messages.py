@@ -18,15 +18,14 @@ A frame is a four-byte big-endian length followed by a msgpack list.
    with 57014. ``["ping"]`` is answered immediately with ``["alive"]``.
 4. A length above the limit closes the connection before the memory is allocated. The limit is small during the
    handshake.
-5. The client requests results page by page, so a slow reader does not block other clients. If the welcome has
-   ``columnar``, the client may negate the page size to accept columnar pages (:mod:`.pages`) and compact replies. A
-   compact reply is ``[request id, packed shape, rows or count, state]``. It reports a successful ``execute`` with few
-   rows, no notices and no change of settings. A node that sends it also accepts ``begin``, which executes a plain BEGIN
-   and replies only if that fails.
+5. The client requests results page by page, so a slow reader does not block other clients. A page may be columnar
+   (:mod:`exdbsql.common.pages`). A compact reply is ``[request id, packed shape, rows or count, state]``. It reports a
+   successful ``execute`` with few rows, no notices and no change of settings. ``begin`` executes a plain BEGIN, and has
+   a reply only if that fails.
 6. An error is sent with its class and all fields, and the client raises the same class.
 
 The node caches prepared statements by text, so there is no prepare operation.
-:mod:`exdbsql.protocol.login_messages` adds TLS and passwords to the handshake.
+:mod:`exdbsql.protocol.login_messages` has the hello, TLS and passwords.
 """
 
 import struct
@@ -41,12 +40,12 @@ from exdbsql.schema.errors import Error, OperationalError, ProtocolError
 from exdbsql.schema.memory.caches import text_cache
 from exdbsql.schema.types import codec
 
-MAGIC: Final = "exdbsql"
 VERSION: Final = 3
 LENGTH = struct.Struct(">I")
 HANDSHAKE_LIMIT: Final = 64 * 1024
 DEFAULT_FRAME_LIMIT: Final = 64 * 1024 * 1024
 PAGE_ROWS: Final = 2000
+"""The rows of a page. The client sends it negated, which asks a node of 0.5.0 for columnar pages and compact replies."""
 COMPACT: Final = 0x94
 """The first byte of a compact reply: msgpack's header for four elements, which no other message of a node has."""
 
@@ -147,13 +146,13 @@ def decode(body: bytes | bytearray) -> list[Any]:
     return message
 
 
-def encode(message: list[Any], limit: int = DEFAULT_FRAME_LIMIT, forms: int = codec.ALL_FORMS) -> bytes:
-    """A message as a frame, for a receiver that reads these `forms` of values.
+def encode(message: list[Any], limit: int = DEFAULT_FRAME_LIMIT) -> bytes:
+    """A message as a frame.
 
     Raises:
         OperationalError: the message is longer than the other side takes (54000).
     """
-    body = codec.pack_for_client(message, forms)
+    body = codec.pack_for_client(message)
     if len(body) > limit:
         raise OperationalError(
             f"message of {len(body)} bytes exceeds the limit of {limit}",
@@ -166,29 +165,9 @@ def encode(message: list[Any], limit: int = DEFAULT_FRAME_LIMIT, forms: int = co
 # --- handshake -------------------------------------------------------------------------------------------------------
 
 
-def hello(client: str, database: str | None, user: str | None) -> list[Any]:
-    """The client's first message."""
-    return ["hello", {"magic": MAGIC, "versions": [VERSION], "client": client, "database": database, "user": user}]
-
-
-def check_hello(message: list[Any]) -> dict[str, Any]:
-    """Validate the client's first message and return its fields.
-
-    Raises:
-        ProtocolError: not a hello of ours, or no version in common.
-    """
-    match message:
-        case ["hello", {"magic": str(magic), "versions": [*versions]} as values] if magic == MAGIC:
-            if VERSION not in versions:
-                raise ProtocolError(
-                    f"this node supports version {VERSION} of the SQL protocol, but the client supports {versions}"
-                )
-            return dict(values)
-    raise ProtocolError("the first message is not an exdbsql hello; the client may be using another protocol")
-
-
 def welcome(values: dict[str, Any]) -> list[Any]:
     """The server's answer to a hello; `values` has node_id, database, server, limit, names, and shared (``exdbsql/server/shared_database.py``)."""
+    # A driver of 0.5.0 needs the first two, and a node of 0.5.0 lacks the third.
     abilities = {"columnar": True, "takes_settings": True, "has_postgresql_defaults": True}
     return ["welcome", {"version": VERSION, **abilities, **values}]
 

@@ -178,15 +178,14 @@ class RemoteCalls:
         self, name: str, tables: Sequence[str] | None, nodes: ExchangeNodes, on_conflict: str, where: Where
     ) -> ExchangeReport:
         arguments = [None if tables is None else list(tables), nodes, on_conflict]
-        return _made(_report_from_wire, [self._call_if_known(name, arguments + _where_to_wire(where), "filter rows")])
+        return _made(_report_from_wire, [self._call(name, arguments + _where_to_wire(where))])
 
     def evict(
         self, tables: Sequence[str], nodes: Sequence[int], where: Where = None, cascade: bool = False
     ) -> ExchangeReport:
         """Have the node evict rows."""
         arguments = [list(tables), list(nodes), *_where_to_wire(where)]
-        name, action = ("evict_cascade", "evict with CASCADE") if cascade else ("evict", "evict rows")
-        return _made(_eviction_from_wire, [self._call_if_known(name, arguments, action)])
+        return _made(_eviction_from_wire, [self._call("evict_cascade" if cascade else "evict", arguments)])
 
     def transaction_status(self, transaction_id: str) -> str:
         """ "committed", "void" or "unknown"."""
@@ -198,16 +197,7 @@ class RemoteCalls:
 
     def backup(self, step: str) -> Any:
         """Run one step of a backup."""
-        hint = "Upgrade the server, or stop it and copy its directory."
-        return self._call_if_known("backup", [step], "write backups", hint)
-
-    def _call_if_known(self, name: str, arguments: list[Any], action: str, hint: str = "Upgrade the server.") -> Any:
-        try:
-            return self._call(name, arguments)
-        except ProtocolError as error:
-            if repr(name) not in error.message:
-                raise
-            raise NotSupportedError(f"this version of the server cannot {action}", hint=hint) from error
+        return self._call("backup", [step])
 
 
 def _made[T](make: Callable[..., T], values: list[Any]) -> T:

@@ -18,7 +18,7 @@ from typing import Any, Final
 
 from exdbsql.auth.tls import TlsStream
 from exdbsql.common.address import Address, SharedName
-from exdbsql.common.shared_socket import connect_as
+from exdbsql.common.shared_socket import connect_as, connect_in_directory
 from exdbsql.protocol import messages
 from exdbsql.protocol.messages import COMPACT, LENGTH
 from exdbsql.schema import sqlstate as states
@@ -42,8 +42,10 @@ def open_socket(address: Address | SharedName, timeout_s: float) -> socket.socke
     if isinstance(address, SharedName):
         return connect_as(address, timeout_s)
     try:
+        if address.is_socket:
+            return connect_in_directory(address, timeout_s)
         connected = socket.create_connection((address.host, address.port), timeout=timeout_s)
-    except (OSError, UnicodeError) as error:  # the latter for a name that cannot be one
+    except (OSError, ValueError) as error:  # the latter for a name that cannot be one
         raise no_answer(f"{address}: {getattr(error, 'strerror', None) or error}") from error
     connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     notice_vanished(connected)

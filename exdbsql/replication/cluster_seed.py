@@ -8,12 +8,10 @@ Several nodes may do so, each with its own values for now() and random(). The en
 the log, so every later proposal fails certification.
 """
 
-import logging
 from dataclasses import replace
 from typing import Final
 
 from exdbsql.cluster.host.node import COMMAND_LIMIT
-from exdbsql.engine.compat.level_3 import level_3_access
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.seed import Seed
 from exdbsql.engine.txn.altering.resolved_ddl import ResolvedDdl, TableChange
@@ -28,7 +26,6 @@ from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.delta import delta_between
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entries.parts import changed_entries, parts_of, with_entries
-from exdbsql.schema.model.objects.access import INITIAL_ACCESS
 from exdbsql.schema.model.objects.table import TableKind
 
 _TOKEN: Final = bytes(commit_ids.NAME_BYTES)
@@ -73,43 +70,32 @@ class ClusterSeed:
         self._digest = digest
         self._command: bytes | None = None
         self._cluster_id = 0
-        self._access = self._basic_access = level_3_access(dictionary.access)
-        self._has_warned = self._is_whole = False
 
     def pending_command(self, engine: Engine, cluster_id: int = 0) -> bytes | None:
         """The command that inserts the data, or None if `engine` is not at the start of a log with these definitions.
 
         Raises:
+            NotSupportedError: a founder of the previous release lacks a feature that the data needs.
             OperationalError: the rows exceed the memory limit (53200) or the size of a transaction (54000).
         """
         if self.dictionary.access.admissions and cluster_id != self._cluster_id:
             self._command, self._cluster_id = None, cluster_id
-        access = self.dictionary.access if engine.features.has_level_4() else self._basic_access
-        if (guarded := self.dictionary.guarded_built_ins) and not engine.features.has_level_6():
-            access = replace(access, objects=access.objects.without(set().union(*guarded.values())))
-        if access != self._access:
-            self._command, self._access = None, access
-        if (is_whole := engine.features.has_level_5()) != self._is_whole:
-            self._command, self._is_whole = None, is_whole
-        if engine.applied_position or (
-            not (is_whole or self.data.tables or self.data.sequences or access != INITIAL_ACCESS)
-        ):
+        if engine.applied_position:
             self._command = None
         elif self._command is None and engine.dictionary.digest() == self._digest:
             self._command = self._make_command(engine)
         # The level is known only once the node has a cluster.
-        if self._command and cluster_id and access != self.dictionary.access and not self._has_warned:
-            self._has_warned = True
-            logging.getLogger("exdbsql.cluster").warning(
-                "the start-up schema's privileges that need a higher feature level are skipped, such as those on "
-                "built-in functions or columns: run them again after ALTER CLUSTER UPGRADE"
+        if self._command and cluster_id and self.dictionary.guarded_built_ins and not engine.features.has_level_6():
+            raise NotSupportedError(
+                "the start-up schema has privileges on built-in functions, which a node of 0.5.0 would ignore",
+                hint="Delete the data directories of this new cluster, and start all its nodes with this version.",
             )
         return self._command
 
     def _make_command(self, engine: Engine) -> bytes:
-        dictionary, access, sequences = engine.dictionary, self._access, self.data.sequences_by_id(engine)
+        dictionary, access, sequences = engine.dictionary, self.dictionary.access, self.data.sequences_by_id(engine)
         rows = write_set_of(self.data.changes(engine, {TableKind.REPLICATED}), 0)
-        made = _with_ids_of(dictionary, self.dictionary) if self._is_whole else dictionary
+        made = _with_ids_of(dictionary, self.dictionary)
         made = made.changed(access=admitted_to(access, self._cluster_id))
         tables = tuple(TableChange(new.id) for _, new in changed_tables(dictionary, made) if new)
         made = with_sealed_verifiers(dictionary.access, made, engine.keyring)

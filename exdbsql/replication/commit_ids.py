@@ -97,6 +97,11 @@ def name_of(session: bytes, request_id: int) -> bytes:
     return session + request_id.to_bytes(NAME_BYTES - SESSION_BYTES, "big")
 
 
+def parts_of(name: bytes) -> tuple[bytes, int]:
+    """The inverse of `name_of`."""
+    return name[:SESSION_BYTES], int.from_bytes(name[SESSION_BYTES:], "big")
+
+
 def is_bound(token: bytes) -> bool:
     """Whether this is a bound commit ID."""
     return token[0] >= BOUND
@@ -177,7 +182,7 @@ class CommitRegistry:
                 for name in list(self._names)[: self._kept // 2]:
                     del self._names[name]
             if token[0] >= BOUND:
-                self._keep(token[:SESSION_BYTES], int.from_bytes(token[SESSION_BYTES:], "big"), position)
+                self._keep(*parts_of(token), position)
 
     def _keep(self, session: bytes, request_id: int, position: int) -> None:
         latest = self._latest
@@ -225,7 +230,7 @@ class CommitRegistry:
 
         Check first whether the ID is closed or its incarnation has ended. Only then is "absent" final.
         """
-        session, request_id = bound.name[:SESSION_BYTES], int.from_bytes(bound.name[SESSION_BYTES:], "big")
+        session, request_id = parts_of(bound.name)
         if bound.name in self._names:
             return COMMITTED
         latest = self._latest.get(session)

@@ -26,6 +26,7 @@ from exdbsql.schema.lexer.stored_names import without_prefixes
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.objects.access import INITIAL_ACCESS
 from exdbsql.schema.model.objects.table import TableKind
+from exdbsql.schema.model.script import canonical_sql
 from exdbsql.schema.sqlstate import CANNOT_CONNECT
 from exdbsql.schema.types.codec import pack, unpack
 
@@ -39,7 +40,7 @@ def packed_definitions(engine: Engine) -> bytes:
 
 def definitions_text(packed: bytes) -> str:
     """The canonical DDL of the result of `packed_definitions`."""
-    return dictionary_from_wire(new_dictionary, unpack(packed)).to_sql()
+    return canonical_sql(dictionary_from_wire(new_dictionary, unpack(packed)))
 
 
 def is_from_earlier_release(engine: Engine) -> bool:
@@ -106,7 +107,7 @@ def _fetch_definitions(params: ClusterParams, cluster_id: int) -> Dictionary:
         if found.cluster != cluster_id:
             answers.append(f"the node at {peer.addr} belongs to cluster {found.cluster:016x}")
         elif found.definitions is None:
-            answers.append(f"the node at {peer.addr} is not ready, needs the cluster secret, or runs an older release")
+            answers.append(f"the node at {peer.addr} is not ready, or needs the cluster secret")
         else:
             return dictionary_from_wire(new_dictionary, unpack(found.definitions))
     raise ClusterError(

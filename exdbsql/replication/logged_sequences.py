@@ -26,9 +26,6 @@ SET: Final = "set"
 RETURN: Final = "return"
 KINDS: Final = (TAKE, SET, RETURN, RANGES)
 
-VERSIONS_LEVEL: Final = 2
-"""The feature level from which sequences have versions."""
-
 
 class LoggedSequences:
     """A :class:`~exdbsql.engine.txn.sequences.SequenceLog`. `ask` returns errors, and raises if nothing was proposed."""

@@ -24,18 +24,7 @@ from math import inf
 from time import monotonic
 from typing import Any, Final
 
-from exdbsql.cluster.features import (
-    ENTRY_INDEX_KEYS,
-    LEVEL_3_DDL,
-    LEVEL_4_DDL,
-    LEVEL_4_ROWS,
-    LEVEL_5_FORMS,
-    LEVEL_6_FORMS,
-    LOCK_EPOCHS,
-    STAGED_COMMITS,
-    STORED_READS,
-)
-from exdbsql.cluster.host.node import COMMAND_LIMIT, too_large
+from exdbsql.cluster.features import LEVEL_6_FORMS, LOWEST_LEVEL
 from exdbsql.cluster.locks.client import CommitLocks
 from exdbsql.cluster.parameters import ClusterParams, ModeMask
 from exdbsql.cluster.replica.unapplied import UnappliedWrites
@@ -48,8 +37,6 @@ from exdbsql.common.notifications import Sent
 from exdbsql.engine.bulk.costs import run_cancellable, spill_for_commit
 from exdbsql.engine.bulk.preparation import prepare_on_origin
 from exdbsql.engine.bulk.publication import large_commit, long_commit
-from exdbsql.engine.compat.level_3 import level_4_forms
-from exdbsql.engine.compat.level_4 import level_5_forms
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.index_problems import review_tables
 from exdbsql.engine.disk.errors import DiskError
@@ -57,6 +44,8 @@ from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.serializable import SerializableTransaction
 from exdbsql.engine.txn.shared.faults import needs_room
 from exdbsql.engine.txn.transaction import Transaction, goes_through_log
+from exdbsql.engine.upgrade import rolling
+from exdbsql.engine.upgrade.levels import STORED_READS
 from exdbsql.replication import commit_ids
 from exdbsql.replication.detached.detachment import Detachment, KeptTables
 from exdbsql.replication.detached.discarded_rows import DiscardedRows, report_losses, saved_scripts
@@ -68,6 +57,7 @@ from exdbsql.replication.durability.node_records import reads_to_wire
 from exdbsql.replication.durability.node_storage import NodeStorage
 from exdbsql.replication.durability.quorum_space import quorum_shortage
 from exdbsql.replication.event_keys import with_event_key
+from exdbsql.replication.homes.gate import HomeGate
 from exdbsql.replication.large import early_data, large_rows
 from exdbsql.replication.large.peer_builds import BuildService
 from exdbsql.replication.large.preparations import Peers, prepare_on_all_nodes
@@ -95,9 +85,10 @@ from exdbsql.schema.errors import (
     Error,
     NoQuorumError,
 )
-from exdbsql.schema.model.entries.oids import RESERVED_DATABASES
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.objects.table import REPLICATED
-from exdbsql.schema.model.system_databases import is_initial
+from exdbsql.schema.model.statements.ddl_statements import DdlStatement
+from exdbsql.schema.threads.cancellation import executing
 from exdbsql.schema.types import codec
 
 _UNTESTED_BYTES: Final = 16 << 10
@@ -125,6 +116,7 @@ class Replication:
         node: the cluster node, after `attach_node`.
         log: the state machine for the cluster node.
         storage: the storage of a durable node, or None.
+        homes: decides which databases this node serves.
         is_ready: the node has synchronised with a quorum or recovered its rows from disk. Until then, tables would
             wrongly appear empty.
         has_diverged: the replicated tables may differ from the cluster's (:mod:`exdbsql.cluster.replica.outcomes`).
@@ -156,10 +148,12 @@ class Replication:
         self._start_timeout_s = start_timeout_s
         self._start_deadline = inf
         self.node: Any = None
-        engine.features.has_level_4 = partial(self._has_level, LEVEL_4_ROWS)
-        engine.features.has_level_5 = partial(self._has_level, LEVEL_5_FORMS)
-        engine.features.has_level_6 = partial(self._has_level, LEVEL_6_FORMS)
+        engine.features.has_level_6 = self._has_level_6
+        engine.features.check_ddl = self._check_ddl
         self._prepared: dict[bytes, PreparedCommit] = {}
+        self.homes = HomeGate(engine, node_id, lambda: self.node, self._prepared, lambda: self.has_synchronised)
+        engine.exchange.check_peer = self.homes.check_peer
+        engine.exchange.has_other_judges = self.homes.has_other_judges
         self._unknown: dict[str, bytes] = {}
         self._tokens = itertools.count()
         self._places: dict[bytes, int] = {}
@@ -169,6 +163,8 @@ class Replication:
         self._process = commit_ids.new_process()
         self.on_detachment: Callable[[bool], None] = lambda is_detached: None
         """Called when `is_detached` changes."""
+        self.on_synchronised: Callable[[], object] = bool
+        """Called when `has_synchronised` becomes true."""
         self._detachment: Detachment | None = None
         self._has_cut_short = False
         """`close` has stopped waiting for a long entry. That fails with the database, and the next start applies it."""
@@ -298,12 +294,12 @@ class Replication:
         """Whether the node can commit to its cluster. A short election does not matter, because commits wait for it."""
         return self._detachment is None and self.has_synchronised and bool(self.node.can_commit())
 
-    def is_standby(self) -> bool:
-        """Whether PostgreSQL's clients should skip this node when they look for a primary.
+    def is_standby(self, database: str) -> bool:
+        """Whether PostgreSQL's clients should skip this node when they look for the primary of a database.
 
-        Node-local tables stay writable (R9).
+        Without a quorum, node-local tables stay writable (R9).
         """
-        return not (self.can_commit() and self.node.wants_clients())
+        return not (self.can_commit() and self.node.wants_clients()) or self.homes.is_closed(database)
 
     def wait_ready(self, wait: Wait | None = None) -> None:
         """Wait until the node first becomes a synchronised member of a quorum.
@@ -319,8 +315,11 @@ class Replication:
         """Like `wait_ready`, but also waits if rows were recovered from disk. Used before writes.
 
         A node with such rows waits only during its start. If it is still cut off afterwards, it fails at once.
+        Without `wait`, it obeys the cancellation in the context variable `executing`, if that is set.
         """
         if not self.has_synchronised and self._detachment is None:
+            if wait is None and (statement := executing.get()) is not None:
+                wait = Wait(statement.check)
             is_offline = self.is_ready and monotonic() > self._start_deadline and not self.node.can_commit()
             self.node.wait_ready(0 if is_offline else self._start_timeout_s, wait)
             self.is_ready = self.has_synchronised = not self.has_diverged
@@ -335,9 +334,14 @@ class Replication:
         if self.storage is not None:
             self.storage.check_schema()
         self.has_diverged = False
-        if self.log.level >= ENTRY_INDEX_KEYS:  # `attach` has cleared it.
-            self._engine.features.sends_keys = True
+        was_ready, had_synchronised = self.is_ready, self.has_synchronised
+        if not was_ready:
+            self.homes.note_join()
         self.is_ready = self.has_synchronised = True
+        if not had_synchronised:
+            self.on_synchronised()
+        if not was_ready:
+            self._engine.hooks.on_access_changed()
         if self._ranges is not None:
             self._ranges.synchronised()
 
@@ -355,7 +359,7 @@ class Replication:
         return self._detachment is not None
 
     def _set_detachment(self, detachment: Detachment | None) -> None:
-        self._detachment = detachment
+        self._detachment, self.homes.is_detached = detachment, detachment is not None
         self.on_detachment(detachment is not None)
 
     def detach(self) -> None:
@@ -406,7 +410,6 @@ class Replication:
             self._has_former_changes = False
         discarded.add(detachment.end(discard_to=discarded.folder))
         self.is_ready = self.has_synchronised = False
-        self._engine.features.sends_keys = False  # It may be another cluster.
         self._set_detachment(None)
         if self.storage is not None:
             self.storage.joined()
@@ -449,17 +452,17 @@ class Replication:
 
     # --- this node's changes -----------------------------------------------------------------------------------------
 
-    def require_quorum(self) -> None:
+    def require_quorum(self, wait: Wait | None = None) -> None:
         """See :meth:`Database.require_quorum`."""
         if self.confined and self._detachment is None:
             self.node.refuse_if_confined("change replicated data or take cluster-wide locks")
-        self.reach_quorum()
+        self.reach_quorum(wait)
 
-    def reach_quorum(self) -> None:
+    def reach_quorum(self, wait: Wait | None = None) -> None:
         """Like `require_quorum`, for what a confined site may do too."""
         if self._detachment is None:
             if not self.has_synchronised:
-                self.wait_member()
+                self.wait_member(wait)
             self.node.require_quorum()
 
     def notifies_locally(self, transaction: Transaction) -> bool:
@@ -484,9 +487,11 @@ class Replication:
             self._relay.send(sent)
 
     def _relaying_node(self) -> early_data.Sender | None:
-        return self.node if self._detachment is None and self.node.can_commit() else None
+        """The node, if it may send notifications. Before the first activation, they would make a new log look old."""
+        is_member = self._detachment is None and self.node.feature_level >= LOWEST_LEVEL
+        return self.node if is_member and self.node.can_commit() else None
 
-    def commit(self, transaction: Transaction, sent: Sent | None = None, attempt: int = 1) -> None:
+    def commit(self, transaction: Transaction, sent: Sent | None = None) -> None:
         """Commit a transaction; it is over either way. With notifications (`sent`), it always uses the log.
 
         Raises:
@@ -495,7 +500,17 @@ class Replication:
             NoQuorumError: not committed, and never will be.
             CommitOutcomeUnknownError: cannot be known yet; :meth:`transaction_status` resolves it.
             ClusterStoppedError: the runtime has stopped; not committed.
+            OperationalError: 25006, another voter is the home of the database.
         """
+        try:
+            self.homes.committing.add(transaction)  # before the check, so that a move finds it
+            if self._engine.dictionary.database_homes:
+                self.homes.check_commit(transaction)
+            self._commit(transaction, sent)
+        finally:
+            self.homes.committing.discard(transaction)
+
+    def _commit(self, transaction: Transaction, sent: Sent | None, attempt: int = 1) -> None:
         locker = transaction.given_values.locker
         locks: CommitLocks | None = (
             None if locker is None else locker.for_commit(has_ddl=transaction.catalog is not None)
@@ -527,7 +542,7 @@ class Replication:
             self._drop_early(ahead)  # an entry that has lost its locks does not reach its parts
             if not repeats:
                 raise outcome
-            self.commit(transaction, sent, attempt + 1)
+            self._commit(transaction, sent, attempt + 1)
 
     def _drop_early(self, ahead: early_data.SentAhead | None) -> None:
         if self.log.early is not None:
@@ -558,10 +573,6 @@ class Replication:
         large = logged = None
         try:
             self.require_quorum()
-            if locks is not None and locks.epoch is not None and self.node.feature_level < LOCK_EPOCHS:
-                self.prefer_level(LOCK_EPOCHS)
-            if not self._engine.features.sends_keys:
-                self._activate_features(transaction)
             if is_long := spill_for_commit(transaction):
                 large = ExitStack()
                 large.enter_context(long_commit(transaction))
@@ -571,12 +582,10 @@ class Replication:
             is_spilled = transaction.has_spilled and bool((rows := OutgoingRows(transaction)).tables)
             if self.storage is not None:
                 self._require_room(transaction, rows.estimated_size() if is_spilled else 0)
-            if is_spilled and self._may_stage(activates=True):
+            if is_spilled:
                 prepared, command = self._prepare_staged(token, transaction, rows, ahead)
             else:
-                if is_spilled:
-                    ahead = self._load_spilled(transaction, rows, ahead)
-                elif transaction.has_spilled:
+                if transaction.has_spilled:
                     work = partial(prepare_on_origin, self._engine, transaction, transaction.online_builder())
                     run_cancellable(transaction, work)
                 prepared = self._prepare(token, transaction)
@@ -597,8 +606,8 @@ class Replication:
         """Another staged commit can cause a false conflict, so a transaction without DDL stays open beside one."""
         ends = not self.log.has_stages(own_stages)
         prepared = self._engine.prepare_commit(transaction, partial(self._prepared.__setitem__, token), ends)
-        if self.log.level >= LEVEL_4_ROWS:  # Any node may keep a history.
-            prepared.write_set.stamp = self._engine.clock_us(), transaction.given_values.session_user
+        # Any node may keep a history.
+        prepared.write_set.stamp = self._engine.clock_us(), transaction.given_values.session_user
         return prepared
 
     def _complete_command(
@@ -617,7 +626,7 @@ class Replication:
             self._require_room_for(prepared, len(command))
         if sent is not None and not self._engine.dictionary.access.admissions:
             command, sent = with_notifications(sent, command), None
-        if prepared.local_reads and self.node.feature_level >= STORED_READS:
+        if prepared.local_reads:
             prepared.stored_reads = reads_to_wire(prepared.local_reads)
         if self.storage is not None and prepared.needs_record:
             self.storage.keep_prepared(token, prepared)
@@ -625,7 +634,7 @@ class Replication:
                 logged.enter_context(redo.parts_ahead(prepared.kept_changes, self._engine.commit_lock))
             command = with_local_writes(self._take_place(token), token, command)
         # A stage also tells every node to expect a long entry (R19).
-        if (is_long or len(command) > ENTRY_BYTES) and self._may_stage(len(command) > COMMAND_LIMIT):
+        if is_long or len(command) > ENTRY_BYTES:
             command = self._stages.shorten(token, command)
         return command if sent is None else with_notifications(sent, command)  # the gate cannot look into a stage
 
@@ -654,31 +663,11 @@ class Replication:
         self._drop_early(ahead)
         return transaction_command(token, prepared, transaction.builds)
 
-    def _load_spilled(
-        self, transaction: Transaction, rows: OutgoingRows, ahead: early_data.SentAhead | None
-    ) -> early_data.SentAhead | None:
-        """Below feature level 3, read spilled rows into memory, and return the early data that replaces `ahead`."""
-        early = self.log.early
-        if (size := rows.size()) > COMMAND_LIMIT + (0 if early is None else early_data.KEPT_BYTES):
-            raise too_large(size)
-        for store, writes in rows.tables.items():
-            transaction.by_table[store].writes = dict(writes.items())
-        if early is None:
-            return None
-        early.drop(ahead)
-        try:
-            early.after_statement(transaction)
-        except BaseException:
-            early.drop(early.take(transaction))
-            raise
-        return early.take(transaction)
-
     def _prepare_staged(
         self, token: bytes, transaction: Transaction, rows: OutgoingRows, ahead: early_data.SentAhead | None
     ) -> tuple[PreparedCommit, bytes]:
         """The parts precede the origin's checks, so that few entries lie between those and certification."""
         self._drop_early(ahead)
-        self._engine.features.sends_keys = True
 
         def send_and_prepare() -> None:
             self._stages.send_rows(token, transaction, rows)
@@ -688,54 +677,27 @@ class Replication:
         prepared = self._prepare(token, transaction, own_stages=1)
         return prepared, staged_command(token, prepared, transaction.builds, rows)
 
-    def _may_stage(self, activates: bool) -> bool:
-        if activates:
-            self.prefer_level(STAGED_COMMITS)
-        return bool(self.node.feature_level >= STAGED_COMMITS)
-
     def prepare_bulk(self, transaction: Transaction) -> None:
         """See `prepare_on_all_nodes`. A staged commit is prepared later, when all nodes have its rows."""
         if self._detachment is None:
             if self.storage is not None:
                 self._require_room(transaction)
-            self._activate_features(transaction)
-            if not (transaction.has_spilled and OutgoingRows(transaction).tables and self._may_stage(activates=True)):
+            if not (transaction.has_spilled and OutgoingRows(transaction).tables):
                 prepare_on_all_nodes(self._engine, transaction, Peers(self.node, self.log, self._part_prefix))
 
-    def _activate_features(self, transaction: Transaction) -> None:
-        """Activate the feature levels that a commit needs."""
-        if any(store.functional_indexes and store.kind is REPLICATED for store in transaction.by_table):
-            self.prefer_level(ENTRY_INDEX_KEYS)
-        if (catalog := transaction.catalog) is not None and self.node.feature_level < LEVEL_6_FORMS:
-            for name in RESERVED_DATABASES:
-                if not is_initial(catalog.dictionary, name):
-                    self.node.require_level(LEVEL_6_FORMS, f'a change to database "{name}"')
-        if catalog is not None and self.node.feature_level < LEVEL_5_FORMS:
-            for form in level_5_forms(catalog):
-                self.node.require_level(LEVEL_5_FORMS, form)
-        if catalog is not None and self.node.feature_level < LEVEL_4_DDL:
-            for form in level_4_forms(catalog):
-                self.node.require_level(LEVEL_4_DDL, form)
-        if catalog is not None and self.node.feature_level < LEVEL_3_DDL:
-            from exdbsql.engine.compat.inventories.gate import newer_forms  # Only a cluster in an upgrade needs it.
+    def _has_level_6(self) -> bool:
+        """Recovery begins before there is a node, and the state machine of a leaving node is not told the level."""
+        return max(self.log.level, 0 if self.node is None else self.node.feature_level) >= LEVEL_6_FORMS
 
-            for form in newer_forms(catalog.base, catalog.dictionary):
-                self.node.require_level(LEVEL_3_DDL, form)
-        self._engine.features.sends_keys = self.node.feature_level >= ENTRY_INDEX_KEYS
-
-    def _has_level(self, level: int) -> bool:
-        """Recovery begins before there is a node, and the state machine of a detached node is not told the level."""
-        return self.log.level >= level or (self.node is not None and self.node.feature_level >= level)
-
-    def prefer_level(self, level: int) -> None:
-        """Activate a feature level if all members support it. Otherwise they apply entries under earlier rules."""
-        if self._detachment is None:
-            self.wait_member()
-            if self.node.supports_level(level):
-                self.node.require_level(level, "a corrected result")
+    def _check_ddl(self, dictionary: Dictionary, statement: DdlStatement) -> None:
+        """Refuse DDL while the cluster may have a node of the previous release."""
+        if self._detachment is None and not self._has_level_6():
+            self.read_mark()  # Another node may have activated the level just now.
+            if not self._has_level_6():
+                rolling.check_ddl(dictionary, statement)
 
     def _wait_for_earlier_incarnation(self, transaction: Transaction) -> None:
-        """Below feature level 3, the disk does not tell which node-local rows an in-doubt commit has read."""
+        """The records of some earlier releases do not tell which node-local rows an in-doubt commit has read."""
         if transaction.has_writes and not (self.is_ready and self.node.feature_level >= STORED_READS):
             try:
                 self.wait_member()
@@ -869,6 +831,8 @@ class Replication:
         # what an incarnation that is over never got to is void, and what it did get to has been applied by then; so with a closed name
         is_settled = self._is_over((name.node_id, name.incarnation)) or self.log.named.is_closed(name.name)
         status = self.log.named.status_of_bound(name)
+        if self.log.gets_results and name.node_id != self.node_id:
+            return status
         return "void" if is_settled and status == commit_ids.ABSENT else status
 
     def _is_over(self, issuer: commit_ids.Issuer) -> bool:

@@ -1,6 +1,9 @@
-"""The commands of the log at the gate (R21): a confined site proposes only ranges, and sees no notifications or events."""
+"""The commands of the log at the gate (R21). A confined site proposes only ranges.
 
-from collections.abc import Callable, Iterable, Mapping
+It gets results (:mod:`.site_log`). Below feature level 6, it gets the commands without notifications and events.
+"""
+
+from collections.abc import Iterator, Mapping
 from typing import Final
 
 import msgpack
@@ -10,10 +13,9 @@ from exdbsql.cluster.replica.lock_epochs import split_epoch
 from exdbsql.engine.database import Database as Engine
 from exdbsql.replication.durability.node_local_writes import OWN_PART, command_in
 from exdbsql.replication.event_keys import split_event_key, with_event_key
-from exdbsql.replication.large.stages import Stage
 from exdbsql.replication.ranges.grants import RANGES, RangeRequest, read_request, upcoming_of
 from exdbsql.replication.ranges.sizes import RangedSequences
-from exdbsql.replication.state_machine import has_verifier, without_notifications
+from exdbsql.replication.state_machine import ReplicatedStateMachine, has_verifier, without_notifications
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.model.objects.admissions import Admission
 from exdbsql.schema.types import codec
@@ -24,8 +26,8 @@ _MAX_INTERVALS: Final = 8
 class SiteCommands(Confinement):
     """The rules of one database."""
 
-    def __init__(self, engine: Engine, stages: Callable[[], Iterable[Stage]] = tuple) -> None:
-        self._stages = stages
+    def __init__(self, engine: Engine, machine: ReplicatedStateMachine) -> None:
+        self._machine = machine
         self._engine, self._ranged = engine, RangedSequences()
 
     def admissions(self) -> Mapping[int, Admission]:
@@ -53,19 +55,35 @@ class SiteCommands(Confinement):
         kept, foreign = request.kept[-_MAX_INTERVALS:], request.foreign[-_MAX_INTERVALS:]
         return request._replace(size=size * (request.size > 0), margin=margin, kept=kept, foreign=foreign, quota=quota)
 
-    def is_confidential(self, data: bytes) -> bool:
+    def needs_snapshot(self, site: int, index: int, data: bytes) -> bool:
         """A plain password verifier cannot be redacted, because later DDL compares the digest of its role."""
-        return has_verifier(split_epoch(data)[1])
+        log = self._machine.site_log
+        return (log is not None and log.needs_snapshot(site, index)) or has_verifier(split_epoch(data)[1])
 
     def has_confidential_state(self) -> bool:
-        """A snapshot has the parts of unfinished large commits."""
-        return any(stage.may_have_verifier for stage in self._stages())
+        """Below feature level 6, a snapshot has the parts of unfinished large commits. This is rare, so any level waits."""
+        return any(stage.may_have_verifier for stage in self._machine.stages.by_id.copy().values())
 
-    def redact(self, command: bytes) -> bytes:
-        """Remove the notifications and the key of the events, because both can hold the rows of other sites."""
-        key, command = split_event_key(command)
-        if key:
-            return with_event_key(bytes(len(key)), self.redact(command))
-        inner = command_in(command) if command.startswith(OWN_PART) else command
-        shown = without_notifications(inner)
-        return command if shown is inner else command[: -len(inner)] + shown
+    def snapshot_for(self, site: int) -> Iterator[bytes] | None:
+        """See Confinement."""
+        return None if self._machine.site_log is None else self._machine.site_snapshot(site)
+
+    def view_of(self, site: int) -> frozenset[int]:
+        """The IDs of the site's tables."""
+        log = self._machine.site_log
+        return frozenset() if log is None else log.given.get(site, frozenset())
+
+    def redact(self, view: frozenset[int], index: int, command: bytes) -> bytes:
+        """See Confinement."""
+        log = self._machine.site_log
+        return _without_messages(command) if log is None else log.result(view, index, command)
+
+
+def _without_messages(command: bytes) -> bytes:
+    """Remove the notifications and the key of the events, because both can hold the rows of other sites."""
+    key, command = split_event_key(command)
+    if key:
+        return with_event_key(bytes(len(key)), _without_messages(command))
+    inner = command_in(command) if command.startswith(OWN_PART) else command
+    shown = without_notifications(inner)
+    return command if shown is inner else command[: -len(inner)] + shown

@@ -47,7 +47,6 @@ class SlotKeeper:
         self.flush: Callable[[], object] = bool
         self._engine, self._replication, self._submit, self.can_submit = engine, replication, submit, can_submit
         self._offline_since: dict[int, float] = {}
-        self._warned_of: set[bytes] = set()
         self.task = Task("replication-slots", self._poll, engine.supervisor)
         with engine.commit_lock:
             engine.is_site = replication is not None and replication.hub_only
@@ -73,16 +72,6 @@ class SlotKeeper:
         if self._replication is not None:
             with suppress(ClusterError):
                 self._replication.node.wait_applied_everywhere(_MEMBERS_S, self._replication.node.status().awaited)
-
-    def warn_below_level_5(self, slot: Slot) -> None:
-        """Log once for each slot what its consumer can miss."""
-        if not self._engine.features.has_level_5() and slot.token not in self._warned_of:
-            self._warned_of.add(slot.token)
-            log.warning(
-                'the consumer of replication slot "%s" can lose changes below feature level 5: the changes of a '
-                "transaction share one LSN, and rows that it inserts and deletes are not sent; run ALTER CLUSTER UPGRADE",
-                slot.name,
-            )
 
     def status(self, slot: Slot) -> str | None:
         """``wal_status``. "unreserved" means that only other nodes may have the history. None: this one keeps none."""

@@ -7,7 +7,7 @@ publishes its node-local rows in the same step.
 A command is the byte "T" followed by a token and a write set, or one of these msgpack lists:
 
 - ``["resolved", token, resolved DDL, write set]``: a transaction with DDL (:mod:`exdbsql.engine.ddl.ddl_commits`). Below
-  feature level 2, earlier releases logged its text (:mod:`exdbsql.engine.compat.text_ddl`).
+  feature level 2, earlier releases logged its text (:mod:`exdbsql.engine.upgrade.text_ddl`).
 - ``["staged", token, resolved DDL or b"", write set, outlines, stage id, number of parts]``: a transaction whose rows
   went ahead (:mod:`exdbsql.replication.large.staged_rows`).
 - ``["notify", database, pid, channels and payloads, command]``: a transaction that sends notifications if it commits.
@@ -16,6 +16,7 @@ A command is the byte "T" followed by a token and a write set, or one of these m
 - ``["backup", token]``: the position of a backup (:mod:`exdbsql.replication.peers.backup_marks`).
 - ``["close", name, node, incarnation, ended incarnations]``: closes a commit ID
   (:mod:`exdbsql.replication.commit_ids`).
+- ``["result", ...]``: what a confined site gets in place of a command (:mod:`exdbsql.replication.site_log`).
 
 :mod:`exdbsql.replication.durability.node_local_writes` adds a prefix if the commit has durable node-local writes.
 :mod:`exdbsql.replication.large.stages` has the commands that begin with "S".
@@ -29,14 +30,11 @@ from functools import partial
 from typing import Any, Final
 from weakref import WeakKeyDictionary, WeakValueDictionary
 
-import msgpack
-
 from exdbsql.cluster.core.repair import DamagedStateError
-from exdbsql.cluster.features import COLUMN_BATCHES, ENTRY_INDEX_KEYS, LEVEL_3_DDL, LEVEL_5_FORMS, LEVEL_6_FORMS
+from exdbsql.cluster.features import LEVEL_6_FORMS, LOWEST_LEVEL
 from exdbsql.cluster.state_machine import Origin, Part
 from exdbsql.common.notifications import NOTIFICATIONS, NotificationBroker, Sent
 from exdbsql.engine.builds.builder import Builds, OnlineBuilder
-from exdbsql.engine.compat import index_rules, text_ddl
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.disk.errors import is_damage
 from exdbsql.engine.history.weights import LSN_SHIFT
@@ -51,7 +49,18 @@ from exdbsql.engine.txn.certifying.history_summary import TABLE_BYTES
 from exdbsql.engine.txn.certifying.write_set import WriteSet
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.system import commands as system_commands
+from exdbsql.engine.upgrade import levels, text_ddl
 from exdbsql.replication import commit_ids, logged_sequences
+from exdbsql.replication.command_forms import (
+    NOTIFY,
+    NOTIFY_HEAD,
+    RESOLVED,
+    RESULT,
+    RESULT_HEAD,
+    TRANSACTION,
+    TRANSACTION_HEAD_BYTES,
+    split_write_set,
+)
 from exdbsql.replication.detached.detachment import KeptTables
 from exdbsql.replication.durability.lost_rows import rewrite_damaged
 from exdbsql.replication.durability.node_local_writes import OWN_PART, LocalWriteTokens, command_in
@@ -59,7 +68,7 @@ from exdbsql.replication.durability.node_storage import NodeStorage
 from exdbsql.replication.event_keys import EVENT_KEY, split_event_key
 from exdbsql.replication.incoming_state import SNAPSHOT, IncomingState
 from exdbsql.replication.large import early_data, preparations
-from exdbsql.replication.large.large_rows import ROW_PIECES, in_pieces
+from exdbsql.replication.large.large_rows import in_pieces
 from exdbsql.replication.large.staged_rows import IncomingRows, OutgoingRows, add_staged_rows
 from exdbsql.replication.large.stages import (
     DISCARD,
@@ -72,21 +81,17 @@ from exdbsql.replication.large.stages import (
     part_has_verifier,
 )
 from exdbsql.replication.peers.backup_marks import MARK, BackupMarks
-from exdbsql.replication.ranges.grants import SEQUENCE_RANGES
+from exdbsql.replication.site_log import ABORTS, ADVANCES, SiteLog, tables_for_sites
 from exdbsql.schema.credentials.passwords import contains_verifier
 from exdbsql.schema.ddl.files import from_sql
-from exdbsql.schema.errors import Error, ProtocolError
+from exdbsql.schema.errors import ConflictError, Error, ProtocolError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.printing.difference import Sides
+from exdbsql.schema.model.script import canonical_sql
 from exdbsql.schema.types import codec
 
 CLOSE: Final = "close"
-_TRANSACTION: Final = b"T"
-_HEAD_BYTES: Final = 1 + commit_ids.NAME_BYTES
-_RESOLVED: Final = "resolved"
 _STAGED: Final = "staged"
-_NOTIFY: Final = "notify"
-_NOTIFY_HEAD: Final = b"\x95" + codec.pack(_NOTIFY)
 _BRIEF_KINDS: Final = tuple(map(codec.pack, (*logged_sequences.KINDS, *system_commands.KINDS)))
 _RESERVING_HEADS: Final = b"\x93" + codec.pack(logged_sequences.TAKE), b"\x95" + codec.pack(logged_sequences.RETURN)
 _MAX_SNAPSHOT_BYTES: Final = 1024 * 1024
@@ -112,6 +117,7 @@ class ReplicatedStateMachine:
         named: the IDs of recent commits.
         backup_marks: the snapshots of backups of all nodes.
         stages: the parts of large commits.
+        site_log: the entries as confined sites get them, or None below feature level 6.
         own_stages: by stage id, the tokens of this process's unfinished commits.
         check_ranges: called after a change that may require new sequence ranges.
         watch_ids: called after a change that may have assigned transaction IDs.
@@ -135,6 +141,7 @@ class ReplicatedStateMachine:
         self.relay_prefix = commit_ids.new_process()
         self.backup_marks = BackupMarks(engine)
         self.stages = Stages(engine)
+        self.site_log: SiteLog | None = None
         self.own_stages: dict[bytes, bytes] = {}
         self.check_ranges: Callable[[], None] = lambda: None
         self.watch_ids: Callable[[], None] = lambda: None
@@ -152,24 +159,24 @@ class ReplicatedStateMachine:
         self._parts = early_data.Parts()
         self._local_write_tokens = LocalWriteTokens()
         self._max_rows, self._max_bytes = 0, 0
-        self.use_level(0)
+        self.level, self._knows_level = 0, False
+        with engine.commit_lock:
+            levels.use_level(engine, 0)
+        # A node that starts detached is never told a level, and its foreign keys must follow today's rule.
+        engine.features.rules = engine.features.rules._replace(casts_references=True)
 
     def use_level(self, level: int) -> None:
-        """Set the active feature level, which selects the rules for index expressions in certification."""
+        """Apply the following entries under the rules of a feature level."""
         with self._engine.commit_lock:
-            index_rules.use_level(self._engine, level)
-            if 0 < level < LEVEL_6_FORMS:  # A new cluster goes from level 0 to its first one.
-                self._engine.add_alias("postgres")
+            levels.use_level(self._engine, level)
             self._engine.add_alias(self._engine.name)  # A snapshot may have replaced the dictionary.
-            self._engine.features.records_layouts = level >= LEVEL_3_DDL
-            self._engine.features.marks_redefinitions = level >= LEVEL_5_FORMS
-            self._engine.sequences.has_versions = level >= logged_sequences.VERSIONS_LEVEL
-            self._engine.features.sends_keys = self._engine.certification.claims.are_required = (
-                level >= ENTRY_INDEX_KEYS
-            )
-            self.level = level
-            self._by_column = level >= COLUMN_BATCHES
-            self._has_ranges = level >= SEQUENCE_RANGES
+            is_upgrade = self._knows_level and level > self.level and level >= LOWEST_LEVEL
+            if is_upgrade and self._storage is not None and self._engine.applied_position:
+                self._storage.request_checkpoint_later()  # Later starts then replay no entry under former rules.
+            self.level, self._knows_level = level, True
+            # The applier also calls this after each snapshot, whose entries this node has not seen.
+            self.site_log = SiteLog(self._engine) if level >= LEVEL_6_FORMS else None
+        self.check_ranges()
 
     def bound_chunks(self, max_rows: int, max_bytes: int) -> None:
         """Set the size limits of a snapshot chunk. 0 bytes selects the default."""
@@ -185,6 +192,7 @@ class ReplicatedStateMachine:
         if self.starting is not None:
             self.starting.play_before(index)
         engine = self._engine
+        head = engine.head
         try:
             engine.disk.is_applying = True
             outcome = self._apply(index, origin, command) if engine.health.unreadable is None else None
@@ -207,11 +215,13 @@ class ReplicatedStateMachine:
             self._own_commit, self._closing_stages, engine.disk.is_applying = None, 0, False
             if index == self._weighed_index and engine.applied_position < index:  # A snapshot would lack its weight.
                 self._weigh(index, 0)
+        if self.site_log is not None and self.site_log.is_needed:
+            self.site_log.record(index, origin.node_id, command, outcome, head)
         return outcome
 
     def _weigh(self, index: int, size: int) -> None:
         """Give an entry its room in the change stream. The last call for it counts, and has the size of its parts too."""
-        if self.level >= LEVEL_5_FORMS:
+        if self._engine.features.rules.weighs_commits:
             self._weighed_index = index
             self._engine.history.log_weights.weigh(index, size)
 
@@ -238,15 +248,15 @@ class ReplicatedStateMachine:
         if len(command) >> LSN_SHIFT:
             self._weigh(index, len(command))
         try:
-            if command.startswith(_TRANSACTION):  # nearly always
-                token = command[1:_HEAD_BYTES]
+            if command.startswith(TRANSACTION):  # nearly always
+                token = command[1:TRANSACTION_HEAD_BYTES]
                 if token[0] >= commit_ids.BOUND and (late := self.named.refusal(token, origin.incarnation)) is not None:
                     return late
                 prepared = self._take_prepared(token) if token in self._prepared else None
-                if prepared is not None and prepared.is_in(command, _HEAD_BYTES):
+                if prepared is not None and prepared.is_in(command, TRANSACTION_HEAD_BYTES):
                     write_set = prepared.write_set
                 else:
-                    write_set = WriteSet.from_bytes(command[_HEAD_BYTES:], self._engine.tables_by_id)
+                    write_set = WriteSet.from_bytes(command[TRANSACTION_HEAD_BYTES:], self._engine.tables_by_id)
                 return self._noted(
                     index, token, self._engine.apply_write_set(index, origin.node_id, write_set, prepared)
                 )
@@ -276,9 +286,9 @@ class ReplicatedStateMachine:
     def _apply_other(self, index: int, origin: Origin, command: object) -> object:
         """An entry that is no plain transaction. Raises ProtocolError where it is nothing that can be read."""
         match command:
-            case [str(kind), str(database), int(pid), list(messages), bytes(inner)] if kind == _NOTIFY:
+            case [str(kind), str(database), int(pid), list(messages), bytes(inner)] if kind == NOTIFY:
                 return self._apply_notifying(index, origin, inner, Sent(database, pid, _read_messages(messages)))
-            case [str(kind), bytes(token), bytes(ddl), bytes(data)] if kind == _RESOLVED:
+            case [str(kind), bytes(token), bytes(ddl), bytes(data)] if kind == RESOLVED:
                 return self._apply_resolved(index, origin, token, ddl, WriteSet.from_bytes(data))
             case [str(kind), bytes(token), bytes(ddl), bytes(data), list(outlines), bytes(stage_id), int(count)] if (
                 kind == _STAGED
@@ -294,6 +304,8 @@ class ReplicatedStateMachine:
                 apply = partial(self._engine.apply_write_set, index, origin.node_id, rows)
                 with self._preparation_of(token, None, rows, self._builds_by_stage.get(stage_id)):
                     return self._apply_commit(index, origin, token, apply)
+            case [str(kind), int(fate), bytes(ddl), bytes(data)] if kind == RESULT:
+                return self._apply_result(index, origin, fate, ddl, data)
             case [str(kind), bytes(ahead), bytes(data)] if kind == early_data.PART:
                 return self._parts.add(index, ahead, data)
             case [str(kind), bytes(ahead)] if kind == early_data.DROP:
@@ -336,8 +348,29 @@ class ReplicatedStateMachine:
                 )
         raise ProtocolError("log entry is neither a transaction nor DDL")
 
+    def _apply_result(self, index: int, origin: Origin, fate: int, ddl: bytes, data: bytes) -> object:
+        engine = self._engine
+        if engine.dictionary.withheld is None:
+            self._give_up_withheld_tables()
+        if fate & ADVANCES:
+            rows = WriteSet.from_bytes(data, {} if ddl else engine.tables_by_id) if data else WriteSet(0, ())
+            rows.is_certified = True
+            if ddl:
+                return self._apply_resolved(index, origin, bytes(commit_ids.NAME_BYTES), ddl, rows)
+            engine.apply_write_set(index, origin.node_id, rows, None)
+        return ConflictError("the hub has aborted this entry") if fate & ABORTS else None if fate else Part()
+
+    def _give_up_withheld_tables(self) -> None:
+        """The site has had all commands so far, because it was trusted or the feature level was lower."""
+        given = tables_for_sites(self._engine, self._node_id).get(self._node_id, ())
+        chunks = export_replicated(self._engine, self._max_rows, self._max_bytes, given=given)
+        with_room(partial(self._engine.import_replicated, chunks))
+        self._parts, self.stages = early_data.Parts(), Stages(self._engine)
+        if self._storage is not None:
+            self._storage.request_checkpoint_later()  # It replaces the files that have the rows.
+
     def _apply_to_sequences(self, index: int, origin: Origin, kind: str, arguments: list[Any]) -> object:
-        node_id = origin.node_id if self._has_ranges else None
+        node_id = origin.node_id if self._engine.features.rules.has_ranges else None
         if kind == logged_sequences.SET and node_id == self._node_id:
             self._save_commit_index(index)
         outcome = logged_sequences.apply(self._engine, index, kind, arguments, node_id)
@@ -365,7 +398,7 @@ class ReplicatedStateMachine:
         versions = {one: self._engine.sequences.version(one) for one in resolved.sequences}
         with self._preparation_of(token, resolved, rows, self._engine.online_builds.get(resolved.build_key)):
             outcome = self._apply_commit(index, origin, token, apply)
-        if outcome is None and self._has_ranges and not resolved.is_seed:
+        if outcome is None and self._engine.features.rules.has_ranges and not resolved.is_seed:
             logged_sequences.note_ddl(self._engine, origin.node_id, before, versions)
         self.check_ranges()
         return outcome
@@ -418,12 +451,14 @@ class ReplicatedStateMachine:
     def is_brief(self, command: bytes) -> bool:
         """Whether a command takes time only in proportion to its size. DDL and staged commits do not."""
         _, command = split_event_key(command)
-        is_plain = command.startswith(_TRANSACTION) or command.startswith(_BRIEF_KINDS, 1)
+        is_plain = command.startswith(TRANSACTION) or command.startswith(_BRIEF_KINDS, 1)
+        if command.startswith(RESULT_HEAD):
+            is_plain = self._engine.dictionary.withheld is not None and not codec.unpack(command)[2]
         return is_plain and not self._engine.placement.is_moving
 
     def _apply_notifying(self, index: int, origin: Origin, command: bytes, sent: Sent) -> object:
         outcome = self._apply(index, origin, command)
-        if outcome is None and not command.startswith(_TRANSACTION + self.relay_prefix):
+        if outcome is None and not command.startswith(TRANSACTION + self.relay_prefix):
             self.broker.deliver(sent)
         return outcome
 
@@ -462,7 +497,20 @@ class ReplicatedStateMachine:
 
     def snapshot(self) -> Iterator[bytes]:
         """The replicated state in chunks of bounded size."""
-        return self._reported(in_pieces(self._chunks()) if self.level >= ROW_PIECES else self._chunks())
+        return self._reported(in_pieces(self._chunks()))
+
+    @property
+    def gets_results(self) -> bool:
+        """Whether this is a confined site whose log has results. These name no commit IDs and have no notifications."""
+        dictionary = self._engine.dictionary
+        return dictionary.withheld is not None and self._node_id in dictionary.access.admissions
+
+    def site_snapshot(self, site: int) -> Iterator[bytes]:
+        """The part of the state that a confined site may have. It certifies nothing, so it needs no parts or history."""
+        given = tables_for_sites(self._engine, site).get(site, ())
+        beside = itertools.chain(early_data.Parts().chunks(), self.named.chunks(), (self._local_write_tokens.chunk(),))
+        tables = export_replicated(self._engine, self._max_rows, self._max_bytes, by_column=True, given=given)
+        return self._reported(in_pieces(itertools.chain(beside, tables)))
 
     def _reported(self, chunks: Iterator[bytes]) -> Iterator[bytes]:
         with self._engine.jobs.job(SNAPSHOT) as job:
@@ -478,7 +526,8 @@ class ReplicatedStateMachine:
 
     def _chunks(self, without: Collection[int] = (), *, is_local: bool = False) -> Iterator[bytes]:
         beside = itertools.chain(self._parts.chunks(), self.named.chunks(), (self._local_write_tokens.chunk(),))
-        tables = export_replicated(self._engine, self._max_rows, self._max_bytes, self._by_column, without)
+        by_column = self._engine.features.rules.stores_columns
+        tables = export_replicated(self._engine, self._max_rows, self._max_bytes, by_column, without)
         return itertools.chain(beside, tables, self.stages.chunks(is_local=is_local))
 
     def new_spool(self) -> IncomingState:
@@ -488,7 +537,8 @@ class ReplicatedStateMachine:
     def restore(self, chunks: Iterator[bytes]) -> None:
         """Replace the replicated state by a snapshot's; on an error nothing changed."""
         with_room(partial(self._restore, chunks))  # it holds definitions
-        self.broker.mark_gap("The node caught up with its cluster from a snapshot.")
+        if not self.gets_results:
+            self.broker.mark_gap("The node caught up with its cluster from a snapshot.")
         self.watch_ids()
         self.check_ranges()
 
@@ -534,7 +584,7 @@ class ReplicatedStateMachine:
 
     def dictionary_text(self) -> str:
         """The dictionary as canonical DDL."""
-        return self._engine.dictionary.to_sql()
+        return canonical_sql(self._engine.dictionary)
 
     def dictionary_difference(self, other: str, sides: Sides) -> list[str]:
         """What differs between this dictionary and another node's text, a line each."""
@@ -549,8 +599,8 @@ class ReplicatedStateMachine:
 def transaction_command(token: bytes, prepared: PreparedCommit, builds: Builds | None = None) -> bytes:
     """Encode a prepared commit. `token` identifies it on its origin. `builds` knows the parts of its DDL."""
     if prepared.definitions is None:
-        return _TRANSACTION + token + prepared.to_bytes()
-    return codec.pack([_RESOLVED, token, _ddl_of(prepared, builds), prepared.to_bytes()])
+        return TRANSACTION + token + prepared.to_bytes()
+    return codec.pack([RESOLVED, token, _ddl_of(prepared, builds), prepared.to_bytes()])
 
 
 def staged_command(token: bytes, prepared: PreparedCommit, builds: Builds | None, rows: OutgoingRows) -> bytes:
@@ -574,29 +624,12 @@ def tables_written(command: bytes) -> list[int] | None:
     with suppress(ProtocolError):
         if command.startswith(OWN_PART):
             command = command_in(command)
-        if command.startswith(_TRANSACTION):
-            return _table_ids(command[_HEAD_BYTES:])
-        if command.startswith(_NOTIFY_HEAD) and isinstance(inner := codec.unpack(command)[-1], bytes):
+        if command.startswith(TRANSACTION):
+            return list(split_write_set(command[TRANSACTION_HEAD_BYTES:])[1])
+        if command.startswith(NOTIFY_HEAD) and isinstance(inner := codec.unpack(command)[-1], bytes):
             tables = tables_written(inner)
             return None if tables is None else [*tables, NOTIFICATIONS]
     return [] if command.startswith(_RESERVING_HEADS) else None
-
-
-def _table_ids(write_set: bytes) -> list[int] | None:
-    """The tables in the result of `WriteSet.to_bytes`, or None if it is invalid. The rows are not decoded."""
-    stream, ids = msgpack.Unpacker(max_buffer_size=len(write_set)), []
-    try:
-        stream.feed(write_set)
-        stream.read_array_header()
-        stream.skip()
-        for _ in range(stream.read_array_header()):
-            fields = stream.read_array_header()
-            ids.append(int(stream.unpack()))
-            for _ in range(fields - 1):
-                stream.skip()
-    except TypeError, ValueError, OverflowError, msgpack.UnpackException:
-        return None
-    return ids
 
 
 def has_verifier(command: bytes) -> bool:
@@ -605,7 +638,7 @@ def has_verifier(command: bytes) -> bool:
     Rows and notifications do not count, except in a slice of a long command or row.
     """
     _, command = split_event_key(command)
-    if command.startswith(_TRANSACTION) or not contains_verifier(command):
+    if command.startswith(TRANSACTION) or not contains_verifier(command):
         return False
     if command.startswith(OWN_PART):
         return has_verifier(command_in(command))
@@ -613,9 +646,9 @@ def has_verifier(command: bytes) -> bool:
         match codec.unpack(command.removeprefix(STAGING)):
             case [str(kind), _, int(), bytes(part)] if kind == PART:
                 return part_has_verifier(part)
-            case [str(kind), *_, bytes(inner)] if kind == _NOTIFY:
+            case [str(kind), *_, bytes(inner)] if kind == NOTIFY:
                 return has_verifier(inner)
-            case [str(kind), _, bytes(ddl), *_] if kind in (_RESOLVED, _STAGED):
+            case [str(kind), _, bytes(ddl), *_] if kind in (RESOLVED, _STAGED):
                 return contains_verifier(ddl)
             case [early_data.PART | early_data.COMMIT, *_]:
                 return False
@@ -624,16 +657,16 @@ def has_verifier(command: bytes) -> bool:
 
 def with_notifications(sent: Sent, command: bytes) -> bytes:
     """Add notifications to the command of a transaction."""
-    return codec.pack([_NOTIFY, sent.database, sent.pid, sent.messages, command])
+    return codec.pack([NOTIFY, sent.database, sent.pid, sent.messages, command])
 
 
 def without_notifications(command: bytes) -> bytes:
     """Replace the notifications of a command by padding, because its length counts in certification (R3)."""
-    if not command.startswith(_NOTIFY_HEAD):
+    if not command.startswith(NOTIFY_HEAD):
         return command
     tail = codec.pack([0, [], codec.unpack(command)[-1]])[1:]
-    size = len(command) - len(_NOTIFY_HEAD) - len(tail) - 5
-    return _NOTIFY_HEAD + b"\xdb" + size.to_bytes(4, "big") + bytes(size) + tail  # a str 32 in place of the database
+    size = len(command) - len(NOTIFY_HEAD) - len(tail) - 5
+    return NOTIFY_HEAD + b"\xdb" + size.to_bytes(4, "big") + bytes(size) + tail  # a str 32 in place of the database
 
 
 def _read_messages(messages: list[Any]) -> tuple[tuple[str, str], ...]:

@@ -7,11 +7,11 @@ from contextlib import suppress
 from time import monotonic
 from typing import TYPE_CHECKING, Any, Final
 
-from exdbsql.cluster.features import SYSTEM_ROWS
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.system import commands, update_counts
-from exdbsql.engine.txn.system.transaction_ids import Assignment, current_ids, lost_id
+from exdbsql.engine.txn.system.last_commits import LastCommits
+from exdbsql.engine.txn.system.transaction_ids import Assignment, SiteIds, current_ids, lost_id
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.replication.slot_keeper import SlotKeeper
 from exdbsql.schema.errors import ClusterError, Error
@@ -41,7 +41,9 @@ class SystemKeeper:
         self._engine, self._replication = engine, replication
         self._offline_since: dict[int, float] = {}
         self._sweep_above = FIRST_SWEEP
+        self._site_ids = SiteIds(engine.node_id)
         self._task = Task("system-tables", self._poll, engine.supervisor)
+        self.last_commits = LastCommits(engine)
         self.slots = SlotKeeper(engine, replication, self._submit, self._can_submit)
         if replication is not None:
             replication.log.watch_ids = self._watch_ids
@@ -56,7 +58,7 @@ class SystemKeeper:
         replication = self._replication
         if replication is not None and replication.confined:
             return False
-        return replication is None or (replication.can_commit() and replication.node.feature_level >= SYSTEM_ROWS)
+        return replication is None or replication.can_commit()
 
     def _submit(self, *command: Any) -> None:
         if self._replication is None:
@@ -67,12 +69,28 @@ class SystemKeeper:
 
     # Transaction IDs
 
+    @property
+    def _is_site(self) -> bool:
+        return self._replication is not None and self._replication.hub_only
+
+    @property
+    def gives_site_ids(self) -> bool:
+        """Whether this is a confined or an offline site."""
+        return self._is_site and not self._can_submit()
+
     def assign(self) -> Assignment:
         """Return a new ID. The caller removes its token from `live` when the transaction has ended."""
+        if not self.gives_site_ids:
+            try:
+                return self._assign_in_log()
+            except ClusterError:  # A site may notice only now that its link is down.
+                if not self._is_site:
+                    raise
+        return self._site_ids.assign()
+
+    def _assign_in_log(self) -> Assignment:
         if self.is_detached:
             raise ClusterError("a detached node cannot assign transaction IDs")
-        if self._replication is not None and self._replication.confined:
-            self._replication.node.refuse_if_confined("assign transaction IDs")
         token = secrets.token_bytes(8)
         try:
             self.live.add(token)

@@ -13,7 +13,8 @@ from exdbsql.protocol import messages
 from exdbsql.protocol.messages import FrameReader
 from exdbsql.replication import commit_ids
 from exdbsql.scheduling.scheduler import BaseService, ScheduledConnection
-from exdbsql.schema.errors import Error
+from exdbsql.schema.errors import Error, OperationalError
+from exdbsql.schema.sqlstate import CANNOT_CONNECT_NOW
 from exdbsql.schema.threads.cancellation import StatementCancelled
 from exdbsql.server.request_handler import Request, RequestHandler
 from exdbsql.session.session import Session
@@ -28,16 +29,13 @@ class ClientConnection(ScheduledConnection[Request]):
 
     _handler: RequestHandler
 
-    def __init__(
-        self, service: BaseService, session: Session, frame_limit: int, greeting: dict[str, Any], *, forms: int
-    ) -> None:
+    def __init__(self, service: BaseService, session: Session, frame_limit: int, greeting: dict[str, Any]) -> None:
         super().__init__(service, session)
         self._reader = FrameReader(frame_limit)
         replication = service.database.replication
         names = None if replication is None else commit_ids.new_session()
         self._welcome = {**greeting, "names": names, "database": session.database_name}
         self._handler = RequestHandler(self._executor, frame_limit, names, replication)
-        self._handler.forms = forms
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Send the welcome."""
@@ -80,7 +78,18 @@ class ClientConnection(ScheduledConnection[Request]):
                 self._write(self._handler.refuse(request, StatementCancelled.error()))
                 return
 
+    def end_if_idle(self, error: Error, idle_s: float) -> None:
+        """A client that goes on with the next owner is ended at its first pause. No later request is read."""
+        if not self._handler.is_attached:
+            super().end_if_idle(error, idle_s)
+        elif self._is_closing or self._farewell is not None or self._has_work():
+            super().end_if_idle(error, 0.0)
+        else:
+            self._refuse(OperationalError(error.message, sqlstate=CANNOT_CONNECT_NOW, retryable=True))
+
     def _has_work(self) -> bool:
+        if self._session.settings.before is not None:  # A SET has preceded the first statement, and awaits its commit.
+            return True
         return super()._has_work() or self._handler.has_unread_results or bool(self._reader.buffer)
 
     def _awaits_events(self) -> bool:

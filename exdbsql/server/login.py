@@ -9,10 +9,11 @@ A client gets no session before it has logged in. Until then, it may send a few 
 
 import asyncio
 import logging
-from collections.abc import Generator
+from collections.abc import Generator, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
+from exdbsql.auth.authenticator import Authenticator
 from exdbsql.auth.peer import Peer
 from exdbsql.auth.scram import MECHANISM
 from exdbsql.auth.tls_transport import TlsTransport
@@ -24,8 +25,7 @@ from exdbsql.protocol import login_messages, messages
 from exdbsql.protocol.wire_socket import notice_vanished
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, NotSupportedError, OperationalError, ProtocolError
-from exdbsql.schema.model.objects.access import SUPERUSER
-from exdbsql.schema.types.codec import ALL_FORMS, PLAIN_FORMS
+from exdbsql.schema.model.objects.access import Role
 from exdbsql.server.client_connection import ClientConnection
 from exdbsql.session.session import Session
 
@@ -53,11 +53,12 @@ class Login(asyncio.Protocol):
     peer: Peer
     _timer: asyncio.TimerHandle
 
-    def __init__(self, service: SqlService) -> None:
+    def __init__(self, service: SqlService, authenticator: Authenticator) -> None:
         self.service = service
         self.buffer = bytearray()
-        self._authenticator = service.authenticator
-        self._is_postgresql = self._is_provisional = False
+        self.authenticator = authenticator
+        self._is_postgresql = False
+        self._provisional_roles: Mapping[str, Role] = {}
         self._refusal: Error | None = None
         self._poll: asyncio.TimerHandle | None = None
         self._steps = self._log_in()
@@ -72,15 +73,15 @@ class Login(asyncio.Protocol):
         self._refusal = self.service.refusal(connected, may_use_reserve=True)
         is_full = self.service.free_connections <= 0
         if self._refusal is None:
-            self._timer = loop.call_later(self._authenticator.policy.timeout_s, transport.abort)
+            self._timer = loop.call_later(self.authenticator.policy.timeout_s, transport.abort)
         else:
             self._timer = loop.call_later(REFUSAL_S, self.refuse, self._refusal)
             if self._refusal.sqlstate != "53300":
                 self.refuse(self._refusal)
                 return
         self.service.logins.add(self)
-        if is_full or not self._authenticator.trusts(self.peer):
-            self._authenticator.pending.add(self, self.peer.source)
+        if is_full or not self.authenticator.trusts(self.peer):
+            self.service.authenticator.pending.add(self, self.peer.source)
 
     def data_received(self, data: bytes) -> None:
         """Continue the login as far as the data allows."""
@@ -116,7 +117,7 @@ class Login(asyncio.Protocol):
 
     def _unregister(self) -> None:
         self.service.logins.discard(self)
-        self._authenticator.pending.discard(self)
+        self.service.authenticator.pending.discard(self)
 
     def _log_in(self) -> Generator[None]:
         """Each ``yield`` waits for more data or a poll. A length that neither protocol allows is refused at once."""
@@ -129,7 +130,7 @@ class Login(asyncio.Protocol):
 
     def start_tls(self, acceptance: bytes) -> bool:
         """Send `acceptance` and switch to TLS. Return False, with no effect, if the node has no certificate."""
-        certificate = self._authenticator.policy.certificate
+        certificate = self.authenticator.policy.certificate
         if certificate is None:
             return False
         if self.buffer:
@@ -142,35 +143,31 @@ class Login(asyncio.Protocol):
         """Check that the client may log in. Return its role, or None if it must prove its password."""
         if self._refusal is not None:
             raise self._refusal
-        self._authenticator.check_encryption(self.peer, user, is_encrypted=isinstance(self.transport, TlsTransport))
-        self._authenticator.check_initialized(self.peer)
-        yield from self._wait_for_roles(user)
-        database = self.service.database
-        self._is_provisional = (
-            database.is_joining
-            and database.engine.keyring.site is None
-            and database.engine.dictionary.access.roles[SUPERUSER].verifier is None
-            and self._authenticator.policy.method != "trust"
-        )
-        return self._authenticator.trusted_role(self.peer, user, has_password=has_password)
+        self.authenticator.check_encryption(self.peer, user, is_encrypted=isinstance(self.transport, TlsTransport))
+        self.authenticator.check_initialized(self.peer)
+        has_caught_up = yield from self._wait_for_roles(user)
+        if not has_caught_up and self.authenticator.policy.method != "trust":
+            self._provisional_roles = login_roles.provisional_roles(self.service.database)
+        return self.authenticator.trusted_role(self.peer, user, has_password=has_password)
 
-    def _wait_for_roles(self, user: str | None) -> Generator[None]:
-        """Wait until the node's roles are recent enough for `user`. Raises OperationalError 57P03 otherwise."""
+    def _wait_for_roles(self, user: str | None) -> Generator[None, None, bool]:
+        """Wait until the node's roles are recent enough for `user`, or raise 57P03. Return whether it has caught up."""
         database, now = self.service.database, asyncio.get_running_loop().time
-        wait_s = ROLES_WAIT_SHARE * self._authenticator.policy.timeout_s
+        wait_s = ROLES_WAIT_SHARE * self.authenticator.policy.timeout_s
         deadline = now() + wait_s
-        while not login_roles.has_roles(database, user, allows_stored=self._authenticator.policy.use_stored_roles):
+        while not login_roles.has_roles(database, user, allows_stored=self.authenticator.policy.use_stored_roles):
             if now() >= deadline:
                 raise login_roles.roles_unavailable()
             yield from self._pause()
-        if login_roles.needs_refresh(database, user):
-            yield from self._refresh_roles(min(wait_s, login_roles.REFRESH_TIMEOUT_S))
+        if not login_roles.needs_refresh(database, user):
+            return False
+        return (yield from self._refresh_roles(min(wait_s, login_roles.REFRESH_TIMEOUT_S)))
 
-    def _refresh_roles(self, timeout_s: float) -> Generator[None]:
-        """Ask the cluster in a thread of the pool, and wait for at most `timeout_s`."""
+    def _refresh_roles(self, timeout_s: float) -> Generator[None, None, bool]:
+        """Catch up in a thread of the pool. Return whether that succeeded within `timeout_s`."""
         now = asyncio.get_running_loop().time
         deadline = now() + timeout_s
-        is_waiting = True
+        is_waiting, has_caught_up = True, False
 
         def finish() -> None:
             nonlocal is_waiting
@@ -179,13 +176,15 @@ class Login(asyncio.Protocol):
                 self._resume()
 
         def refresh() -> None:
-            login_roles.refresh_roles(self.service.database, timeout_s)
+            nonlocal has_caught_up
+            has_caught_up = login_roles.refresh_roles(self.service.database, timeout_s)
             self.service.in_loop(finish)
 
         self.service.pools.run_later(refresh, may_wait=True)
         while is_waiting and now() < deadline:
             yield from self._pause()
         is_waiting = False
+        return has_caught_up
 
     def _pause(self) -> Generator[None]:
         if len(self.buffer) > messages.HANDSHAKE_LIMIT:
@@ -202,9 +201,14 @@ class Login(asyncio.Protocol):
         refusal = self.service.refusal(self.transport.get_extra_info("socket"), may_use_reserve=is_superuser)
         if refusal is not None:
             raise refusal
-        session = self.service.open_session(database, role)
-        if self._is_provisional and role == SUPERUSER:
-            session.mark_provisional()
+        session = self.service.open_session(
+            database, role, is_local=self.authenticator is not self.service.authenticator
+        )
+        if role in self._provisional_roles:
+            session.mark_provisional(self._provisional_roles[role])
+            if (revoked := session.login_refusal()) is not None:  # the roles have changed during the login
+                session.close()
+                raise revoked
         return session
 
     def admit(self, connection: asyncio.Protocol) -> None:
@@ -235,10 +239,7 @@ class Login(asyncio.Protocol):
         user = hello.get("user")
         role = yield from self.trusted_role(user, has_password=bool(hello.get("has_password")))
         if role is None:
-            if MECHANISM not in (hello.get("mechanisms") or ()):
-                message = f"the node requires a password, but the client does not support {MECHANISM}"
-                raise self._authenticator.refusal(self.peer, user, message, "Upgrade exdbsql on the client.")
-            attempt = self._authenticator.begin(self.peer, user)
+            attempt = self.authenticator.begin(self.peer, user)
             self._send(login_messages.AUTHENTICATE)
             for step in (attempt.challenge, attempt.verify):
                 self._send(login_messages.sasl(step(login_messages.check_sasl((yield from self._receive())))))
@@ -249,9 +250,7 @@ class Login(asyncio.Protocol):
         except BaseException:
             session.close()
             raise
-        service, stated = self.service, hello.get("records")
-        forms = min(stated, ALL_FORMS) if isinstance(stated, int) and stated > 0 else PLAIN_FORMS
-        self.admit(ClientConnection(service, session, service.frame_limit, service.greeting(), forms=forms))
+        self.admit(ClientConnection(self.service, session, self.service.frame_limit, self.service.greeting()))
 
 
 # --- PostgreSQL's protocol --------------------------------------------------------------------------------------------
@@ -323,7 +322,7 @@ def _negotiate_encryption(login: Login) -> Generator[None, None, tuple[int, byte
 
 
 def _authenticate(login: Login, user: str) -> Generator[None, None, str]:
-    attempt, send = login.service.authenticator.begin(login.peer, user), login.transport.write
+    attempt, send = login.authenticator.begin(login.peer, user), login.transport.write
     send(backend.authentication(backend.SASL, f"{MECHANISM}\0\0"))
     mechanism, first = frontend.sasl_initial_response((yield from _receive(login, is_password=True)))
     if mechanism != MECHANISM:

@@ -24,6 +24,7 @@ from exdbsql.replication import commit_ids
 from exdbsql.replication.replicator import Replication
 from exdbsql.scheduling.executors import Executor
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.dictionary_wire import dictionary_for_client
 from exdbsql.schema.errors import Error, InternalError, OperationalError, ProtocolError
 from exdbsql.schema.threads.jobs import Slice
 from exdbsql.schema.threads.time_slices import QUICK_S
@@ -47,6 +48,9 @@ class RequestHandler:
         frame_limit: the maximum frame size in bytes.
         names: the prefix of its commit IDs, or None without a cluster.
         replication: the node's replication, or None without a cluster.
+
+    Attributes:
+        is_attached: whether the client goes on with the next owner (:mod:`exdbsql.sharing.attached_session`).
     """
 
     def __init__(
@@ -54,8 +58,7 @@ class RequestHandler:
     ) -> None:
         self.session, self._executor = executor.session, executor
         self.has_ended, executor.checks_types = False, True
-        self.forms = codec.ALL_FORMS
-        """Whether the client can decode row values. Otherwise it gets their text."""
+        self.is_attached = False
         self._names = names
         self._replication = replication
         self._number = commit_ids.new_session_number()
@@ -134,12 +137,12 @@ class RequestHandler:
         return self._frame(request_id, OK, self._carry_out(operation, arguments))
 
     def _statement_reply(self, answer: Answer, request: Request) -> bytes:
-        """The reply is compact if the client accepts that and there is nothing else to report."""
+        """The reply is compact if it has few rows and there is nothing else to report."""
         request_id, page_rows, session = request[0], request[2][2], self.session
         shape, rows, count, _ = answer
         limit = self._frame_limit // 2
         if (
-            page_rows <= -MIN_ROWS
+            abs(page_rows) >= MIN_ROWS
             and (rows is None or (len(rows) == count and (count < 2 or (count < MIN_ROWS and rows_fit(rows, limit)))))
             and (self._executor.keeps_settings or self._own_state() == self._told)
         ):
@@ -148,9 +151,7 @@ class RequestHandler:
             else:
                 alone = self._alone
                 state = session.transaction_state if self._replication is None else self._state()
-                body = codec.pack_for_client(
-                    (request_id, pack_shape(shape), count if rows is None else rows, state), self.forms
-                )
+                body = codec.pack_for_client((request_id, pack_shape(shape), count if rows is None else rows, state))
                 if len(body) <= limit:
                     return LENGTH.pack(len(body)) + body
                 self._alone = alone  # the client has not received the new prefix
@@ -186,7 +187,7 @@ class RequestHandler:
         own = self._own_state()
         if own != self._told:
             message.append(own)
-        frame = messages.encode(message, self._frame_limit, self.forms)
+        frame = messages.encode(message, self._frame_limit)
         self._told = own
         return frame
 
@@ -222,7 +223,9 @@ class RequestHandler:
         """What another session would need to be like this one: settings; None where they would not do."""
         settings, block = self.session.settings, self.session.block
         temporary, transaction = block.temporary, block.transaction
-        if settings.before is not None or temporary.catalog is not None:
+        if settings.before is not None and settings.before.session != settings.values.session:
+            return None
+        if temporary.catalog is not None:
             return None
         if transaction is not None and temporary.changed_by(transaction):
             return None
@@ -269,8 +272,6 @@ class RequestHandler:
             case "rollback":
                 session.rollback()
             case "dictionary":
-                from exdbsql.engine.compat.clients import dictionary_for_client  # Only shells ask for it.
-
                 return dictionary_for_client(session.dictionary)
             case "call":
                 match arguments:
@@ -278,10 +279,21 @@ class RequestHandler:
                         return [list(one) for one in session.receive_notifications(timeout_s)]
                     case ["postgresql_defaults", []]:
                         return session.use_postgresql_defaults()
+                    case ["attached", [bool(may_use_files)]]:
+                        session.may_use_files &= may_use_files
+                        return self._attach()
                 return serve_call(session.cluster, *arguments)
             case _:
                 raise ProtocolError(f"{operation} is not a session operation")
         return None
+
+    def _attach(self) -> str | None:
+        """Return the beginning of the commit IDs, if a durable standalone database has only now got them."""
+        self.is_attached, database = True, self.session.database
+        if self._names is not None or database.storage is None:
+            return None
+        self._names, self.session.committer.records_requests = commit_ids.new_session(), True
+        return database.system_keeper.last_commits.begin(self._names)
 
     # --- COPY --------------------------------------------------------------------------------------------------------
 
@@ -354,8 +366,8 @@ class RequestHandler:
             if len(part) > 1 and not rows_fit(part, room):  # rows that share a value take far more when packed
                 wanted = len(part) // 2
                 continue
-            is_columnar, forms = page_rows < 0 and suits_columns(part), self.forms
-            page = pack_columns(part, forms=forms) if is_columnar else codec.pack_for_client(part, forms)
+            is_columnar = suits_columns(part)
+            page = pack_columns(part) if is_columnar else codec.pack_for_client(part)
             if len(page) <= limit:
                 return [page] if is_columnar else page, start + len(part)
             if wanted == 1:
@@ -371,6 +383,8 @@ class RequestHandler:
         self._results.clear()
         self._copy_in = self._copy_out = None
         self.session.close()
+        if self._names is not None:
+            self.session.database.system_keeper.last_commits.end(self._names)
 
 
 def _is_recent(issued: tuple[int, int], now: tuple[int, int]) -> bool:

@@ -18,18 +18,20 @@ import atexit
 import contextlib
 import errno
 import multiprocessing
+import secrets
 import socket
 import threading
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import Any, Final
 
 import exdbsql.engine.routines.plpgsql  # noqa: F401 - loading it on first use would stall the event loop
 from exdbsql.auth.authenticator import Authenticator, AuthPolicy
 from exdbsql.auth.limits import Refusable
 from exdbsql.commands.configuration.setting_definitions import SERVER_VERSION
-from exdbsql.common.address import Address, SharedName
+from exdbsql.common.address import Address
 from exdbsql.common.forking import close_in_children, let_go
-from exdbsql.common.shared_socket import BACKLOG, is_strangers, listen_as
+from exdbsql.common.shared_socket import BACKLOG, is_strangers, owner_has_left
 from exdbsql.database.database import Database
 from exdbsql.protocol import messages
 from exdbsql.scheduling.executors import Pools
@@ -55,7 +57,7 @@ class SqlService(BaseService):
 
     Args:
         database: what is served.
-        address: where to listen; port 0 takes a free one. A SharedName: at the Unix socket of that name.
+        address: where to listen; port 0 takes a free one. With None, it serves only after `serve_locally`.
         workers: statements that run at the same time, apart from those that wait or have run for long.
         max_connections: clients at the same time. Superusers have `RESERVED_CONNECTIONS` more.
         frame_limit: bytes that one message may have.
@@ -68,7 +70,7 @@ class SqlService(BaseService):
     def __init__(
         self,
         database: Database,
-        address: Address | SharedName,
+        address: Address | None,
         *,
         workers: int = 32,
         max_connections: int = 2000,
@@ -87,6 +89,9 @@ class SqlService(BaseService):
         self.authenticator = Authenticator(
             auth or AuthPolicy(), lambda: database.engine.dictionary.access, keyring=database.engine.keyring
         )
+        self._local_authenticator = Authenticator(
+            AuthPolicy("trust"), lambda: database.engine.dictionary.access, keyring=database.engine.keyring
+        )
         if auth is not None and auth.certificate is not None:
             database.certificates.add("sql", auth.certificate.in_use)
         self._settings, self._config_file = settings or {}, config_file
@@ -94,10 +99,11 @@ class SqlService(BaseService):
         self._stop_lock = new_lock()
         """Only one thread stops the service. Another would wait for work that the ending loop never runs."""
         self._thread: threading.Thread | None = None
-        self._server: asyncio.Server | None = None
+        self._servers: list[asyncio.Server] = []
+        self.identity = secrets.token_hex(8)
 
-    def start(self) -> None:
-        """Listen, and serve in a thread of the service's own.
+    def start(self, *, stops_at_exit: bool = True) -> None:
+        """Listen, and serve in a thread of the service's own. Without `stops_at_exit`, the caller applies rule 5.
 
         Raises:
             OperationalError: the address cannot be listened at (58030), because the port is in use for example.
@@ -105,26 +111,39 @@ class SqlService(BaseService):
         close_in_children(self)
         self._thread = self.database.engine.supervisor.start("service", self._run)
         try:  # the calling thread may be running another event loop
-            self._server = asyncio.run_coroutine_threadsafe(self._listen(), self.loop).result()
+            asyncio.run_coroutine_threadsafe(self._listen(), self.loop).result()
         except BaseException:
             self.loop.call_soon_threadsafe(self.loop.stop)
             self._thread.join()
             raise
         self.pools.time_slices.start()
-        atexit.register(self._stop_at_exit)
+        if stops_at_exit:
+            atexit.register(self._stop_at_exit)
+
+    def serve_locally(self, listener: socket.socket) -> None:
+        """Also accept the clients of a Unix socket that only this account can reach. They need no password."""
+
+        async def listen() -> None:
+            login = partial(Login, self, self._local_authenticator)
+            server = await self.loop.create_unix_server(login, sock=listener, backlog=BACKLOG, cleanup_socket=False)
+            self._servers.append(server)
+
+        asyncio.run_coroutine_threadsafe(listen(), self.loop).result()
 
     def after_fork(self) -> None:
         """Close the inherited sockets in a forked process."""
         let_go(self.loop.descriptors())
 
-    async def _listen(self) -> asyncio.Server:
-        if isinstance(self.address, SharedName):
-            return await self.loop.create_unix_server(  # Only the holder of the name's lock removes its socket.
-                lambda: Login(self), sock=listen_as(self.address), backlog=BACKLOG, cleanup_socket=False
-            )
+    async def _listen(self) -> None:
+        if self.database.replication is not None:
+            self._drop_hung_clients(set())
+        if self.address is None:
+            return
         host, port = self.address.host, self.address.port
         try:
-            server = await self.loop.create_server(lambda: Login(self), host, port, backlog=BACKLOG)
+            server = await self.loop.create_server(
+                partial(Login, self, self.authenticator), host, port, backlog=BACKLOG
+            )
         except OSError as error:
             reason = "the port is in use" if error.errno == errno.EADDRINUSE else error.strerror or str(error)
             raise OperationalError(
@@ -135,8 +154,7 @@ class SqlService(BaseService):
         self.address = Address(host, server.sockets[0].getsockname()[1])
         if self.database.replication is not None:
             self.database.replication.sql_addresses.own = str(self.address)
-            self._drop_hung_clients(set())
-        return server
+        self._servers.append(server)
 
     def _drop_hung_clients(self, earlier: set[tuple[object, int | None]]) -> None:
         """On a hung node, close the connections that are still in the request of the `earlier` check.
@@ -164,8 +182,8 @@ class SqlService(BaseService):
 
     def end_idle_clients(self, idle_s: float, awaits_logins: bool) -> None:
         """Close the port, end the sessions that have been idle for `idle_s`, and set `is_drained`. Call it in the loop."""
-        assert self._server is not None
-        self._server.close()
+        for server in self._servers:
+            server.close()
         farewell = self.farewell()
         for link in list(self.links):
             link.end_if_idle(farewell, idle_s)
@@ -208,8 +226,8 @@ class SqlService(BaseService):
 
     async def _close(self, timeout_s: float) -> None:
         self.is_stopping = True
-        assert self._server is not None
-        self._server.close()
+        for server in self._servers:
+            server.close()
         for login in list(self.logins):
             login.refuse(self.farewell())
         for link in list(self.links):
@@ -223,6 +241,8 @@ class SqlService(BaseService):
 
     def farewell(self) -> Error:
         """Return the error that clients receive at shutdown."""
+        if self.address is None and self.database.storage is None:
+            return owner_has_left(self.database.name, states.ADMIN_SHUTDOWN)
         return OperationalError(
             "the node is shutting down",
             sqlstate=states.ADMIN_SHUTDOWN,
@@ -237,6 +257,7 @@ class SqlService(BaseService):
             "database": self.database.name,
             "node_id": self.database.node_id,
             "limit": self.frame_limit,
+            "identity": self.identity,
         }
 
     @property
@@ -260,8 +281,8 @@ class SqlService(BaseService):
             return OperationalError("this database belongs to another user", sqlstate=states.INSUFFICIENT_PRIVILEGE)
         return None
 
-    def open_session(self, database: str | None, role: str) -> Session:
-        """Open a session for a client that has logged in.
+    def open_session(self, database: str | None, role: str, *, is_local: bool = False) -> Session:
+        """Open a session for a client that has logged in. One that `is_local` may use files, as an embedded one does.
 
         Raises:
             Error: the database does not exist (3D000) or may not have arrived (57P03), or the role may no longer
@@ -269,7 +290,7 @@ class SqlService(BaseService):
         """
         session = self.database.open_session()
         try:
-            session.may_use_files = self.server_files
+            session.may_use_files = self.server_files or is_local
             session.settings.set_defaults(self._settings)
             session.settings.report(**self._reported_settings())
             session.log_in(role, database)
@@ -297,7 +318,7 @@ class SqlService(BaseService):
             "max_connections": str(self.max_connections),
             "superuser_reserved_connections": str(RESERVED_CONNECTIONS),
         }
-        if isinstance(self.address, Address):
+        if self.address is not None:
             values |= {"listen_addresses": self.address.host, "port": str(self.address.port)}
         if policy.certificate is not None:
             certificate, key = map(str, policy.certificate.files)

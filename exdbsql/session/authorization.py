@@ -19,7 +19,7 @@ from exdbsql.schema.errors import (
 )
 from exdbsql.schema.lexer.stored_names import TEMPORARY_SCHEMA, bare_name, stored_name, temporary_name
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.objects.access import INITIAL_ACCESS, SUPERUSER, Access, ObjectKey, denied, schema_key
+from exdbsql.schema.model.objects.access import INITIAL_ACCESS, SUPERUSER, Access, ObjectKey, Role, denied, schema_key
 from exdbsql.schema.model.row_security import may_see_reported_rows
 from exdbsql.session.transactions.transaction_block import TransactionBlock
 
@@ -48,15 +48,6 @@ class Authorization:
         """The current name of the role that logged in, or "" if it was dropped."""
         roles = self._engine.dictionary.access.roles.values()
         return next((role.name for role in roles if role.id == self._login.id), "")
-
-    def check_initial_password(self) -> None:
-        """Raise 28000 if the superuser has a stored password, which a provisional login has not given."""
-        if self._engine.dictionary.access.roles[SUPERUSER].verifier is not None:
-            raise OperationalError(
-                f'the session logged in with the initial password of "{SUPERUSER}" or none, but the cluster has another',
-                sqlstate=states.INVALID_AUTHORIZATION,
-                hint="Connect again with the current password.",
-            )
 
     def may_signal(self, target: str) -> bool:
         """Whether the current role may cancel or end a session that logged in as `target`."""
@@ -135,6 +126,21 @@ class Authorization:
             if view_owner is None:
                 access.require_cached(user, schema_key(key.name), "USAGE")
             access.require(view_owner or user, key, privilege, columns=columns)
+
+
+def revocation(access: Access, admitted: Role) -> OperationalError | None:
+    """The error 28000 if `access` would refuse a login that was checked against `admitted`, an older state of a role."""
+    role = access.roles.get(admitted.name)
+    if role and role.login and role.verifier == admitted.verifier:
+        has_expired = role.verifier is not None and access.verifier_for_login(role.name) is None
+        if not has_expired or role.valid_until == admitted.valid_until:  # The login has checked an unchanged expiry.
+            return None
+    return OperationalError(
+        f'the session logged in as "{admitted.name}" while the node was behind its cluster, and the password or the '
+        "right to log in has changed",
+        sqlstate=states.INVALID_AUTHORIZATION,
+        hint="Connect again with the current password.",
+    )
 
 
 def _has_other_rights(old: Dictionary, new: Dictionary) -> bool:

@@ -1,6 +1,6 @@
 """Commits and rolls back a session's transactions."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from time import perf_counter
 
@@ -15,9 +15,10 @@ from exdbsql.engine.ddl.table_locks import implied_locks, indexed_tables, is_con
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.txn.certifying.certification import WINDOW
 from exdbsql.engine.txn.integrity.constraints import unique_conflict, was_looked_for
-from exdbsql.engine.txn.system.transaction_ids import lost_id, write_outcome
+from exdbsql.engine.txn.system.transaction_ids import FIRST_SITE_ID, lost_id, write_outcome
 from exdbsql.engine.txn.transaction import Transaction, goes_through_log
 from exdbsql.engine.txn.triggers.deferred import fire_deferred
+from exdbsql.replication import commit_ids
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import ConflictError, Error, IntegrityError, OperationalError
 from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED, REPEATABLE_READ
@@ -36,7 +37,11 @@ from exdbsql.session.transactions.transaction_block import TransactionBlock
 
 
 class Committer:
-    """Ends the transactions of one session."""
+    """Ends the transactions of one session.
+
+    Attributes:
+        records_requests: whether its commits write to :mod:`exdbsql.engine.txn.system.last_commits`.
+    """
 
     def __init__(
         self,
@@ -46,9 +51,11 @@ class Committer:
         guard: ConcurrencyGuard,
         timer: StatementTimer,
         consistency: Consistency,
+        check_login: Callable[[Transaction, bool], None],
     ) -> None:
         self.settings, self._block, self._locks, self._guard, self._timer = settings, block, locks, guard, timer
         self._database, self._engine, self._consistency = locks.database, locks.database.engine, consistency
+        self._check_login, self.records_requests = check_login, False
         self._counted_tables = self._engine.tables_by_id[COUNTED_TABLES.id]
         self._commits_wait = self._database.replication is not None or self._database.storage is not None
 
@@ -235,6 +242,8 @@ class Committer:
                 self._lock(transaction)
             if locks.ids.own is not None or self._counted_tables.storage.count():
                 self._write_system_rows(transaction)
+            if self.records_requests and (transaction.has_writes or (locks.active and locks.notifications.pending)):
+                self._write_request(transaction)
             if locks.epoch is not None:
                 self._check_epoch(transaction)
             if not transaction.is_plain or self._commits_wait or (locks.active and locks.notifications.pending):
@@ -280,9 +289,14 @@ class Committer:
         transaction.is_read_only = False  # It may have an ID, or have become read-only after its changes.
         keeper.write_counts(transaction)
         if own is not None:
-            if keeper.is_detached:
+            if keeper.is_detached and own.id < FIRST_SITE_ID:
                 raise lost_id()
             write_outcome(transaction, own)
+
+    def _write_request(self, transaction: Transaction) -> None:
+        if (name := commit_ids.current.get()) is not None:
+            transaction.is_read_only = False  # It may have become read-only after its changes.
+            self._database.system_keeper.last_commits.write(transaction, *commit_ids.parts_of(name))
 
     def _check_epoch(self, transaction: Transaction) -> None:
         """Fail if the locks are lost. The log cannot fence a commit of node-local rows, so its node catches up first."""
@@ -310,9 +324,7 @@ class Committer:
                         locks.exclude_writers(transaction, table_id)
             is_unlocked = locks.waits or all(is_concurrent(step) for step in catalog.steps)
             tables = () if is_unlocked else {*implied_locks(catalog.base, catalog.dictionary), *catalog.altered}
-            if (
-                is_unlocked and not locks.waits and self._engine.features.sends_keys
-            ):  # A write would abort a functional index.
+            if is_unlocked and not locks.waits and self._engine.in_cluster:  # A write would abort a functional index.
                 tables = {one for one, altered in catalog.altered.items() if altered.store.functional_indexes}
             locks.lock_catalog(tables)
             if catalog.merged_from is not None or (locks.waits and catalog.base is not self._engine.dictionary):
@@ -320,6 +332,7 @@ class Committer:
 
     def _commit_with_steps(self, transaction: Transaction) -> None:
         """Commit with the steps that notifications, temporary tables, disks and clusters add."""
+        self._check_login(transaction, bool(self._locks.notifications.pending))
         temporary = self._block.temporary
         before = temporary.catalog
         if self._engine.tables_by_id[LARGE_OBJECTS.id] in transaction.by_table:  # The node may have detached since.

@@ -19,7 +19,7 @@ def chosen_database(owner: SessionOwner, name: str | None) -> str:
     dictionary = owner.engine.dictionary
     if name is not None and dictionary.has_database(name):
         return name
-    if name is None or name == owner.name or name in dictionary.aliases:
+    if name is None or name == owner.name or name in owner.other_names or name in dictionary.aliases:
         return ""
     raise unknown_database(owner.name, name)
 

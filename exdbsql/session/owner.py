@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import TYPE_CHECKING, Protocol
 
 from exdbsql.commands.context import CommandDatabase
@@ -11,7 +12,6 @@ if TYPE_CHECKING:
     from exdbsql.engine.txn.transaction import Transaction
     from exdbsql.monitoring.certificates import CertificateWatch
     from exdbsql.monitoring.statistics import Statistics
-    from exdbsql.replication.system_keeper import SystemKeeper
     from exdbsql.session.group_commit import GroupCommit
     from exdbsql.session.limits.watchdog import Watchdog
     from exdbsql.session.locking.lock_manager import LockManager
@@ -23,8 +23,8 @@ class SessionOwner(CommandDatabase, Protocol):
     broker: NotificationBroker
     locks: LockManager
     statistics: Statistics
+    other_names: Collection[str]
     certificates: CertificateWatch
-    system_keeper: SystemKeeper
     watch: Watchdog
     group_commit: GroupCommit | None
     is_stopping: bool

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, Final
 
-from exdbsql.commands.configuration.settings import Settings
+from exdbsql.commands.configuration.settings import IDENTITY, Settings
 from exdbsql.commands.definitions.roles import hide_passwords
 from exdbsql.commands.planning.statement_cache import DdlText, PlannedStatement, StatementCache
 from exdbsql.commands.statement import Control, Independent
@@ -21,7 +21,7 @@ from exdbsql.engine.mvcc.tables.catalog import Catalog
 from exdbsql.engine.query.binder.system.system_relations import new_source
 from exdbsql.engine.query.catalog.object_names import ObjectNames
 from exdbsql.engine.txn.altering.catalogs import SessionCatalog
-from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.engine.txn.transaction import Transaction, goes_through_log
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import ConflictError, Error, IntegrityError, NoQuorumError, ProgrammingError
 from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED, SERIALIZABLE
@@ -29,10 +29,10 @@ from exdbsql.schema.isolation.lock_modes import ACCESS_SHARE_LOCK, TableLocks
 from exdbsql.schema.lexer.identifiers import long_names, split_identifiers
 from exdbsql.schema.lexer.stored_names import bare_name, split_name, without_prefixes
 from exdbsql.schema.model.names.search_path import Names, SearchPath
-from exdbsql.schema.model.objects.access import ObjectKey, denied
+from exdbsql.schema.model.objects.access import ObjectKey, Role, denied
 from exdbsql.schema.model.objects.table import REPLICATED, Table
 from exdbsql.schema.notices import Notice
-from exdbsql.session.authorization import Authorization, redact_values
+from exdbsql.session.authorization import Authorization, redact_values, revocation
 from exdbsql.session.owner import SessionOwner
 from exdbsql.session.transactions.concurrency_guard import ConcurrencyGuard
 from exdbsql.session.transactions.transaction_block import TransactionBlock
@@ -76,7 +76,7 @@ class SessionPlans:
         self.statements = database.statements
         self.planned = database.statements.planned
         self.path = SearchPath(default_database=database.name)
-        self._is_provisional = False
+        self._provisional_role: Role | None = None
         self.log_in_again: Callable[[], None] | None = None
         """Chooses the session's database once the node has joined. Statements that depend on it wait until then."""
         self.after_planning: Callable[[str, object, Catalog], bool] = lambda *_: False
@@ -97,22 +97,57 @@ class SessionPlans:
             known = self._object_names = ObjectNames(new_source(Names(dictionary, self.path)))
         return known
 
-    def mark_provisional(self) -> None:
-        """Note that the login used the initial password, or none, before the node had the cluster's roles."""
-        self._is_provisional = True
+    def mark_provisional(self, role: Role) -> None:
+        """Note that the login was checked against `role` while the node may have been behind its cluster."""
+        self._provisional_role = role
         self.choose_catalog()
 
+    def login_refusal(self) -> Error | None:
+        """The error if the login is provisional, and the node's roles now refuse it. Any thread may call this."""
+        role = self._provisional_role
+        return None if role is None else revocation(self._engine.dictionary.access, role)
+
+    def check_commit(self, transaction: Transaction, notifies: bool = False) -> None:
+        """Before a commit through the log, make a provisional login final or raise an error."""
+        if self._provisional_role is None:
+            return
+        replication = self._database.replication
+        if replication is None or replication.is_detached:
+            return
+        if goes_through_log(transaction) or (notifies and not replication.notifies_locally(transaction)):
+            self._database.catch_up()
+            self._confirm_login(wait=True)
+
     def _confirm_login(self, *, wait: bool) -> None:
-        """Check a provisional login against the cluster's roles. `wait` is for work that would wait for them later."""
-        if not self._is_provisional:
+        """Check a provisional login against the node's roles. It becomes final once these are the cluster's.
+
+        `wait` is for work that needs the cluster, and could otherwise take effect after the node has caught up.
+        """
+        if self._provisional_role is None:
             return
         if wait:
             self._database.wait_ready()
-        has_joined = not self._database.is_joining
-        self.authorization.check_initial_password()
-        if has_joined:
-            self._is_provisional = False
+        has_caught_up = self._catch_up(wait=wait)
+        if (error := self.login_refusal()) is not None:
+            raise error
+        if has_caught_up:
+            self._provisional_role = None
             self.choose_catalog()
+
+    def _catch_up(self, *, wait: bool) -> bool:
+        """Return whether the node has the cluster's roles. With `wait`, a node with a quorum waits for them."""
+        replication = self._database.replication
+        if replication is None or replication.hub_only:
+            return not self._database.is_joining
+        if replication.is_detached or self._database.is_joining:
+            return False
+        if replication.node.reads.is_current():
+            return True
+        if wait and replication.node.can_commit():
+            with suppress(NoQuorumError):  # The work may be node-local. Otherwise it fails for the same reason.
+                self._database.catch_up()
+                return True
+        return False
 
     def follow_path(self) -> None:
         """Apply the settings that `SearchPath` holds. Paths that differ only in repetitions share plans."""
@@ -143,7 +178,7 @@ class SessionPlans:
 
     def require_privilege(self, table: Table, *privileges: str) -> None:
         """Raise 42501 unless the current role has one of the privileges."""
-        self._confirm_login(wait=not table.is_temporary)
+        self._confirm_login(wait=table.kind is REPLICATED)
         self.authorization.access().require_use(
             self._settings.current_user, ObjectKey("table", table.name), *privileges
         )
@@ -199,7 +234,7 @@ class SessionPlans:
             self.catalog, self.statements = self._private[key]
         # A private catalog does not follow a concurrent REVOKE, so each of its statements is authorized anew.
         identity = self.authorization.identity
-        if self._is_provisional or self.log_in_again or (identity is not None and private is not None):
+        if self._provisional_role or self.log_in_again or (identity is not None and private is not None):
             self.planned = {}
         else:
             self.planned = self.statements.planned if identity is None else self.statements.authorized(identity)
@@ -238,7 +273,7 @@ class SessionPlans:
 
     def of_known_shape(self, sql: str) -> PlannedStatement | None:
         """The authorized plan of a short text that differs from a planned one only in its literals, or None."""
-        if self._is_provisional or self.log_in_again or self.catalog is not self._engine:
+        if self._provisional_role or self.log_in_again or self.catalog is not self._engine:
             return None  # see `choose_catalog`
         try:
             if len(sql) > SHORT_TEXT or self._database.is_joining:
@@ -253,6 +288,8 @@ class SessionPlans:
 
     def known_plan(self, sql: str) -> PlannedStatement | None:
         """Return the plan of a text if it needs no planning. This is for scheduling, and checks no privileges."""
+        if self._provisional_role:
+            return None  # `_confirm_login` may block
         planned = self.planned.get(sql)
         if planned is None and len(sql) <= SHORT_TEXT and not self._guard.running.thread:
             with suppress(Exception):  # running the statement reports it
@@ -307,6 +344,8 @@ class SessionPlans:
         """A session may have postponed its wait for the newest definitions. A plan is checked again when it runs."""
         try:
             found = self._look_up_authorized(sql, parameters)
+        except NoQuorumError:  # The statement has had its wait.
+            raise
         except Error:
             self._guard.running.shield()
             if not self.after_planning(sql, None, self.catalog):
@@ -334,7 +373,7 @@ class SessionPlans:
             found = self._prepare(sql, keep, parameters)
             if isinstance(found, WITH_NAMES):
                 found = self.resolved(found)
-            missing = "" if keep else self._missing_table(found)
+            missing = "" if keep else self._missing_object(found)
         except ProgrammingError as error:
             if error.sqlstate == states.SYNTAX_ERROR:
                 raise
@@ -406,8 +445,9 @@ class SessionPlans:
 
     def _look_up_authorized(self, sql: str, parameters: Any) -> PlannedStatement | Control | DdlText:
         found = self._look_up(sql, parameters)
-        if self._is_provisional:
-            self._confirm_login(wait=isinstance(found, (DdlText, AccessText)))
+        if self._provisional_role:
+            writes_rows = isinstance(found, PlannedStatement) and found.writes_replicated
+            self._confirm_login(wait=writes_rows or isinstance(found, (DdlText, AccessText)))
             found = self._look_up(sql, parameters)  # the catalog may have changed
             self._confirm_login(wait=False)
         identity = self.authorization.identity
@@ -417,8 +457,10 @@ class SessionPlans:
             self.statements.note_authorized(identity, sql, found)
         return found
 
-    def _missing_table(self, found: PlannedStatement | Control | DdlText) -> str:
-        """What a COPY or TRUNCATE, which are not planned, will say where there is no such table; else ""."""
+    def _missing_object(self, found: PlannedStatement | Control | DdlText) -> str:
+        """The message for a missing table or role in COPY, TRUNCATE or SET ROLE, which have no plan; else ""."""
+        if isinstance(found, SetVariable) and found.name in IDENTITY and found.value not in (None, "none"):
+            return "" if found.value in self.catalog.dictionary.access.roles else f'role "{found.value}" does not exist'
         names = found.tables if isinstance(found, Truncate) else (found.table,) if isinstance(found, Copy) else ()
         missing = [name for name in names if name and name not in self.catalog.tables]
         return f'relation "{missing[0]}" does not exist' if missing else ""

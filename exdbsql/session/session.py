@@ -34,7 +34,7 @@ from exdbsql.schema.model.objects.access import SUPERUSER, denied
 from exdbsql.schema.model.statements.ddl_statements import AlterDatabase, CreateDatabase, DropDatabase
 from exdbsql.schema.notices import Notice
 from exdbsql.schema.threads.cancellation import Cancellation, executing
-from exdbsql.schema.values.array_bounds import Restriction
+from exdbsql.schema.threads.supervisor import is_background_thread
 from exdbsql.schema.values.date_style import DateStyle
 from exdbsql.schema.values.date_style import current as current_date_style
 from exdbsql.schema.values.object_names import Resolver
@@ -105,6 +105,8 @@ class Session:
     Attributes:
         on_cancel_request: receives the key of a CancelRequest for this session, in any thread.
         unnamed_portal: returns the statement of the protocol's unnamed portal, if there is one.
+        on_close: called when the session has ended.
+        open_sibling: opens a superuser's session in another database of the same engine.
         notices: those that the client has not received yet.
         prepared: statements that PREPARE has given a name.
         copying: the COPY FROM that is under way.
@@ -119,6 +121,8 @@ class Session:
         self.terminated_by: Error | None = None
         self.unnamed_portal: Callable[[], str | None] = lambda: None
         self.may_use_files = True
+        self.on_close: Callable[[], object] = bool
+        self.open_sibling: Callable[[str], SessionInterface] = database.open_session
         self.copying: CopyIn | None = None
         self.prepared: dict[str, Prepare] = {}
         self.engine, self.settings = database.engine, Settings()
@@ -126,7 +130,7 @@ class Session:
         self.notices: list[Notice] = []
         in_cluster = database.replication is not None
         if database.replication is not None:
-            self.settings.is_standby = database.replication.is_standby
+            self.settings.is_standby = partial(database.replication.is_standby, "")
             if database.replication.hub_only:
                 self.settings.report(hub_only="on")
         if database.storage is not None:
@@ -138,9 +142,7 @@ class Session:
         block = TransactionBlock(database.engine, self.settings, locks, in_cluster=in_cluster)
         self.block: TransactionBlock = block
         block.early = None if database.replication is None else database.replication.log.early
-        restriction = Restriction("feature level 5", database.engine.features.has_level_5, self._notice_once)
-        self.restriction = None if restriction.is_met() else restriction
-        guard = self._guard = ConcurrencyGuard(block, self.cancellation, self.restriction, in_cluster=in_cluster)
+        guard = self._guard = ConcurrencyGuard(block, self.cancellation, in_cluster=in_cluster)
         self.consistency: Consistency = Consistency(database, block, guard)
         plans = SessionPlans(database, self.settings, block, guard, self.notice)
         plans.after_planning = self.consistency.after_planning
@@ -148,7 +150,8 @@ class Session:
         timer = self.timer = StatementTimer(
             self.pid, self.settings, block, plans, self.consistency, database.statistics
         )
-        committer = Committer(self.settings, block, locks, guard, timer, self.consistency)
+        committer = Committer(self.settings, block, locks, guard, timer, self.consistency, plans.check_commit)
+        self.committer = committer
         self.check_held = self.settings.check_growth = HeldState(database.engine, block, self.prepared).check_growth
         utilities = Utilities(self, block, guard, timer, committer, self.check_held)
         pipeline = self.pipeline = Pipeline(block, locks, guard, timer, self.consistency, plans, committer, utilities)
@@ -177,7 +180,8 @@ class Session:
         self.require_create, self.check_roles = plans.require_create, plans.authorization.access
         self.check_preparable, self.known_plan, self.redact = plans.check_preparable, plans.known_plan, plans.redact
         self.check_room, self.try_plan = database.watch.check_room, plans.try_plan
-        self.mark_provisional, self.is_logged = plans.mark_provisional, self.forecast.is_logged
+        self.mark_provisional, self.login_refusal = plans.mark_provisional, plans.login_refusal
+        self.check_commit, self.is_logged = plans.check_commit, self.forecast.is_logged
         self.host = block.given_values.host = SessionHost(self, database, guard, committer)
         if self.settings.get("hub_only") == "on":
             self.settings.offer_defaults(SITE_DEFAULTS)
@@ -195,7 +199,7 @@ class Session:
 
         Raises:
             OperationalError: the role cannot log in (28000) or lacks the CONNECT privilege (42501), or the database
-                does not exist (3D000) or accepts no connections (55000).
+                does not exist (3D000), accepts no connections (55000) or has another home (57P03).
         """
         if may_become_alias(self._database, database):
             self.plans.log_in_again = partial(self._enter, name, database)
@@ -206,6 +210,18 @@ class Session:
         self.plans.authorization.log_in(name, chosen)
         self.coordination.use_database(chosen)
         self.plans.use_path(self.path._replace(database=chosen))
+        if (replication := self._database.replication) is not None:
+            self.settings.is_standby = partial(replication.is_standby, chosen)
+        if (error := self.home_refusal(states.CANNOT_CONNECT_NOW)) is not None:  # A move now finds the session.
+            raise error
+
+    def home_refusal(self, sqlstate: str) -> Error | None:
+        """The error if this node must not serve the session's database to its role. Any thread may call this."""
+        replication, database = self._database.replication, self.path.database
+        if replication is None or not replication.homes.is_closed(database):
+            return None
+        is_superuser = self.engine.dictionary.access.is_superuser(self.login_name)
+        return None if is_superuser else replication.homes.refusal(database, "serve", sqlstate)
 
     @property
     def login_name(self) -> str:
@@ -219,10 +235,6 @@ class Session:
         """
         if not self.plans.authorization.may_signal(SUPERUSER if is_superuser else login):
             raise denied(f'permission denied to {what} of role "{login}"')
-
-    def open_sibling(self, database: str) -> SessionInterface:
-        """Open a superuser's session in another database of the same embedded engine."""
-        return self._database.open_session(database)
 
     @property
     def database(self) -> SessionRegistry:
@@ -287,6 +299,11 @@ class Session:
         if not self.block.is_open:
             return IDLE
         return FAILED if self.block.failed else OPEN
+
+    @property
+    def may_have_uncommitted_settings(self) -> bool:
+        """See `SessionInterface`."""
+        return self.settings.before is not None
 
     @property
     def is_running(self) -> bool:
@@ -372,10 +389,10 @@ class Session:
             self._close()
 
     def abandon(self) -> None:
-        """`close` for a destructor. It uses a new thread if this one may hold a lock that closing needs."""
+        """`close` for a destructor. It uses a new thread if this one may hold a lock, or closing may wait for it."""
         may_have_sent = self.block.early is not None and self.block.transaction is not None
         is_locked = self.engine.commit_lock.locked() or self.engine.recent.lock.locked()
-        if may_have_sent or is_locked or self.block.locks.may_block_close:
+        if may_have_sent or is_locked or self.block.locks.may_block_close or is_background_thread():
             self.engine.supervisor.start_bare("end-session", self.close)
         else:
             self.close()
@@ -393,6 +410,7 @@ class Session:
         self.cancellation.end()
         self._database.watch.set(self.cancellation, Limits())
         self._database.forget(self)
+        self.on_close()
 
     # --- statements --------------------------------------------------------------------------------------------------
 
@@ -552,10 +570,6 @@ class Session:
         self._database.watch.set(self.cancellation, limits)
         self.block.given_values.work_memory = memory_bytes
         self.history_bytes = memory_bytes if self._database.watch.budget is None else HISTORY_BYTES
-
-    def _notice_once(self, text: str) -> None:
-        if text not in self.notices[-KEPT_NOTICES:]:
-            self.notice(text)
 
     def notice(self, text: str, level: str = "") -> None:
         """Add a notice to the next result. `client_min_messages` filters by `level`, or else by the text's prefix."""

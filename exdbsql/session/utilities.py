@@ -31,7 +31,6 @@ from exdbsql.common.result import Answer, Parameters, Shape
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, ProgrammingError
 from exdbsql.schema.files.faults import Fault, classify
-from exdbsql.schema.values.array_bounds import with_restriction
 from exdbsql.schema.values.date_style import DEFAULT
 from exdbsql.session.commits import Committer
 from exdbsql.session.statement_timer import StatementTimer
@@ -160,10 +159,10 @@ class Utilities:
                 isinstance(statement, Listen) and statement.listens
             ):
                 self._check_held(len(sql))
-            style, restriction = self._guard.date_style, self._guard.restriction
+            style = self._guard.date_style
             with self._timer.uncounted() if isinstance(statement, _RUN_QUERIES) else nullcontext():
-                if style is not DEFAULT or restriction is not None:
-                    return style.run(partial(with_restriction, restriction, run_utility), self._session, statement)
+                if style is not DEFAULT:
+                    return style.run(run_utility, self._session, statement)
                 return run_utility(self._session, statement)
         except DefinitionsChanged:
             raise

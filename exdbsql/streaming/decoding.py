@@ -128,10 +128,10 @@ class Decoder:
 
     def _lsns(self, commit: Commit, position: int) -> Iterator[int]:
         """The LSNs of the start of a transaction and of its changes."""
-        if commit.own_weights is not None:
-            weight = commit.own_weights.node if self._slot.run else commit.own_weights.cluster
+        of_cluster, of_node = commit.own_weights
+        if (weight := of_node if self._slot.run else of_cluster) is not None:
             return count((position - weight - 1 << LSN_SHIFT) + 2)
-        # Below feature level 5 they share one. A consumer that resumes there gets another, so that it skips nothing.
+        # Without a weight they share one. A consumer that resumes there gets another, so that it skips nothing.
         first = (position - 1 << LSN_SHIFT) + 2
         return repeat(self._start + 1 if first <= self._start < (position << LSN_SHIFT) - 3 else first)
 

@@ -11,7 +11,6 @@ from math import inf
 from time import monotonic
 from typing import Any, Final
 
-from exdbsql.cluster.features import LEVEL_4_ROWS
 from exdbsql.engine.history.weights import LSN_SHIFT
 from exdbsql.engine.txn.system.slots import Slot, all_slots, find_slot
 from exdbsql.engine.txn.system.stream_events import is_streamed, note_message
@@ -128,7 +127,6 @@ class SessionSlots:
             raise unreadable(slot, f"It follows node {slot.node}.", "Connect to that node.")
         if not slot.run and self._engine.is_site:
             raise unreadable(slot, "A site does not keep the cluster's history.", "Connect to a voter.")
-        self.keeper.warn_below_level_5(slot)
 
     def create(
         self,
@@ -199,7 +197,6 @@ class SessionSlots:
         if self._engine.is_site and not self.follows_node:
             hint = "Connect to a voter, or set replication_slot_scope to node."
             raise NotSupportedError("a site does not keep the cluster's history", hint=hint)
-        self._database.require_level(LEVEL_4_ROWS, "a replication slot")
         self._database.catch_up()
         if len(all_slots(self._engine)) >= MAX_SLOTS:
             raise OperationalError("all replication slots are in use", sqlstate="53400", hint="Drop one.")
@@ -266,9 +263,6 @@ class SessionSlots:
 
     def emit(self, transaction: Transaction, is_transactional: bool, prefix: str, data: bytes) -> Lsn:
         """``pg_logical_emit_message``. The result is the current LSN, because a message gets its own at the commit."""
-        if not self._engine.features.has_level_5():
-            hint = "Upgrade all members, and run ALTER CLUSTER UPGRADE."
-            raise NotSupportedError("a logical message requires feature level 5", hint=hint)
         database, of_node = self.session.path.database, self.follows_node
         if self._database.system_keeper.is_detached and (database, of_node) in self._engine.history.followed:
             raise ClusterError("a detached node cannot send logical messages")
@@ -288,6 +282,7 @@ class SessionSlots:
         try:
             database = self.session.path.database
             note_message(own, database, prefix, data, is_transactional=False, of_node=self.follows_node)
+            self.session.check_commit(own)
             self._database.commit(own, True)
         finally:
             commit_ids.current.reset(outer_id)

@@ -5,13 +5,16 @@ from urllib.parse import urlsplit
 
 from django.db import DEFAULT_DB_ALIAS, connections
 
+from exdbsql.opening import OPEN_OPTIONS
+
 DEFAULT_NAME: Final = "exdb"
 _ENGINE: Final = "django.db.backends.postgresql"
-_SERVER_OPTIONS: Final = frozenset(
+_FOLDER_ENGINE: Final = "exdbsql.integrations.django"
+_SERVER_OPTIONS: Final = OPEN_OPTIONS | frozenset(
     {"service", "passfile", "host", "hostaddr", "port", "dbname", "user", "password", "assume_role"}
     | {"require_auth", "channel_binding", "gssencmode", "target_session_attrs"}
 )
-"""The keys of OPTIONS that describe the project's own server, besides those that begin with "ssl"."""
+"""The keys of OPTIONS that describe the project's own server or folder, besides those that begin with "ssl"."""
 
 
 def redirect_databases(url: str) -> None:
@@ -31,6 +34,9 @@ def redirect_databases(url: str) -> None:
             settings["OPTIONS"] = _client_options(settings["OPTIONS"])
             if settings["OPTIONS"].get("pool"):
                 connection.close_pool()
+            if settings["ENGINE"] == _FOLDER_ENGINE:
+                settings["ENGINE"] = _ENGINE
+                del connections[alias]
         else:
             settings.update(ENGINE=_ENGINE, OPTIONS=_client_options({}))
             settings["TEST"].update(CHARSET=None, COLLATION=None)

@@ -25,7 +25,7 @@ from exdbsql.schema.changes.type_rules import require_types
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError, invalid_option, invalid_table
 from exdbsql.schema.lexer.identifiers import did_you_mean
 from exdbsql.schema.lexer.stored_names import bare_name
-from exdbsql.schema.model.counters import check_new_type, fixed_counters
+from exdbsql.schema.model.counters import check_new_type
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entries.parts import value_of, with_entries
 from exdbsql.schema.model.entries.refs import Ref
@@ -35,6 +35,7 @@ from exdbsql.schema.model.objects.table import Check, CommentKey, IndexDef, Tabl
 from exdbsql.schema.model.statements import ddl_actions as actions
 from exdbsql.schema.model.statements.ddl_statements import AlterTable
 from exdbsql.schema.model.table_rules import (
+    refuse_counters_in,
     require_new_constraint,
     require_single_primary_key,
     with_constraints,
@@ -223,10 +224,12 @@ def _set_storage(dictionary: Dictionary, table: Table, action: actions.StorageSe
     if action.index is not None and action.index not in indexes:
         message = f'index "{action.index}" for table "{table.name}" does not exist'
         raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_OBJECT, hint=did_you_mean(action.index, indexes))
-    if action.counters not in (None, table.counters):
-        raise fixed_counters("change the counters of a table")
     made = replace(table, storage=action.storage or table.storage, on_conflict=action.on_conflict or table.on_conflict)
     made = replace(made, on_error=action.on_error or table.on_error)
+    if action.counters is not None:
+        made = replace(made, counters=action.counters)
+        for index in dictionary.indexes_of(table.name):
+            refuse_counters_in(index, made)
     if action.strict_conflicts is not None:
         made = replace(made, strict_conflicts=action.strict_conflicts)
     return dictionary if made == table else with_table(dictionary, made)

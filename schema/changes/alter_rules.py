@@ -5,7 +5,7 @@ from typing import Any
 from exdbsql.schema import sqlstate
 from exdbsql.schema.changes.foreign_key_rules import complete_foreign_keys
 from exdbsql.schema.errors import ProgrammingError
-from exdbsql.schema.model.counters import fixed_counters
+from exdbsql.schema.model.counters import check_successor
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.objects.object_errors import duplicate_column, undefined_column
 from exdbsql.schema.model.objects.table import Column, Table
@@ -29,12 +29,11 @@ def require_missing_column(table: Table, name: str) -> None:
 def with_table(dictionary: Dictionary, table: Table, **parts: Any) -> Dictionary:
     """The dictionary with the table of that name replaced, its rules checked, unnamed constraints named."""
     old = dictionary.tables[table.name]
-    if old.counters and old.primary_key and not table.primary_key:
-        raise fixed_counters("drop the primary key of a table with counters")
     own = {table.name, *(key.name for key in old.unique_keys)}
     sequences = parts.get("sequences", dictionary.sequences)
     taken = TakenNames(dictionary.relation_names(), sequences, freed=own)
     table = complete_foreign_keys(complete_table(table, taken, dictionary.tables_with_constraint), dictionary)
+    check_successor(old, table)
     return dictionary.changed(tables=dictionary.tables.set(table.name, table), **parts)
 
 

@@ -21,6 +21,7 @@ from exdbsql.schema.changes.check_zones import with_marked_domain, with_marked_t
 from exdbsql.schema.changes.collation_changes import with_key_rules
 from exdbsql.schema.changes.composite_changes import with_current_types
 from exdbsql.schema.changes.dependents import with_dependents, without_lost
+from exdbsql.schema.changes.empty_tables import ReplaceEmptyTables, replace_empty_tables
 from exdbsql.schema.changes.enum_changes import alter_domain, alter_type
 from exdbsql.schema.changes.extension_uses import require_extensions
 from exdbsql.schema.changes.index_changes import alter_index, create_index
@@ -61,6 +62,7 @@ _CHANGES: Final[dict[type[ddl.DdlStatement], Callable[[Dictionary, Any], Diction
     ddl.SetViewOptions: object_changes.set_view_options,
     ddl.DropView: partial(drop_relations, "view"),
     ddl.CommentOn: object_changes.comment_on,
+    ddl.Respell: object_changes.respell,
     ddl.NoEffect: object_changes.no_effect,
     ddl.CreateMaterializedView: materialized_views.create,
     ddl.AlterMaterializedView: materialized_views.alter,
@@ -114,6 +116,8 @@ def _applied(dictionary: Dictionary, stmt: ddl.DdlStatement) -> Dictionary:
         made = _CHANGES[type(stmt)](dictionary, stmt)
         is_drop = isinstance(stmt, ddl.DropSchema | ddl.DropDatabase | ddl.DropObject | ddl.DropExtension)
         return _completed(dictionary, made, stmt) if is_drop else made
+    if isinstance(stmt, ReplaceEmptyTables):
+        return replace_empty_tables(dictionary, stmt)
     if isinstance(stmt, ddl.CreateTableLike):
         raise NotSupportedError(
             "LIKE in a list of definitions is not supported", hint="Execute each statement separately."

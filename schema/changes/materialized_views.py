@@ -22,7 +22,7 @@ def require_materialized_view(dictionary: Dictionary, name: str) -> None:
 
 def create(dictionary: Dictionary, statement: ddl.CreateMaterializedView) -> Dictionary:
     """The dictionary after CREATE MATERIALIZED VIEW."""
-    if not statement.keeps_annotations:  # An older node would enforce the domains.
+    if not statement.keeps_annotations:
         columns = tuple(replace(one, domain=None) for one in statement.table.columns)
         statement = replace(statement, table=replace(statement.table, columns=columns))
     create_view(dictionary, ddl.CreateView(View(statement.table.name, statement.table.query or "")))  # Checks names.

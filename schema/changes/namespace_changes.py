@@ -13,7 +13,7 @@ from exdbsql.schema.changes.privilege_changes import with_owner, without_grantee
 from exdbsql.schema.changes.role_changes import changed_settings
 from exdbsql.schema.changes.schema_objects import with_moved_objects
 from exdbsql.schema.changes.type_rules import require_new_type, require_no_such_type
-from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import DataError, NotSupportedError, OperationalError, ProgrammingError
 from exdbsql.schema.lexer.stored_names import (
     PUBLIC_SCHEMA,
     SEPARATOR,
@@ -28,6 +28,7 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entries.optional_parts import DatabaseFlags, initial_flags
 from exdbsql.schema.model.entries.parts import changed_entries, parts_of, with_entries
 from exdbsql.schema.model.entries.refs import Changes, Ref, routine_ref
+from exdbsql.schema.model.homes import DISTRIBUTED_DATABASE
 from exdbsql.schema.model.objects.access import (
     PUBLIC,
     SUPERUSER,
@@ -38,6 +39,7 @@ from exdbsql.schema.model.objects.access import (
     initial_acl,
     schema_key,
 )
+from exdbsql.schema.model.objects.homes import Home
 from exdbsql.schema.model.objects.object_errors import undefined_relation, undefined_type, wrong_kind
 from exdbsql.schema.model.objects.table import CommentKey
 from exdbsql.schema.model.statements import ddl_statements as ddl
@@ -244,7 +246,8 @@ def create_database(dictionary: Dictionary, statement: ddl.CreateDatabase) -> Di
         keys.append(ObjectKey("schema", public))
     access = _with_owner(dictionary.access, statement.role, statement.owner, *keys)
     dictionary = _with_flags(dictionary, name, DatabaseFlags(**dict(statement.flags)))
-    return dictionary.changed(databases=dictionary.databases.set(name, {}), access=access)
+    settings = dict(DISTRIBUTED_DATABASE) if statement.is_distributed else {}
+    return dictionary.changed(databases=dictionary.databases.set(name, settings), access=access)
 
 
 def _with_flags(dictionary: Dictionary, name: str, flags: DatabaseFlags) -> Dictionary:
@@ -259,11 +262,15 @@ def _with_ctype(dictionary: Dictionary, name: str, ctype: str) -> Dictionary:
     return replace(dictionary, **with_entries(dictionary, {("database_ctypes", name): entry}))
 
 
+def _with_home(dictionary: Dictionary, name: str, home: Home | None) -> Dictionary:
+    return replace(dictionary, **with_entries(dictionary, {("database_homes", name): home}))
+
+
 def _with_copy(dictionary: Dictionary, statement: ddl.CreateDatabase, template: str) -> Dictionary:
     """Add the entries that a rename of the template would make. The database's own settings and rights are not copied."""
     name, access, source = statement.name, dictionary.access, ObjectKey("database", template)
     moved, numbers = _renamed_database(dictionary, template, name), count(dictionary.next_table_id)
-    own = ("objects", ObjectKey("database", name)), ("comments", CommentKey("DATABASE", name))
+    own = ("objects", ObjectKey("database", name)), ("comments", CommentKey("DATABASE", name)), ("database_homes", name)
     entries = {
         (part, key): new
         for part, key, old, new in changed_entries(parts_of(dictionary), parts_of(moved))
@@ -301,6 +308,11 @@ def alter_database(dictionary: Dictionary, statement: ddl.AlterDatabase) -> Dict
         if not name:
             raise NotSupportedError("cannot rename the default database")
         return _with_flags(_renamed_database(dictionary, name, new_name), new_name, dictionary.flags_of(name))
+    if statement.home is not None:
+        if dictionary.database_homes.get(name) != statement.home.old:
+            message = "the home of the database has changed meanwhile"
+            raise OperationalError(message, sqlstate=sqlstate.OBJECT_NOT_IN_PREREQUISITE_STATE, retryable=True)
+        return _with_home(dictionary, name, statement.home.new).changed()
     if statement.flags is not None:
         return _with_flags(dictionary, name, dictionary.flags_of(name)._replace(**dict(statement.flags))).changed()
     values = changed_settings(dictionary.databases[name], statement)
@@ -318,7 +330,7 @@ def drop_database(dictionary: Dictionary, statement: ddl.DropDatabase) -> Dictio
     if dictionary.flags_of(gone.name).is_template:
         raise ProgrammingError("cannot drop a template database", sqlstate=sqlstate.WRONG_OBJECT_TYPE)
     schemas = [ObjectKey("schema", name) for name in _schemas_of(dictionary, gone.name)]
-    dictionary = _with_ctype(dictionary, gone.name, DEFAULT_CTYPE)
+    dictionary = _with_home(_with_ctype(dictionary, gone.name, DEFAULT_CTYPE), gone.name, None)
     made = without_owned(_with_flags(dictionary, gone.name, initial_flags(gone.name)), schemas, cascade=True)
     access, term = made.access, ("database", gone.name)
     roles = {name: access.roles[name].with_settings({}, gone.name) for name in made.structure.keys(term, "roles")}

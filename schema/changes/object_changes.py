@@ -28,7 +28,9 @@ from exdbsql.schema.errors import ProgrammingError, invalid_object
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.lexer.stored_names import bare_name, schema_of, sibling_name
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.entries.parts import value_of, with_entries
 from exdbsql.schema.model.entries.refs import Ref
+from exdbsql.schema.model.entries.stored_texts import with_texts
 from exdbsql.schema.model.names.routine_lookup import difference_function
 from exdbsql.schema.model.objects.object_errors import (
     required_by,
@@ -147,6 +149,16 @@ def set_view_options(dictionary: Dictionary, statement: ddl.SetViewOptions) -> D
     )
     views = dictionary.views if made == view else dictionary.views.set(name, made)
     return dictionary.changed(views=views, access=replace(access, view_options=options))
+
+
+def respell(dictionary: Dictionary, stmt: ddl.Respell) -> Dictionary:
+    """The dictionary with the new text in those entries that still have the old one."""
+    values = {
+        (part, key): with_texts(part, value, lambda stored: stmt.new if stored.text == stmt.old else stored.text)
+        for part, key in stmt.entries
+        if (value := value_of(dictionary, part, key)) is not None
+    }
+    return dictionary.changed(**with_entries(dictionary, values))
 
 
 def no_effect(dictionary: Dictionary, stmt: ddl.NoEffect) -> Dictionary:

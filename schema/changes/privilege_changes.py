@@ -86,7 +86,7 @@ class PrivilegeChanges(RoleChanges):
     """The state of one statement on roles, owners or privileges."""
 
     def __init__(self, dictionary: Dictionary, statement: AccessChange) -> None:
-        super().__init__(dictionary, statement.role, is_basic=statement.is_basic)
+        super().__init__(dictionary, statement.role)
         self._database = statement.database
 
     def apply(self, action: actions.AccessAction) -> None:
@@ -162,9 +162,7 @@ class PrivilegeChanges(RoleChanges):
     # privileges
 
     def _is_supported(self, action: actions.GrantPrivileges, *kinds: str) -> bool:
-        if action.columns and self.is_basic:
-            self.notices.append("WARNING: privileges on columns need ALTER CLUSTER UPGRADE, skipping")
-        elif action.columns and action.kind != "table":
+        if action.columns and action.kind != "table":
             raise _invalid("column privileges are only valid for relations")
         if action.kind not in kinds:
             self.skip_unsupported(action)
@@ -212,7 +210,7 @@ class PrivilegeChanges(RoleChanges):
 
     def _wanted(self, action: actions.GrantPrivileges, key: ObjectKey) -> dict[str, Sequence[str]]:
         """The privileges by column, with "" for the whole object. A REVOKE on a relation includes its columns."""
-        whole, named = _privileges(action, key.kind), () if self.is_basic else action.columns
+        whole, named = _privileges(action, key.kind), action.columns
         wanted = {"": set(whole)} if whole or not named else {}
         for one in self.access.acl(key).grants if action.revoke else ():
             if one.column and one.privilege in whole:
@@ -244,7 +242,7 @@ class PrivilegeChanges(RoleChanges):
 
     def _routine_keys(self, action: actions.GrantPrivileges) -> list[ObjectKey]:
         known, kinds = self.dictionary, _ROUTINE_WORDS[action.kind]
-        system = [one for one in action.schemas if bare_name(one) in SYSTEM_SCHEMAS and not self.is_basic]
+        system = [one for one in action.schemas if bare_name(one) in SYSTEM_SCHEMAS]
         schemas = [require_schema(known, one).name for one in action.schemas if one not in system]
         keys = [one.key for one in routines_in(known, schemas) if one.kind in kinds]
         if "function" in kinds:
@@ -281,7 +279,7 @@ class PrivilegeChanges(RoleChanges):
 
     def _alter_defaults(self, action: actions.AlterDefaults) -> None:
         change = replace(action.change, kind="function") if action.change.kind == "routine" else action.change
-        if change.columns and not self.is_basic:
+        if change.columns:
             raise _invalid("default privileges cannot be set for columns")
         roles = self.existing(action.roles)
         if not self._is_supported(change, "table", "sequence", "function"):

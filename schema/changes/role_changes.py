@@ -61,11 +61,9 @@ class RoleChanges:
         dictionary: the definitions.
         access: the result so far.
         notices: messages for the client.
-        is_basic: see `AccessChange`.
     """
 
-    def __init__(self, dictionary: Dictionary, user: str, *, is_basic: bool) -> None:
-        self.is_basic = is_basic
+    def __init__(self, dictionary: Dictionary, user: str) -> None:
         self.dictionary = dictionary
         self.access = dictionary.access
         self.user = user
@@ -76,9 +74,7 @@ class RoleChanges:
         """The roles that a statement names. An unknown one raises 42704. With `public`, PUBLIC counts as a role."""
         found = []
         for name in names:
-            if self.is_basic and name in PREDEFINED_ROLES:
-                self.notices.append(f'WARNING: role "{name}" needs ALTER CLUSTER UPGRADE, skipping')
-            elif name in self.access.roles or (public and name == PUBLIC):
+            if name in self.access.roles or (public and name == PUBLIC):
                 found.append(name)
             else:
                 raise ProgrammingError(

@@ -10,7 +10,6 @@ import secrets
 import socket
 import struct
 import sys
-import tempfile
 from contextlib import suppress
 from functools import cache
 from pathlib import Path
@@ -19,6 +18,7 @@ from typing import Any, Final, NamedTuple
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.files import strict_paths
+from exdbsql.schema.files.disk_sync import atomic_write
 
 _CREDENTIALS: Final = struct.Struct("iII")
 """struct ucred: the process, the user and the group."""
@@ -114,11 +114,10 @@ def account_password() -> str:
     path = account_password_file()
     try:
         if not strict_paths.exists(path):
-            with tempfile.TemporaryDirectory(dir=path.parent) as folder, suppress(FileExistsError):
-                new = Path(folder, path.name)
-                new.touch(0o600)
-                new.write_text(f"{secrets.token_hex(32)}\n", "ascii")
-                os.link(new, path)  # Processes that start together must end with the same, complete file.
+            # Processes that start together must end with the same, complete file.
+            temporary = path.with_name(f"{path.name}.{secrets.token_hex(8)}")
+            with suppress(FileExistsError), atomic_write(path, temporary, exclusive=True, replace=False) as new:
+                new.write(f"{secrets.token_hex(32)}\n".encode())
         with path.open(encoding="ascii", errors="replace") as file:
             status, password = os.fstat(file.fileno()), file.read().strip()
         if password and (os.name != "posix" or (status.st_uid == os.geteuid() and not status.st_mode & 0o077)):

@@ -91,7 +91,7 @@ class AccessParser:
     def statement(self) -> AccessChange:
         """Consume a statement for which `is_access_statement` is true."""
         tag, action = self._action()
-        return AccessChange(tag.upper(), action, self._database, not self._is_from_session, role=self._user)
+        return AccessChange(tag.upper(), action, self._database, role=self._user)
 
     def _action(self) -> tuple[str, actions.AccessAction]:
         reader = self._reader

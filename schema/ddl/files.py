@@ -1,6 +1,5 @@
 """Reads the text of a schema file, and gives a dictionary its canonical form."""
 
-import os
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -11,10 +10,16 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error, NotSupportedError, OperationalError, ProgrammingError
 from exdbsql.schema.files.encodings import BYTE_ORDER_MARK, decode_file, python_encoding
+from exdbsql.schema.files.schema_sources import is_path
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.versioning.overrides import former_rules
 
-_CLIENT_ENCODING: Final = re.compile(rb"(?i)\bSET\s+client_encoding\s*(?:=|TO)\s*'?([\w-]+)")
+_CLIENT_ENCODING: Final = re.compile(
+    rb"""(?: \s | --[^\r\n]* | /\*.*?\*/ | \\[^\r\n]* | SET\s++(?!client_encoding)[^;]*; )*+
+    SET\s+client_encoding\s*(?:=|TO)\s*'?([\w-]+)""",
+    re.IGNORECASE | re.DOTALL | re.VERBOSE,
+)
+"""Only comments, psql's commands and other settings may precede it. Later, these words can be part of a statement."""
 
 
 def canonical(dictionary: Dictionary) -> Dictionary:
@@ -45,22 +50,12 @@ def schema_text(source: str | Path) -> Iterator[str]:
         raise
 
 
-def is_path(source: str | Path) -> bool:
-    """Whether a source names a file, as opposed to being SQL text."""
-    if isinstance(source, Path):
-        return True
-    if "\n" in source:
-        return False
-    ends_in_comment = "--" in source and any(mark in source.partition("--")[0] for mark in ";(")
-    is_file = os.path.isfile(source)
-    return is_file or (source.lower().endswith(".sql") and not ends_in_comment)
-
-
 def _read_file(path: Path) -> str:
     try:
         text = _decode(path.read_bytes())
     except UnicodeError as problem:
-        raise ProgrammingError(str(problem), sqlstate=sqlstate.CHARACTER_NOT_IN_REPERTOIRE) from problem
+        hint = "A file can also declare its encoding at its start, as with SET client_encoding = 'WIN1252' for Excel's files."
+        raise ProgrammingError(str(problem), sqlstate=sqlstate.CHARACTER_NOT_IN_REPERTOIRE, hint=hint) from problem
     except OSError as problem:
         message = f"cannot read the schema file: {problem.strerror or problem}"
         raise OperationalError(message, sqlstate=sqlstate.UNDEFINED_FILE) from problem
@@ -68,16 +63,10 @@ def _read_file(path: Path) -> str:
 
 
 def _decode(data: bytes) -> str:
-    """Decode as Unicode; if that fails, in the encoding that a dump declares."""
+    """Decode a file in the encoding that a ``SET client_encoding`` at its start declares."""
     if data.startswith((b"PGDMP", b"toc.dat\0", b"\x1f\x8b")):
         raise NotSupportedError(
             "the schema file is an archive, not SQL text", hint="Extract it with pg_restore -f or gunzip."
         )
-    try:
-        return decode_file(data)
-    except UnicodeError:
-        declared = _CLIENT_ENCODING.search(data)
-        encoding = python_encoding(declared[1].decode()) if declared else None
-        if encoding is None or encoding == "utf-8":
-            raise
-        return data.decode(encoding)
+    declared = _CLIENT_ENCODING.match(data)
+    return decode_file(data, (python_encoding(declared[1].decode()) if declared else None) or "utf-8")

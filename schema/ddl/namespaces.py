@@ -40,6 +40,8 @@ def read_namespace_statement(reader: UtilityReader) -> ddl.DdlStatement | None:
         return ddl.DropSchema(*read_dropped(reader, lambda _: reader.schema_name()))
     if reader.accept("create", "database"):
         return _read_create_database(reader)
+    if reader.accept("create", "distributed", "database"):
+        return _read_create_database(reader, is_distributed=True)
     if reader.accept("alter", "database"):
         return _read_alter_database(reader)
     if reader.accept("drop", "database"):
@@ -79,7 +81,7 @@ def _read_options(reader: UtilityReader, *others: str) -> tuple[tuple[tuple[str,
     return tuple(flags.items()), values
 
 
-def _read_create_database(reader: UtilityReader) -> ddl.CreateDatabase:
+def _read_create_database(reader: UtilityReader, *, is_distributed: bool = False) -> ddl.CreateDatabase:
     name, owner, template = reader.database_name(new=True), None, None
     ignored: list[str] = []
     flags, values = _read_options(reader, "owner", "template", *_TEXT_OPTIONS, *_IGNORED_OPTIONS)
@@ -95,7 +97,7 @@ def _read_create_database(reader: UtilityReader) -> ddl.CreateDatabase:
     locales = (values.get(option) for option in ("builtin_locale", "lc_ctype", "locale"))
     locale = next((one.value for one in locales if one and not one.is_word("default")), None)
     ctype = locale and ("C" if locale.lower() in ("c", "posix") else DEFAULT_CTYPE)
-    return ddl.CreateDatabase(name, owner, tuple(ignored), template, flags, ctype)
+    return ddl.CreateDatabase(name, owner, tuple(ignored), template, flags, ctype, is_distributed)
 
 
 def _read_alter_database(reader: UtilityReader) -> ddl.AlterDatabase:

@@ -1,4 +1,4 @@
-"""Forcing files and folders to stable storage.
+"""Forcing files and folders to stable storage, and writing a file so that it appears complete or not at all.
 
 On macOS, ``fsync`` leaves data in the drive's volatile cache, and only ``F_FULLFSYNC`` flushes that cache.
 """
@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
-from typing import Final
+from typing import BinaryIO, Final
 
 from exdbsql.schema.files import strict_paths
 
@@ -62,6 +62,58 @@ def make_folder(folder: Path) -> None:
             if parent.stat().st_dev != device:
                 break
             sync_folder(parent)
+
+
+@contextmanager
+def atomic_write(
+    path: Path,
+    temporary: Path,
+    *,
+    mode: int = 0o600,
+    exclusive: bool = False,
+    replace: bool = True,
+    durable: bool = True,
+    buffering: int = -1,
+) -> Iterator[BinaryIO]:
+    """Open the file `temporary`, which becomes `path` if the block succeeds, and is deleted otherwise. Raises OSError.
+
+    Args:
+        temporary: a name in the folder of `path`. A crash can leave this file behind.
+        mode: the permissions of a new file, before the umask.
+        exclusive: whether an existing `temporary` is an error. Set it where other accounts can write to the folder.
+        replace: whether `path` may exist. If not, an existing one raises FileExistsError. On a file system without
+            hard links, that check is not atomic.
+        durable: whether the file is synced before it gets its name, and the folder afterwards.
+        buffering: as for `open`.
+    """
+    # Opened outside the `try`, so that a failure to create the file does not remove that of another writer.
+    file = open(temporary, "xb" if exclusive else "wb", buffering, opener=partial(os.open, mode=mode))  # noqa: SIM115
+    try:
+        with file:
+            yield file
+            if durable:
+                file.flush()
+                sync_file(file.fileno())
+        if replace or not _linked(temporary, path):
+            temporary.replace(path)
+    except BaseException:
+        with suppress(OSError):
+            temporary.unlink()
+        raise
+    if durable:
+        sync_folder(path.parent)
+
+
+def _linked(temporary: Path, path: Path) -> bool:
+    """Rename a file unless the name exists. Return False on a file system without hard links."""
+    try:
+        os.link(temporary, path)
+    except OSError:
+        if strict_paths.exists(path):
+            raise FileExistsError(errno.EEXIST, "File exists") from None
+        return False
+    temporary.unlink()
+    return True
 
 
 def _create(folder: Path) -> None:

@@ -1,20 +1,17 @@
-"""Character encodings of users' files: PostgreSQL's names for them, and byte order marks."""
+"""Decodes users' text files, and knows PostgreSQL's names of encodings.
+
+A file is UTF-8, unless its user or its format declares another encoding. A byte order mark of UTF-8 or UTF-16 overrides
+both. Nothing is guessed from the content.
+"""
 
 import codecs
 import re
+from contextlib import suppress
+from pathlib import Path
 from typing import Final
 
 BYTE_ORDER_MARK: Final = "\ufeff"
-LONGEST_MARK: Final = 4
-"""Bytes that `marked_encoding` needs to see."""
 
-_MARKS: Final = (  # the mark of UTF-32LE begins with that of UTF-16LE
-    (codecs.BOM_UTF32_LE, "utf-32-le"),
-    (codecs.BOM_UTF32_BE, "utf-32-be"),
-    (codecs.BOM_UTF16_LE, "utf-16-le"),
-    (codecs.BOM_UTF16_BE, "utf-16-be"),
-    (codecs.BOM_UTF8, "utf-8"),
-)
 _ALIASES: Final = {"unicode": "utf-8", "sql_ascii": "utf-8", "koi8r": "koi8-r", "koi8u": "koi8-u", "koi8": "koi8-r"}
 
 
@@ -28,22 +25,58 @@ def python_encoding(name: str) -> str | None:
     return found.name
 
 
-def marked_encoding(start: bytes) -> str | None:
-    """The encoding that a byte order mark at the start of a file declares. Its decoder leaves the mark in the text."""
-    return next((encoding for mark, encoding in _MARKS if start.startswith(mark)), None)
+class Decoder:
+    """Turns a file's pieces, which are cut anywhere, into text without the byte order mark.
+
+    Args:
+        declared: Python's name of the encoding of a file without a mark.
+        errors: as for `bytes.decode`.
+    """
+
+    def __init__(self, declared: str = "utf-8", errors: str = "strict") -> None:
+        import webencodings  # Most programs read no file.
+
+        # The library's own labels are those of browsers, for which latin1 means Windows-1252.
+        self._declared = webencodings.Encoding(declared, codecs.lookup(declared))
+        self._decoder = webencodings.IncrementalDecoder(self._declared, errors)
+        self.decode = self._decoder.decode
+        if declared.startswith("utf-32"):  # The library would take its mark for that of UTF-16.
+            self.decode = codecs.getincrementaldecoder(declared)(errors).decode
+
+    @property
+    def encoding(self) -> str:
+        """Python's name of the encoding in use."""
+        return (self._decoder.encoding or self._declared).codec_info.name
 
 
-def decode_file(data: bytes) -> str:
-    """The text of a file, without a byte order mark. A file that has no mark is UTF-8.
+def file_encoding(start: bytes, declared: str = "utf-8") -> str:
+    """The encoding for a stream over the file that begins with `start`. That stream leaves the mark in the text."""
+    decoder = Decoder(declared, "ignore")
+    with suppress(UnicodeError):  # The codec utf-16 refuses a file without a mark, and so will the stream.
+        decoder.decode(start[:3], True)
+    return decoder.encoding
+
+
+def decode_file(data: bytes, declared: str = "utf-8", errors: str = "strict") -> str:
+    """The text of a whole file. The arguments are those of `Decoder`.
 
     Raises:
         UnicodeError: the file has another encoding; the message names the line.
     """
-    encoding = marked_encoding(data) or "utf-8"
+    decoder = Decoder(declared, errors)
     try:
-        return data.decode(encoding).removeprefix(BYTE_ORDER_MARK)
+        return decoder.decode(data, True)
     except UnicodeDecodeError as error:
-        line = data[: error.start].decode(encoding).count("\n") + 1
-        raise UnicodeError(
-            f"line {line} is not {encoding.upper()} text (byte 0x{data[error.start]:02x}); save the file as UTF-8"
-        ) from None
+        line = with_line_feeds(error.object[: error.start].decode(decoder.encoding)).count("\n") + 1
+        problem = f"line {line} is not {decoder.encoding.upper()} text (byte 0x{error.object[error.start]:02x})"
+        raise UnicodeError(f"{problem}; save the file as UTF-8") from None
+
+
+def read_text(path: Path, errors: str = "strict") -> str:
+    """The text of a file, with LF for each line end. Raises OSError, and UnicodeError like `decode_file`."""
+    return with_line_feeds(decode_file(path.read_bytes(), errors=errors))
+
+
+def with_line_feeds(text: str) -> str:
+    """`text` with LF for each line end."""
+    return text.replace("\r\n", "\n").replace("\r", "\n") if "\r" in text else text

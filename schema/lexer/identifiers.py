@@ -117,6 +117,11 @@ def quote_text(text: str) -> str:
     return "'" + text.replace("'", "''") + "'"
 
 
+def quote_setting(name: str, value: str) -> str:
+    """A setting's stored value as SET takes it. A search path needs one literal for each schema."""
+    return ", ".join(map(quote_text, split_identifiers(value, ",") if name == "search_path" else (value,)))
+
+
 def check_name(name: str) -> None:
     """Raises ProgrammingError for an empty name (42601) or one of more than 63 bytes (42622), as in old logs."""
     if not name:

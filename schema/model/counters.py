@@ -5,6 +5,7 @@ from collections.abc import Iterable
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError, invalid_option, invalid_table
 from exdbsql.schema.lexer.identifiers import did_you_mean, quote_name
+from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.lexer.tokens import TokenKind, scan
 from exdbsql.schema.model.objects.conflict_policy import not_distributed
 from exdbsql.schema.model.objects.table import Column, Table, TableKind
@@ -29,7 +30,7 @@ def parse_counters(text: str) -> tuple[str, ...]:
 
 
 def check_counters(table: Table) -> None:
-    """Raise ProgrammingError unless every sum of concurrent changes is a valid value, within the range of its type."""
+    """Raise ProgrammingError unless an exchange can compute and check every sum of concurrent changes."""
     if not table.counters:
         return
     if table.kind is not TableKind.DISTRIBUTED:
@@ -45,13 +46,27 @@ def check_counters(table: Table) -> None:
             raise invalid_table(f'counter column "{name}" cannot be generated')
     for columns in (*(key.columns for key in table.unique_keys), *(key.columns for key in table.foreign_keys)):
         refuse_counters(table, columns, "a key")
-    for check in table.checks:
-        refuse_counters(table, referenced_columns(check.expression), "a check constraint")
     for column in table.columns:
         refuse_counters(table, referenced_columns(column.generated) if column.generated else (), "a generated column")
-        if column.name in table.counters and not column.not_null:
-            raise invalid_table(f'counter column "{column.name}" must be NOT NULL')
     refuse_counters(table, filter(None, [table.on_conflict.column]), "on_conflict")
+
+
+def check_successor(old: Table, new: Table) -> None:
+    """Raise NotSupportedError unless the totals of a table explain its counters after ALTER TABLE."""
+    if not old.counters:
+        if new.counters and not (old.merges_columns and new.merges_columns):
+            raise NotSupportedError(
+                f'cannot add counters to table "{bare_name(old.name)}", because its columns have no times',
+                hint="Set on_conflict = 'newest_column', and exchange the table between all nodes first.",
+            )
+        return
+    if new.counters != old.counters:
+        raise fixed_counters("change the counters of a table")
+    if old.primary_key and not new.primary_key:
+        raise fixed_counters("drop the primary key of a table with counters")
+    for name in filter(new.has_column, old.counters):
+        if new.column(name).not_null != old.column(name).not_null:
+            raise fixed_counters(f'set or drop NOT NULL on counter column "{name}"')
 
 
 def check_new_type(column: Column, action: SetType) -> None:

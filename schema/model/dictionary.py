@@ -31,6 +31,7 @@ from exdbsql.schema.model.entries.parts import Entry, changed_entries, changed_o
 from exdbsql.schema.model.objects.access import BUILT_IN, INITIAL_ACCESS, Access, ObjectKey
 from exdbsql.schema.model.objects.event_triggers import EventTrigger
 from exdbsql.schema.model.objects.extensions import Extension
+from exdbsql.schema.model.objects.homes import Home
 from exdbsql.schema.model.objects.object_errors import undefined_relation
 from exdbsql.schema.model.objects.policies import RowSecurity
 from exdbsql.schema.model.objects.publications import Members, Publication, ReplicaIdentity
@@ -75,7 +76,6 @@ class Dictionary(ABC):
         sequences: by name, those of serial and identity columns included.
         views: by name.
         comments: comment texts by object.
-        hidden: unused. It keeps the released signature of the constructor.
         access: roles, owners and privileges.
         schemas: the stored names of the schemas of all databases.
         databases: the default settings of each database. The default database is "".
@@ -93,10 +93,12 @@ class Dictionary(ABC):
         common_settings: the values of ALTER ROLE ALL SET.
         database_flags: by database, except the initial ones.
         database_ctypes: "C" for each database whose default collation knows only the letters of ASCII.
+        database_homes: the voter that serves each database whose new tables are DISTRIBUTED by default.
         aliases: the reserved names that stand for the default database (:mod:`exdbsql.schema.model.system_databases`).
         layouts: the permanent IDs of columns and labels. Only a commit updates them; `with_ddl` does not.
         column_ids: see `column_ids_of`. Only a commit updates them. They are neither stored nor sent.
         shared_column_ids: like `column_ids`, but equal on all nodes. They cover the same DDL as `layouts`.
+        withheld: None, unless the data stems from a confined site (:mod:`exdbsql.schema.model.withheld_tables`).
         shared_cache: one dict for a dictionary and all that derive from it. Its values must suit any of them.
         cache: what was computed from this dictionary alone.
     """
@@ -109,7 +111,6 @@ class Dictionary(ABC):
     sequences: PersistentMap[str, Sequence] = field(default_factory=PersistentMap)
     views: PersistentMap[str, View] = field(default_factory=PersistentMap)
     comments: PersistentMap[CommentKey, str] = field(default_factory=PersistentMap)
-    hidden: frozenset[str] = frozenset()
     access: Access = INITIAL_ACCESS
     schemas: frozenset[str] = RESERVED_SCHEMAS | {PUBLIC_SCHEMA}
     databases: PersistentMap[str, Mapping[str, str]] = field(default_factory=lambda: _INITIAL_DATABASES)
@@ -130,6 +131,7 @@ class Dictionary(ABC):
     common_settings: PersistentMap[str, str] = field(default_factory=PersistentMap, kw_only=True)
     database_flags: PersistentMap[str, DatabaseFlags] = field(default_factory=PersistentMap, kw_only=True)
     database_ctypes: PersistentMap[str, str] = field(default_factory=PersistentMap, kw_only=True)
+    database_homes: PersistentMap[str, Home] = field(default_factory=PersistentMap, kw_only=True)
     aliases: frozenset[str] = field(default=frozenset(), compare=False, kw_only=True)
     layouts: Layouts = field(default=NO_LAYOUTS, compare=False, repr=False)
     column_ids: PersistentMap[int, Mapping[str, object]] = field(
@@ -138,6 +140,7 @@ class Dictionary(ABC):
     shared_column_ids: PersistentMap[int, Mapping[str, object]] = field(
         default_factory=PersistentMap, compare=False, repr=False, kw_only=True
     )
+    withheld: frozenset[int] | None = field(default=None, compare=False, repr=False, kw_only=True)
     shared_cache: dict[str, Any] = field(default_factory=dict, compare=False, repr=False, kw_only=True)
     cache: dict[Any, Any] = field(default_factory=dict, init=False, compare=False, repr=False)
     # A copy inherits the lookups of its original, and brings them up to date when it first uses them.

@@ -4,7 +4,7 @@ A *late* constraint is added to a DISTRIBUTED table whose rows are on several no
 
 1. Only the node that runs the DDL validates its rows. No other node's rows decide the outcome (R2).
 2. Each node enforces the constraint for new writes. Its older rows stay, as under NOT VALID.
-3. An exchange rejects a change whose merged row breaks it. The table must therefore have a quarantine.
+3. An exchange rejects a change whose merged row breaks it. Such DDL therefore needs a table with a quarantine.
 4. The table gets `Table.has_late_constraints`. Plans, indexes and checks then rely on no constraint but its primary key.
 
 The mark is permanent, and equal on all nodes. A scan could not lift it for one node: an open transaction, an in-doubt

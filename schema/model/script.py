@@ -9,7 +9,7 @@ A routine comes as early as its types allow, and before the objects that call it
 other objects could close a cycle. Such a routine is first created with an empty body, and replaced at the end.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import NamedTuple
 
@@ -26,7 +26,7 @@ from exdbsql.schema.model.objects.publications import IDENTITY_KINDS
 from exdbsql.schema.model.objects.routines import Routine
 from exdbsql.schema.model.objects.row_types import relation_of
 from exdbsql.schema.model.objects.schema_objects import object_sql
-from exdbsql.schema.model.objects.table import ForeignKey, Table, View
+from exdbsql.schema.model.objects.table import ForeignKey, Table, TableKind, View
 from exdbsql.schema.model.objects.text_search import search_sql
 from exdbsql.schema.model.partitioning.partition_members import row_triggers
 from exdbsql.schema.model.partitioning.partition_tree import ancestors_of
@@ -54,7 +54,7 @@ from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.nested_types import user_types
 from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.sql_types import SqlType
-from exdbsql.schema.versioning.overrides import has_current_rules
+from exdbsql.schema.versioning.overrides import former_rules, has_current_rules
 
 
 class Item(NamedTuple):
@@ -158,10 +158,23 @@ def triggers_sql(dictionary: Dictionary) -> list[str]:
     return [f"{sql};" for sql in found]
 
 
+def canonical_sql(dictionary: Dictionary, *, explicit: Collection[str] = ()) -> str:
+    """The script that nodes compare. It omits ``strict_conflicts = false`` unless ``explicit`` names it."""
+    with former_rules():  # The text omits the default names of all versions that compare its digest.
+        return "\n\n".join(dictionary_sql(dictionary, explicit=explicit))
+
+
 def dictionary_sql(
-    dictionary: Dictionary, *, with_triggers: bool = True, reordered: Callable[[list[Item]], list[Item]] = list
+    dictionary: Dictionary,
+    *,
+    with_triggers: bool = True,
+    reordered: Callable[[list[Item]], list[Item]] = list,
+    explicit: Collection[str] = (),
 ) -> list[str]:
-    """The statements of the script; one text may hold several that belong together."""
+    """The statements of the script; one text may hold several that belong together.
+
+    `explicit` has the parameters that each DISTRIBUTED table states even with their usual values.
+    """
     identities = {
         s.name: s
         for s in dictionary.sequences.values()
@@ -177,7 +190,8 @@ def dictionary_sql(
     ordered, later = tables_in_order({name: t for name, t in dictionary.tables.items() if t.query is None})
     shared = shared_constraint_names(dictionary)
     for table in ordered:
-        sql = create_table_sql(table, dictionary.indexes_of(table.name), identities.values(), shared)
+        stated = {*shared, *explicit} if explicit and table.kind is TableKind.DISTRIBUTED else shared
+        sql = create_table_sql(table, dictionary.indexes_of(table.name), identities.values(), stated)
         absent.remove(table.name)
         items += [Item(sql, "tables", table.name), *_types_sql(types, absent)]
     items += [Item(f"{add_foreign_key_sql(dictionary.tables[name], key, shared)};") for name, key in later]

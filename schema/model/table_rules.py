@@ -141,9 +141,7 @@ def complete_index(index: IndexDef, table: Table, taken: Container[str]) -> Inde
             raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_COLUMN, hint=did_you_mean(name, types))
     for text, place in index_expressions(index):
         check_expression(text, table.name, table.column_names, place)
-    if table.counters and (index.unique or index.exclusion):
-        for columns in (names, *(referenced_columns(text) for text, _ in index_expressions(index))):
-            refuse_counters(table, columns, "a key")
+    refuse_counters_in(index, table)
     if not index.name:
         suffix = "excl" if index.exclusion else "idx"
         parts = name_parts(map(_part_name, index.columns), index.include)
@@ -151,6 +149,14 @@ def complete_index(index: IndexDef, table: Table, taken: Container[str]) -> Inde
     check_name(index.name)
     require_new_relation(index.name, taken)
     return index
+
+
+def refuse_counters_in(index: IndexDef, table: Table) -> None:
+    """Raise ProgrammingError 42P16 if a unique or exclusion index reads a counter."""
+    if table.counters and (index.unique or index.exclusion):
+        refuse_counters(table, (one.name for one in index.columns if one.expression is None), "a key")
+        for text, _ in index_expressions(index):
+            refuse_counters(table, referenced_columns(text), "a key")
 
 
 def index_expressions(index: IndexDef) -> list[tuple[str, str]]:

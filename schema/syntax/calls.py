@@ -38,7 +38,7 @@ def read_call(reader: Reader, start: int, parts: list[str]) -> nodes.Call:
         call.order, call.is_within_group = reader.list_of(read_sort_key), True
         reader.expect(")")
     if reader.accept("filter", "("):
-        reader.accept("where")
+        reader.expect_if_new("where")
         call.filter = operators.read_expression(reader)
         reader.expect(")")
     if reader.accept("over"):
@@ -68,7 +68,9 @@ def read_argument(reader: Reader) -> Expression:
         reader.take()
         return nodes.NamedArgument(start, name, operators.read_expression(reader))
     if reader.key == "select":
-        return nodes.Subquery(start, queries.read_query(reader))
+        first, query = reader.at, queries.read_query(reader)
+        reader.require_parentheses(first, "a subquery as an argument")
+        return nodes.Subquery(start, query)
     return operators.read_expression(reader)
 
 
@@ -242,6 +244,8 @@ def _frame(reader: Reader) -> nodes.Frame:
     first = _bound(reader)
     last = nodes.FrameBound(first.start, "current row", None)
     if has_between or reader.key == "and":
+        if not has_between:
+            reader.refuse_spelling(reader.at, "two bounds need BETWEEN", (first.start, first.start, "BETWEEN "))
         reader.expect("and")
         last = _bound(reader)
     exclude = None

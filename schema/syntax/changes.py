@@ -12,7 +12,8 @@ from exdbsql.schema.syntax.reader import STRING, Reader, syntax_error
 def _insert(reader: Reader) -> nodes.Insert:
     start = reader.take().start
     reader.accept("into")
-    reader.accept("table")
+    if reader.accept("table"):
+        reader.refuse_extra(reader.at - 1, "remove the word TABLE")
     table = from_items.read_table(reader)
     if reader.key == "as":
         table.alias = nodes.Alias(reader.take().start, reader.label(), (), reader.end)
@@ -59,7 +60,7 @@ def _assigned_row(reader: Reader) -> tuple[list[nodes.TargetColumn], nodes.Value
 
 
 def _target_column(reader: Reader) -> nodes.TargetColumn:
-    start, name = reader.start, reader.take().value if reader.key == STRING else reader.name()
+    start, name = reader.start, reader.string_as_name() if reader.key == STRING else reader.name()
     path: list[nodes.Index | str] = []
     while reader.key in ("[", "."):
         path.append(reader.label() if reader.accept(".") else operands.read_index(reader))
@@ -104,7 +105,7 @@ def _conflict(reader: Reader) -> nodes.OnConflict:
     reader.expect("do")
     if reader.expect_one_of("nothing", "update") == "nothing":
         return nodes.OnConflict(start, elements, index_where, constraint, (), None)
-    reader.accept("set")
+    reader.expect_if_new("set")
     assignments = _assignments(reader)
     where = operators.read_expression(reader) if reader.accept("where") else None
     return nodes.OnConflict(start, elements, index_where, constraint, assignments, where)
@@ -171,7 +172,7 @@ def _delete(reader: Reader) -> nodes.Delete:
 
 def _merge(reader: Reader) -> nodes.Merge:
     start = reader.take().start
-    reader.accept("into")
+    reader.expect_if_new("into")
     table = _target_table(reader)
     reader.expect("using")
     source = from_items.read_from_item(reader)

@@ -64,10 +64,19 @@ def _with_condition(reader: Reader, join: nodes.Join, right: FromItem) -> nodes.
         join.on = operators.read_expression(reader)
     elif reader.key != "(":
         join.using = [reader.name()]
+        reader.require_parentheses(reader.at - 1, "the column of USING")
     else:
-        join.using = [parts[-1] for parts in reader.in_parentheses(Reader.dotted_name)]
+        join.using = reader.in_parentheses(_common_column)
         join.using_alias = reader.name() if reader.accept("as") else None
     return join
+
+
+def _common_column(reader: Reader) -> str:
+    first, name = reader.at, reader.name()
+    while reader.accept("."):
+        reader.refuse_extra(first, "a column of USING cannot be qualified")
+        first, name = reader.at, reader.label()
+    return name
 
 
 def _crossed(join: nodes.Join, right: FromItem) -> FromItem:
@@ -87,7 +96,8 @@ def _primary(reader: Reader) -> FromItem:
     if reader.key == "(":
         return _parenthesized(reader, lateral)
     if reader.key == "values" and reader.peek() == "(":
-        values = queries.read_values(reader)
+        first, values = reader.at, queries.read_values(reader)
+        reader.require_parentheses(first, "VALUES in FROM")
         return nodes.DerivedTable(start, read_alias(reader), values, lateral)
     if reader.accept("rows", "from"):
         return _functions(reader, start, reader.in_parentheses(_defined_function), is_rows_from=True)
@@ -126,7 +136,7 @@ def read_table(reader: Reader) -> nodes.TableRef:
     only = reader.accept("only")
     is_wrapped = only and reader.accept("(")
     start = reader.start
-    parts = (reader.take().value,) if reader.key == STRING else reader.dotted_name()
+    parts = (reader.string_as_name(),) if reader.key == STRING else reader.dotted_name()
     table = nodes.TableRef(start, None, parts, reader.end, only)
     if is_wrapped:
         reader.expect(")")
@@ -176,7 +186,7 @@ def read_alias(reader: Reader, *, has_types: bool = False) -> nodes.Alias | None
     """Read an alias, if one comes next."""
     start = reader.start
     if reader.accept("as"):
-        name = reader.take().value if reader.key == STRING else reader.label()
+        name = reader.string_as_name() if reader.key == STRING else reader.label()
     elif reader.is_name() or reader.key == "user":
         name = reader.label()
     else:

@@ -156,6 +156,8 @@ def read_array(reader: Reader, start: int) -> nodes.Array:
         elements.append(operators.read_expression(reader))
         if reader.key != "]":
             reader.expect(",")
+            if reader.key == "]":
+                reader.refuse_extra(reader.at - 1, "remove this comma")
     return nodes.Array(start, elements)
 
 

@@ -207,7 +207,9 @@ def _pattern(reader: Reader, operator_start: int) -> Expression:
 def _quantified(reader: Reader, start: int, op: str, left: Expression, in_catalog: bool = False) -> nodes.Quantified:
     is_all = reader.take().value == "all"
     if reader.key == "array":
-        return nodes.Quantified(start, op, left, operands.read_operand(reader), is_all, in_catalog)
+        first, array = reader.at, operands.read_operand(reader)
+        reader.require_parentheses(first, "the operand of ANY or ALL")
+        return nodes.Quantified(start, op, left, array, is_all, in_catalog)
     reader.expect("(")
     right = operands.read_query_or_expression(reader)
     reader.expect(")")
@@ -216,7 +218,9 @@ def _quantified(reader: Reader, start: int, op: str, left: Expression, in_catalo
 
 def _collation(reader: Reader) -> tuple[str, str | None]:
     reader.accept("pg_catalog", ".")
-    *schema, name = [reader.take().value] if reader.key in (STRING, "default") else reader.dotted_name()
+    if reader.key == STRING:
+        return reader.string_as_name(), None
+    *schema, name = [reader.take().value] if reader.key == "default" else reader.dotted_name()
     return name, ".".join(schema) or None
 
 
@@ -263,6 +267,8 @@ def _predicate(reader: Reader, operand: Expression) -> Expression:
         low = read_expression(reader, NOT)
         reader.expect("and")
         return nodes.Between(start, operand, low, read_expression(reader, PREDICATE), symmetric, negated)
+    if word == "~":  # NOT REGEXP has the same precedence, and !~ does not.
+        reader.refuse_spelling(reader.at - 1, "write !~ instead of NOT ~", (reader.end - 1, reader.end, "REGEXP "))
     if word in ("regexp", "rlike", "~"):
         return nodes.Operator(start, "!~" if negated else "~", operand, read_expression(reader, PREDICATE))
     if word == "similar":
@@ -279,7 +285,11 @@ def _predicate(reader: Reader, operand: Expression) -> Expression:
 
 def _membership(reader: Reader, start: int, operand: Expression, negated: bool) -> Expression:
     if reader.key == "[":
-        return nodes.InList(start, operand, operands.read_array(reader, start).elements, negated)
+        at, opening, items = reader.at, reader.start, operands.read_array(reader, start).elements
+        is_query = len(items) == 1 and isinstance(items[0], nodes.Subquery)  # Parentheses would change its meaning.
+        edits = () if is_query else ((opening, opening + 1, "("), (reader.end - 1, reader.end, ")"))
+        reader.refuse_spelling(at, "the list of IN needs parentheses", *edits)
+        return nodes.InList(start, operand, items, negated)
     reader.expect("(")
     if reader.accept(")"):
         return nodes.InList(start, operand, [], negated)

@@ -13,6 +13,7 @@ from exdbsql.schema.threads.recursion import recursive
 _SET_OPERATORS: Final[dict[str, nodes.SetOperator]] = {"union": "UNION", "intersect": "INTERSECT", "except": "EXCEPT"}
 _QUALIFIED_ITEMS: Final = ([QUOTED, ".", QUOTED, ","], [QUOTED, ".", QUOTED, "from"])
 _OPTIONS: Final = frozenset({"order", "limit", "offset", "fetch", "for"})
+_OPERAND: Final = "an operand of a set operation with WITH, ORDER BY, LIMIT, OFFSET or FOR"
 
 
 def starts_query(reader: Reader) -> bool:
@@ -56,9 +57,9 @@ def _query_body(reader: Reader, first: Query | None) -> Query:
         is_open = first is None and reader.keys[at] == "select"
         _clauses(reader, _SELECT_CLAUSES if is_open else _OPTION_CLAUSES, clauses)
         if operations and reader.keys[at] == "with":
-            _needs_parentheses(reader, at, at)
+            reader.require_parentheses(at, _OPERAND)
         elif reader.key in _SET_OPERATORS and any(one.word in _OPTIONS for one in clauses[done:]):
-            _needs_parentheses(reader, at if first is None else _opening(reader, at - 1), reader.at)
+            reader.require_parentheses(at if first is None else _opening(reader, at - 1), _OPERAND, reader.at)
         if reader.key not in _SET_OPERATORS:
             break
         clauses.append(Clause("union", reader.at, None))
@@ -68,14 +69,6 @@ def _query_body(reader: Reader, first: Query | None) -> Query:
     if operations and "for" in parts[-1]:
         whole["for"] = parts[-1].pop("for")
     return _with_options(reader, _combined([_operand(reader, part) for part in parts], operations), whole)
-
-
-def _needs_parentheses(reader: Reader, first: int, wrong: int) -> None:
-    """Refuse the operand from the token `first` up to here, at the token `wrong`."""
-    start, token = reader.tokens[first].start, reader.tokens[wrong]
-    message = f'syntax error at or near "{reader.text[token.start : token.end]}"'
-    hint = "an operand of a set operation needs parentheses if it has WITH, ORDER BY, LIMIT, OFFSET or FOR"
-    reader.refuse_if_new(token.start, message, hint, (start, start, "("), (reader.end, reader.end, ")"))
 
 
 def _opening(reader: Reader, at: int) -> int:
@@ -196,7 +189,7 @@ def _target(reader: Reader) -> nodes.Target:
         return nodes.Target(start, nodes.Star(start, (), reader.end), None, reader.end, reader.end)
     value, value_end, label = operators.read_expression(reader), reader.end, None
     if reader.accept("as"):
-        label = reader.take().value if reader.key == STRING else reader.label()
+        label = reader.string_as_name() if reader.key == STRING else reader.label()
     elif reader.key not in NOT_A_BARE_LABEL and reader.is_label():
         label = reader.label()
     return nodes.Target(start, value, label, value_end, reader.end)
@@ -220,15 +213,15 @@ def read_values(reader: Reader) -> nodes.Values:
 
 
 def read_row(reader: Reader) -> nodes.Row:
-    """Read a row of VALUES. A single value needs no parentheses."""
-    start = reader.start
-    if reader.key != "(":
-        return nodes.Row(start, [operators.read_expression(reader)], False)
+    """Read a row of VALUES. In stored text, a single value needs no parentheses."""
+    first, start = reader.at, reader.start
     if reader.accept("(", ")"):  # for a table without columns
         return nodes.Row(start, [], False)
-    if reader.peek() == "select":
-        return nodes.Row(start, [operands.read_operand(reader)], False)
-    return nodes.Row(start, reader.in_parentheses(operators.read_expression), False)
+    if reader.key == "(" and reader.peek() != "select":
+        return nodes.Row(start, reader.in_parentheses(operators.read_expression), False)
+    value = operands.read_operand(reader) if reader.key == "(" else operators.read_expression(reader)
+    reader.require_parentheses(first, "a subquery in a row" if reader.keys[first] == "(" else "a row of VALUES")
+    return nodes.Row(start, [value], False)
 
 
 # WITH
@@ -238,7 +231,10 @@ def _with(reader: Reader) -> nodes.With:
     start = reader.take().start
     is_recursive = reader.peek() not in ("as", "(") and reader.accept("recursive")
     tables = [_common_table(reader)]
-    while reader.accept(",", "with") or reader.accept(",") or reader.accept("with"):
+    while reader.key in (",", "with"):
+        comma = "" if reader.accept(",") else ","
+        if word := reader.accept_token("with"):
+            reader.refuse_spelling(reader.at - 1, "write WITH once, and then commas", (word.start, word.end, comma))
         tables.append(_common_table(reader))
     return nodes.With(start, tables, is_recursive)
 
@@ -246,7 +242,9 @@ def _with(reader: Reader) -> nodes.With:
 def _common_table(reader: Reader) -> nodes.CommonTable:
     start, name = reader.start, reader.name()
     columns: Sequence[str] = ()
-    if reader.key != "(" or reader.peek() != "select":
+    if reader.next_is("(", "select"):
+        reader.expect_if_new("as")
+    else:
         columns = reader.in_parentheses(Reader.label) if reader.key == "(" else ()
         reader.expect("as")
     materialized = True if reader.accept("materialized") else False if reader.accept("not", "materialized") else None
@@ -317,11 +315,13 @@ def _limit(reader: Reader) -> tuple[Expression, bool, Expression | None]:
 
 def _fetch(reader: Reader) -> tuple[Expression, bool, None]:
     start = reader.tokens[reader.at - 1].start
-    reader.accept_one_of("first", "next")
+    reader.expect_if_new("first", "next")
     has_count = reader.key not in ("row", "rows")
     count = operators.read_expression(reader, operators.COLLATE) if has_count else nodes.Number(start, "1")
-    reader.accept_one_of("row", "rows")
-    return count, not reader.accept("only") and reader.accept("with", "ties"), None
+    reader.expect_if_new("rows", "row")
+    if not (with_ties := reader.accept("with", "ties")):
+        reader.expect_if_new("only")
+    return count, with_ties, None
 
 
 def _offset(reader: Reader) -> Expression:

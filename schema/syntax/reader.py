@@ -7,7 +7,7 @@ from typing import Final, Literal, NamedTuple, Self
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
-from exdbsql.schema.lexer.identifiers import NOT_A_NAME
+from exdbsql.schema.lexer.identifiers import MAX_NAME_BYTES, NOT_A_NAME
 from exdbsql.schema.lexer.tokens import Token, TokenKind, scan, tokenize
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax.misspellings import keyword_hint
@@ -263,9 +263,7 @@ class Reader:
 
     def error(self, hint: str | None = None, *, expected: str | None = None) -> ProgrammingError:
         """A syntax error at the next token."""
-        token = self.tokens[self.at]
-        near = "at end of input" if self.key == END else f'at or near "{self.text[token.start : token.end][:60]}"'
-        return syntax_error(self.text, token.start, f"syntax error {near}", hint or self._hint(expected))
+        return syntax_error(self.text, self.start, self._message(self.at), hint or self._hint(expected))
 
     def refuse_if_new(self, position: int, message: str, hint: str, *as_new: Edit) -> None:
         """Raise a syntax error in new text. In stored text, record the edits that would avoid it."""
@@ -273,6 +271,39 @@ class Reader:
         if self.departures is None:
             raise error
         self.departures.append(Departure(as_new, error))
+
+    def refuse_spelling(self, at: int, hint: str, *as_new: Edit) -> None:
+        """Like `refuse_if_new`, with the usual message for the token `at`."""
+        self.refuse_if_new(self.tokens[at].start, self._message(at), hint, *as_new)
+
+    def expect_if_new(self, *words: str) -> None:
+        """Consume one of these keywords. Stored text may omit the keyword."""
+        if not self.accept_one_of(*words):
+            word = words[0].upper()
+            edit = self.end, self.end, f" {word}" + " " * self.is_adjacent()
+            self.refuse_spelling(self.at, f"expected {word} here", edit)
+
+    def require_parentheses(self, first: int, what: str, wrong: int | None = None) -> None:
+        """Refuse the tokens from `first` up to here in new text. The error is at the token `wrong`, or else `first`."""
+        start = self.tokens[first].start
+        edits = (start, start, "("), (self.end, self.end, ")")
+        self.refuse_spelling(first if wrong is None else wrong, f"{what} needs parentheses", *edits)
+
+    def refuse_extra(self, first: int, hint: str) -> None:
+        """Refuse the tokens from `first` up to here in new text. They have no effect in stored text."""
+        self.refuse_spelling(first, hint, (self.tokens[first].start, self.end, ""))
+
+    def string_as_name(self) -> str:
+        """Consume a string, which is a name only in stored text. An empty or overlong one has no other spelling."""
+        _, name, start, end = self.take()
+        edits = [(start, end, '"' + name.replace('"', '""') + '"')] if 0 < len(name.encode()) <= MAX_NAME_BYTES else []
+        self.refuse_spelling(self.at - 1, "write a name in double quotes", *edits)
+        return name
+
+    def _message(self, at: int) -> str:
+        token = self.tokens[at]
+        near = "at end of input" if self.keys[at] == END else f'at or near "{self.text[token.start : token.end][:60]}"'
+        return f"syntax error {near}"
 
     def _hint(self, expected: str | None) -> str | None:
         previous = self.keys[self.at - 1]

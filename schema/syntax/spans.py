@@ -61,6 +61,11 @@ def operand_spans(text: str, node: nodes.Call | nodes.Operation) -> Iterator[Spa
         yield _expression(reader, 0)
 
 
+def expression_span(text: str, start: int, level: int) -> Span:
+    """The span of the expression at an offset, up to the first operator that binds no tighter than `level`."""
+    return _expression(_reader_at(text, start), level)
+
+
 def _reader_at(text: str, start: int) -> Reader:
     reader = Reader(text)
     reader.move_to(bisect_left(reader.tokens, start, key=lambda token: token.start))

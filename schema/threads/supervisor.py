@@ -84,6 +84,19 @@ class Supervisor:
 PROCESS: Final = Supervisor()
 
 
+def is_background_thread() -> bool:
+    """Whether `Supervisor.start` has started the calling thread."""
+    return threading.current_thread().name.startswith("exdbsql-")
+
+
+def call_from_finalizer(name: str, close: Callable[[], object]) -> None:
+    """Call a function that may wait for background threads. If the caller is such a thread, a new thread calls it."""
+    if is_background_thread():
+        PROCESS.start_bare(name, close)
+    else:
+        close()
+
+
 class Task:
     """Calls a method repeatedly, in a thread that exists only while there is work. Thread-safe.
 

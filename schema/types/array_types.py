@@ -8,7 +8,6 @@ from typing import Any
 
 from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.values.array import Array
-from exdbsql.schema.values.array_bounds import require_allowed
 from exdbsql.schema.values.array_text import format_array, parse_array
 from exdbsql.schema.values.conversion import Conversions, mismatch
 
@@ -24,9 +23,7 @@ def array_conversions(
         return of_sequence(value) if isinstance(value, nested) else coerce_element(value)
 
     def of_sequence(value: Any) -> Array:
-        if (lower := value.lower if type(value) is Array else 1) != 1:
-            require_allowed(lower)
-        return Array.of_elements(tuple(map(convert, yielding(value))), lower)
+        return Array.of_elements(tuple(map(convert, yielding(value))), value.lower if type(value) is Array else 1)
 
     def coerce(value: Any) -> Array | None:
         if value is None:

@@ -34,7 +34,7 @@ import uuid
 from collections.abc import Iterable, Sequence
 from datetime import UTC, date, datetime, time, timedelta, timezone
 from decimal import Decimal, InvalidOperation
-from functools import lru_cache, partial
+from functools import lru_cache
 from typing import Any, Final
 
 import msgpack
@@ -44,7 +44,6 @@ from exdbsql.schema.memory.packers import Packers
 from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.nested_types import structure_from_wire, structure_to_wire
 from exdbsql.schema.types.registry import TYPES
-from exdbsql.schema.types.text_types import value_to_text
 from exdbsql.schema.values.adaptation import NATIVE_CLASSES, adapt
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.enum_value import EnumValue
@@ -74,24 +73,10 @@ COMPOSITE: Final = 15
 TYPED_VALUE: Final = 16
 SHIFTED_ARRAY: Final = 17
 
-PLAIN_FORMS: Final = 0
-"""A client that reads neither records nor typed values."""
-BASIC_FORMS: Final = 1
-"""A client that reads records, and the typed values of `_BASIC_TYPES`."""
-TYPED_FORMS: Final = 2
-"""A client that reads all but the lower bounds of arrays. Like the former two, it gets only the elements."""
-ALL_FORMS: Final = 3
 _TEXT_TYPES: Final = frozenset(
     ("box", "circle", "cube", "line", "lseg", "macaddr", "macaddr8", "money", "path", "point", "polygon", "xml")
 )
-"""Every client gets their text. The driver returns that anyway, and not every driver knows them."""
-_BASIC_TYPES: Final = frozenset(
-    {
-        *("bit", "bit varying", "citext", "hstore", "time with time zone", "halfvec", "sparsevec", "vector"),
-        *("regconfig", "regdictionary", "tsquery", "tsvector"),
-        *(of + kind for of in ("date", "int4", "int8", "num", "ts", "tstz") for kind in ("range", "multirange")),
-    }
-)
+"""A client gets their text, which the driver returns anyway."""
 
 _INFINITE_VALUES: Final[dict[int, Any]] = {
     DATE: INFINITE_DATE,
@@ -129,10 +114,10 @@ def pack(obj: object) -> bytes:
         raise InternalError(f"cannot pack this value: {problem}") from problem
 
 
-def pack_for_client(obj: object, forms: int = ALL_FORMS) -> bytes:
-    """Like `pack`, but a composite value is a plain record. A value that the client's `forms` lack is sent as text."""
+def pack_for_client(obj: object) -> bytes:
+    """Like `pack`, but a composite value is a plain record, and a value of `_TEXT_TYPES` is text."""
     try:
-        return _client_packers[forms].pack(obj)
+        return _client_packers.pack(obj)
     except (TypeError, ValueError, OverflowError, BufferError) as problem:
         raise InternalError(f"cannot pack this value: {problem}") from problem
 
@@ -270,22 +255,16 @@ def _extend_other(value: object) -> Any:
     raise InternalError(f"cannot pack a value of the Python class {type(value).__name__}")
 
 
-def _extend_for_client(forms: int, value: object) -> Any:
+def _extend_for_client(value: object) -> Any:
     if isinstance(value, Decimal):
         return _new_tuple(msgpack.ExtType, (DECIMAL, str(value).encode()))
     if type(value) is Array:
-        return _array_extension(pack_for_client(value.elements, forms), value.lower if forms == ALL_FORMS else 1)
+        return _array_extension(pack_for_client(value.elements), value.lower)
     if type(value) is Record:
-        return _extension(RECORD, pack_for_client([value.names, value.values], forms))
-    if isinstance(value, TypedValue) and value.type_name not in _BASIC_TYPES:
-        return str(value) if forms == BASIC_FORMS or value.type_name in _TEXT_TYPES else _extend(value)
+        return _extension(RECORD, pack_for_client([value.names, value.values]))
+    if isinstance(value, TypedValue) and value.type_name in _TEXT_TYPES:
+        return str(value)
     return _extend(value)
-
-
-def _extend_with_text_records(value: object) -> Any:
-    if isinstance(value, Array):
-        return _extension(ARRAY, pack_for_client(value.elements, PLAIN_FORMS))
-    return value_to_text(value) if isinstance(value, (Record, TypedValue)) else _extend(value)
 
 
 @lru_cache(256)
@@ -379,13 +358,7 @@ _CACHED_ENUM_BYTES: Final = 80
 
 
 _packers: Final = Packers(default=_extend, unicode_errors="surrogatepass")
-_client_packers: Final = {
-    forms: Packers(default=extend, unicode_errors="surrogatepass")
-    for forms, extend in (
-        (PLAIN_FORMS, _extend_with_text_records),
-        *((forms, partial(_extend_for_client, forms)) for forms in (BASIC_FORMS, TYPED_FORMS, ALL_FORMS)),
-    )
-}
+_client_packers: Final = Packers(default=_extend_for_client, unicode_errors="surrogatepass")
 
 _RESTORERS: Final = {
     DECIMAL: _restore_decimal,

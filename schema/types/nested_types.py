@@ -15,7 +15,7 @@ from exdbsql.schema.types.standard_domains import STANDARD_DOMAIN_OIDS
 from exdbsql.schema.types.type_names import parse_type, stored_type_sql
 
 PADDED: Final = " /* padded */"
-"""Marks a bpchar column that keeps its padding. It is a comment, so that released clients can read the type."""
+"""Marks a bpchar column that keeps its padding. It is a comment in the stored name of the type."""
 
 
 def is_user_defined(t: SqlType) -> bool:

@@ -35,7 +35,7 @@ from exdbsql.schema.values.numbers import (
     without_exponent,
 )
 from exdbsql.schema.values.special_numbers import DECIMAL_NAN, NAN, special
-from exdbsql.schema.versioning.overrides import overridable
+from exdbsql.schema.versioning.overrides import has_current_rules, overridable
 
 INTEGER_BITS = {"smallint": 16, "integer": 32, "bigint": 64}
 NUMERIC_MAX_PRECISION = 1000
@@ -218,12 +218,16 @@ def with_any_digits[T](function: Callable[..., T], *arguments: Any) -> T:
 
 def has_invalid_padding(text: str) -> bool:
     """Whether spaces outside ASCII surround a value. They are valid wherever `read_numeric` accepts them."""
+    return text.strip() != text.strip(whitespace) and not _is_lenient()
+
+
+def _is_lenient() -> bool:
+    """Whether a cast accepts the further spellings that stored rows and definitions may have."""
     try:
-        if text.strip() != text.strip(whitespace):
-            read_numeric("\N{NO-BREAK SPACE}0")
+        read_numeric("\N{NO-BREAK SPACE}0")
     except DataError:
-        return True
-    return False
+        return False
+    return True
 
 
 def _check_script(name: str, text: str) -> None:
@@ -293,6 +297,8 @@ def float_conversions(name: str) -> Conversions:
             return NAN if found[1] else float(f"{found[2]}inf")
         if not text.isascii():
             _check_script(name, text)
+        if "_" in text and has_current_rules() and not _is_lenient():  # It is valid only in integers and numerics.
+            raise unreadable(name, text)
         number = to_double(text.strip().replace("_", ""))
         mantissa = re.split("[eE]", text)[0]
         if math.isinf(number) or (number == 0 and re.search("[1-9]", mantissa)):

@@ -13,8 +13,8 @@ from exdbsql.schema.errors import DataError, subscript_error
 from exdbsql.schema.memory.size_limits import checked_join
 from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 from exdbsql.schema.values.array import MAX_DIMENSIONS, Array, too_many_dimensions
-from exdbsql.schema.values.array_bounds import require_allowed
 from exdbsql.schema.values.conversion import shortened
+from exdbsql.schema.versioning.overrides import overridable
 
 _BLANKS: Final = " \t\n\r\v\f"
 _TOKEN = re.compile(
@@ -50,7 +50,7 @@ def parse_array(text: str, parse_element: Callable[[str], Any], delimiter: str =
             for quoted, bare in _FLAT_ELEMENT.findall(text)
         ]
         return Array.of_elements(tuple(elements))
-    body, spans = _without_bounds(text)
+    body, spans = split_bounds(text)
     reader = _Reader(body, text, parse_element)
     made = reader.whole()
     if spans and made.dimensions != tuple(span.stop - span.start for span in spans):
@@ -67,7 +67,9 @@ def _unescaped(text: str) -> str:
     return "".join(_ESCAPED.split(text)) if "\\" in text else text
 
 
-def _without_bounds(text: str) -> tuple[str, list[range]]:
+@overridable
+def split_bounds(text: str) -> tuple[str, list[range]]:
+    """Return the text after a prefix such as ``[0:2]=``, and the subscripts of each dimension in that prefix."""
     found = _BOUNDS.match(text)
     if found is None:
         return text, []
@@ -76,7 +78,6 @@ def _without_bounds(text: str) -> tuple[str, list[range]]:
         raise too_many_dimensions(len(spans))
     if not all(spans):
         raise subscript_error("upper bound cannot be less than lower bound")
-    require_allowed(*(span.start for span in spans))
     return text[found.end() :], spans
 
 

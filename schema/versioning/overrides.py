@@ -1,6 +1,6 @@
 """Lets one package replace functions of the front end and the library for the duration of a call.
 
-:mod:`exdbsql.engine.compat` uses this to apply logged DDL as the version that wrote it did. All other code implements
+:mod:`exdbsql.engine.upgrade` uses this to apply logged DDL as the version that wrote it did. All other code implements
 the current behaviour only. There are two kinds of replaceable functions: those that are marked `overridable`, and those
 that generated code calls. A cache of their results needs `active_overrides()` in its key.
 """
@@ -58,11 +58,6 @@ def _without_replacements(fallback: Overrides | None) -> Overrides:
 def former_rules() -> AbstractContextManager[None]:
     """Make `has_current_rules` false, and replace no further function."""
     return overriding(_active.get() or _without_replacements(_fallback))
-
-
-def without_fallbacks() -> AbstractContextManager[None]:
-    """Make `bind_stored` try only the current behaviour."""
-    return overriding(_without_replacements(None))
 
 
 def with_overrides(scope: dict[str, Any]) -> dict[str, Any]:

@@ -69,7 +69,7 @@ _POLICY_OF = (
     "AS s(database text, schema text, name text, on_conflict text, strict_conflicts boolean, on_error text, counters text[]) "
     "ON s.database = current_database() AND s.schema = nspname AND s.name = relname "
     "WHERE c.oid = CAST(:relation AS regclass) "
-    "AND (s.on_conflict <> 'error' OR s.strict_conflicts OR s.on_error <> 'abort' OR s.counters <> '{}')"
+    "AND (s.on_conflict <> 'error' OR NOT s.strict_conflicts OR s.on_error <> 'abort' OR s.counters <> '{}')"
 )
 _SEQUENCES = _Kind(
     "sequence",
@@ -278,7 +278,7 @@ def _describe_relation(context: Context, kind: _Kind, name: str, listed: Result)
         for policy, is_strict, holds, counters in (
             _ask(context, _POLICY_OF, name) if of_kind.lower() == "distributed" else ()
         ):
-            of_kind += f", on conflict {visible(policy)}" + (", strict conflicts" if is_strict else "")
+            of_kind += f", on conflict {visible(policy)}" + ("" if is_strict else ", no strict conflicts")
             of_kind += ", quarantine" if holds else ""
             of_kind += f", counters {visible(counters)}" if counters else ""
         context.output.line(f'{"Materialized view" if query else "Table"} "{name}" ({of_kind})')
@@ -348,7 +348,7 @@ def _index_text(definition: str, unique: bool) -> str:
 
 
 COMMANDS = (
-    Command("d", "[NAME]", "describe an object, or list all objects", GROUP, describe, ("describe",), "relation"),
+    Command("d", "[NAME]", "describe an object, or list all objects", GROUP, describe, completes="relation"),
     Command(
         "dt",
         "[PATTERN]",
@@ -360,7 +360,7 @@ COMMANDS = (
         run_verbose=list_stored_tables,
     ),
     Command("di", "[PATTERN]", "list indexes", GROUP, _INDEXES.show, ("indexes",), "index"),
-    Command("dv", "[PATTERN]", "list views", GROUP, _VIEWS.show, ("views",), "table"),
+    Command("dv", "[PATTERN]", "list views", GROUP, _VIEWS.show, completes="table"),
     Command(
         "dm",
         "[PATTERN]",
@@ -370,7 +370,7 @@ COMMANDS = (
         completes="table",
         run_verbose=_Kind("view", _MATERIALIZED.format(more=_MATERIALIZED_DETAILS), "materialized view").show,
     ),
-    Command("ds", "[PATTERN]", "list sequences", GROUP, _SEQUENCES.show, ("sequences",)),
+    Command("ds", "[PATTERN]", "list sequences", GROUP, _SEQUENCES.show),
     Command("dn", "[PATTERN]", "list schemas", GROUP, _SCHEMAS.show),
     Command("dT", "[PATTERN]", "list enums, domains and composite types", GROUP, list_types),
     Command("dx", "[PATTERN]", "list extensions", GROUP, _EXTENSIONS.show),

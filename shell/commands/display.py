@@ -68,7 +68,7 @@ def _tell(context: Context, text: str) -> None:
 
 
 COMMANDS = (
-    Command("x", "[on|off|auto]", "show one line per column", _GROUP, expanded, ("expanded",), "switch"),
+    Command("x", "[on|off|auto]", "show one line per column", _GROUP, expanded, completes="switch"),
     Command("timing", "[on|off]", "show how long statements take", _GROUP, timing, ("timer",), "switch"),
     Command("pset", "[NAME [VALUE]]", "show or change a setting", _GROUP, print_setting, (), "setting"),
     Command("format", "[NAME]", "set the output format", _GROUP, set_format, ("mode",), "format"),

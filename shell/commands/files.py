@@ -11,6 +11,7 @@ import click
 
 from exdbsql.commands.copy.replaced_file import replacing
 from exdbsql.dbapi.connection import Connection
+from exdbsql.schema.files.encodings import read_text
 from exdbsql.schema.files.local_paths import local_path, refuse_url
 from exdbsql.shell.commands.registry import Command
 from exdbsql.shell.commands.variables import assign, unquote
@@ -92,8 +93,8 @@ def edited_text(context: Context, command: str, text: str, path: str = "") -> st
         if not path:
             return click.edit(text, extension=".sql") or ""
         click.edit(filename=path)
-        return Path(path).read_text(encoding="utf-8-sig")
-    except (OSError, UnicodeDecodeError, click.ClickException) as error:
+        return read_text(Path(path))
+    except (OSError, UnicodeError, click.ClickException) as error:
         raise CommandError(f"could not edit the text: {error}") from error
 
 

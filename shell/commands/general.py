@@ -37,7 +37,7 @@ def connection_info(context: Context, argument: str) -> None:
         context.output.line(f"Not connected; the next statement connects to {link.target}.")
         return
     database, node = link.description
-    where = "in this process" if link.embedded else f"at {link.target}"
+    where = "in this process" if link.is_in_process else f"at {link.target}"
     on_node = "" if node is None else f" on node {node}"
     context.output.line(f'Connected to database "{database}"{on_node} {where}.')
     context.output.line(f"Transaction: {link.transaction_state}.")
@@ -59,7 +59,7 @@ def connect(context: Context, argument: str) -> None:
     """``\\c [TARGET]``: the old connection is closed only when the new one stands."""
     if context.link.transaction_state in ("open", "failed"):
         raise CommandError("a transaction is open; COMMIT or ROLLBACK it first")
-    if context.link.embedded and context.confirm is not None and not argument:
+    if context.link.is_in_process and context.confirm is not None and not argument:
         raise CommandError("this database is in the shell's process; \\c TARGET closes it and connects to another")
     try:
         new = open_link(context.link, argument, context.link_to, read_only=context.read_only)
@@ -147,7 +147,7 @@ def _last(context: Context) -> str:
 
 
 COMMANDS = (
-    Command("h", "[STATEMENT]", "syntax of SQL statements", _GROUP, explain_sql, ("sqlhelp",), "statement"),
+    Command("h", "[STATEMENT]", "syntax of SQL statements", _GROUP, explain_sql, completes="statement"),
     Command(
         "q", "", "leave the shell; an open transaction is rolled back", _GROUP, leave, ("quit", "exit"), behind="drops"
     ),

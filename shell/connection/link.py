@@ -1,8 +1,8 @@
 """Manages the shell's connection: execution, cancellation and reconnection.
 
 1. All calls run on one worker thread. The caller waits and can be interrupted.
-2. Ctrl-C cancels the statement, and the user is told if it keeps running. A third Ctrl-C abandons a network connection.
-   An in-process database is never abandoned, because its data would be lost.
+2. Ctrl-C cancels the statement, and the user is told if it keeps running. A third Ctrl-C abandons a connection to
+   another process. An in-process database is never abandoned, because its data would be lost.
 3. The error for a lost connection reports the transaction's outcome, if known.
 4. The next statement reconnects. Nothing is retried automatically, because a statement may not be safe to run twice.
 """
@@ -16,6 +16,7 @@ from time import monotonic
 from typing import Any
 
 from exdbsql.client.login import PasswordRequiredError
+from exdbsql.client.remote_session import RemoteSession
 from exdbsql.common.result import Result
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import ClusterStoppedError, CommitOutcomeUnknownError, Error, InternalError
@@ -76,7 +77,7 @@ class Link:
     Args:
         target: what the user named, for messages.
         connect: makes a connection; runs on the worker thread.
-        embedded: whether the database lives inside this process.
+        embedded: whether the target is a folder or the memory. Another process may own that folder.
         ask_password: obtains a password for `connect`, and returns whether it did; runs on the caller's thread.
         url: gives the URL of a remote link, with its password.
     """
@@ -130,6 +131,11 @@ class Link:
     def session(self) -> object:
         """The session of the open connection, or None."""
         return None if self._connection is None else self._connection.session
+
+    @property
+    def is_in_process(self) -> bool:
+        """Whether this process runs the statements of the open connection."""
+        return self.embedded and self.is_open and not isinstance(self.session, RemoteSession)
 
     @property
     def is_open(self) -> bool:
@@ -206,7 +212,7 @@ class Link:
 
     def _is_lost(self, error: Exception) -> bool:
         if not isinstance(error, Error):
-            return not self.embedded
+            return not self.is_in_process
         gone = self._connection is not None and self._connection.transaction_state == "disconnected"
         has_answered = error.is_raised or isinstance(error, ClusterStoppedError)  # the connection goes on
         return gone or (error.sqlstate in _LOST_STATES and not has_answered)
@@ -230,14 +236,14 @@ class Link:
                     wait([future], timeout=_WAKE_UP_SECONDS)
                     if monotonic() > told_at:
                         told_at = float("inf")
-                        more = "" if self.embedded else " Press Ctrl-C twice more to abandon the connection."
+                        more = "" if self.is_in_process else " Press Ctrl-C twice more to abandon the connection."
                         self.tell(f"Cancellation was requested, but the statement is still running.{more}")
                 return future.result()
             except KeyboardInterrupt:
                 if future.cancel():  # it has not begun, and never will
                     raise
                 interrupts += 1
-                if cancel is None or (interrupts > 2 and not self.embedded):
+                if cancel is None or (interrupts > 2 and not self.is_in_process):
                     self._give_up()
                     raise
 

@@ -6,7 +6,7 @@ nothing                       an in-memory database in this process
 ``exdb://user@host:port/``    the same, spelled out
 ``postgresql://...``          the same, as libpq reads it
 ``exdb:///NAME``              a database that a process of this machine shares under that name
-``path/to/folder``            a database in this process, if the text looks like a path
+``path/to/folder``            a durable database, if the text looks like a path
 ============================  ===================================================
 """
 
@@ -15,7 +15,7 @@ import os
 import sys
 import warnings
 from collections.abc import Iterator
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import replace
 from urllib.parse import quote, urlencode
 
@@ -24,13 +24,17 @@ from exdbsql.backup.information import WithoutArchive
 from exdbsql.common.address import (
     DEFAULT_SQL_PORT,
     Address,
+    SharedName,
     is_remote_target,
     paired_addresses,
     parse_address,
     parse_target,
     split_url,
 )
-from exdbsql.schema.errors import InterfaceError
+from exdbsql.common.folder_paths import folder_path, opening_errors
+from exdbsql.common.shared_socket import SharingError, connect_if_listening
+from exdbsql.database.folder_settings import FolderSettings
+from exdbsql.schema.errors import InterfaceError, OperationalError
 from exdbsql.schema.files import strict_paths
 from exdbsql.schema.files.local_paths import database_folder
 from exdbsql.schema.model.objects.access import SUPERUSER
@@ -38,6 +42,7 @@ from exdbsql.shell.connection.database import Connection
 from exdbsql.shell.connection.link import Link
 
 MEMORY = "memory"
+_PROBE_TIMEOUT_S = 5.0
 _READ_ONLY = "SET SESSION CHARACTERISTICS AS TRANSACTION READ ONLY"
 
 
@@ -117,7 +122,8 @@ def links_to_node(current: Link, node: int, *, read_only: bool) -> Iterator[Link
     parts, own = split_url(current.url()), members.get(current.description[1])
     login, at, hosts = parts.netloc.rpartition("@")
     candidates = hosts.split(",") if hosts else []
-    if len(candidates) == 1 and own not in (None, members[node]):
+    is_socket = hosts.startswith("%2F")  # Its port has no relation to the cluster's.
+    if len(candidates) == 1 and not is_socket and own not in (None, members[node]):
         host, _, port = members[node].rpartition(":")
         distance = parse_address(hosts, default_port=DEFAULT_SQL_PORT).port - int(str(own).rpartition(":")[2])
         candidates = [f"{host}:{int(port) + distance}"]
@@ -156,15 +162,34 @@ def connect_to(place: str, database: str | None, without_archive: WithoutArchive
     """Like `exdbsql.connect`. `database` chooses among those of a folder."""
     if database is None:
         return exdbsql.connect(place, without_archive=without_archive)
-    from exdbsql.database.folders import checked_folder  # These load the engine, which a remote shell does not need.
-    from exdbsql.session.databases import unknown_database
-
-    folder = checked_folder(place)
-    is_new = all(path.name == "lost+found" for path in strict_paths.glob(folder, "*"))
+    folder = folder_path(place)
+    with opening_errors(place):
+        is_new = all(path.name == "lost+found" for path in strict_paths.glob(folder, "*"))
     if is_new and database not in (folder.name, "postgres", "template1"):  # Connecting would create the files.
+        from exdbsql.session.databases import unknown_database  # This loads the engine, which only an owner needs.
+
         raise unknown_database(folder.name, database)
     with closing(exdbsql.connect(place, without_archive=without_archive)) as first:
         return _sibling(first.session, database)
+
+
+def for_reading(place: str) -> WithoutArchive | None:
+    """The `without_archive` of a command that changes no rows. An application may attach, so a known archive runs."""
+    return "pause" if is_path(place) and FolderSettings().completed(folder_path(place)).archive is None else None
+
+
+def is_running_node(place: str) -> bool:
+    """Whether a folder is a cluster node's. Raises OperationalError if a connection would have to start that node."""
+    folder = folder_path(place)
+    if FolderSettings().completed(folder).join is None:
+        return False
+    with suppress(SharingError):
+        if link := connect_if_listening(SharedName(str(folder), is_folder=True), "link", _PROBE_TIMEOUT_S):
+            link.close()
+            return True
+    raise OperationalError(
+        f"the cluster node in {place} is not running", hint="Start it, or give the address of another node."
+    )
 
 
 def _sibling(session: object, name: str) -> exdbsql.Connection:

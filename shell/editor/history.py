@@ -11,6 +11,8 @@ from pathlib import Path
 
 from prompt_toolkit.history import FileHistory
 
+from exdbsql.schema.files.disk_sync import atomic_write
+
 _SECRET = re.compile(
     r"(?:\b|exdb_|admin_|pg|ssl)password\b|(?:\w://|\\c(?:onnect)?\s+)[^/\s:]*:(?!//).*@", re.IGNORECASE
 )
@@ -50,8 +52,6 @@ class ShellHistory(FileHistory):
             self._rewrite(reversed(newest_first[:size]))
 
     def _rewrite(self, entries: Iterable[str]) -> None:
-        fresh = self._path.with_suffix(".new")
-        with os.fdopen(os.open(fresh, os.O_CREAT | os.O_WRONLY | os.O_TRUNC, 0o600), "w", encoding="utf-8") as file:
+        with atomic_write(self._path, self._path.with_suffix(".new"), durable=False) as file:
             for entry in entries:
-                file.write("\n" + "".join(f"+{line}\n" for line in entry.split("\n")))
-        fresh.replace(self._path)
+                file.write(("\n" + "".join(f"+{line}\n" for line in entry.split("\n"))).encode())

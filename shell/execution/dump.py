@@ -18,9 +18,9 @@ from exdbsql.commands.syntax.copy_options import CopyOptions
 from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.query import storage_compiler  # noqa: F401
 from exdbsql.engine.query.binder.catalog_source import BoundSource
-from exdbsql.engine.query.bound.ignored_collations import without_ignored_collations
 from exdbsql.engine.query.bound.refused_expressions import CHECKS_EXPRESSIONS, has_refused_expressions
 from exdbsql.engine.query.catalog.object_names import ObjectNames
+from exdbsql.engine.upgrade.respelling import respelled
 from exdbsql.schema.bound.dump_script import DumpScript, large_object_script
 from exdbsql.schema.bound.dump_settings import DUMP_HEADER
 from exdbsql.schema.errors import ClusterError, NoQuorumError, OperationalError
@@ -28,6 +28,7 @@ from exdbsql.schema.lexer.identifiers import quote_names
 from exdbsql.schema.model.objects.system_tables import LARGE_OBJECT_PAGES, LARGE_OBJECTS
 from exdbsql.schema.model.objects.table import Table, TableKind
 from exdbsql.schema.model.system_databases import is_initial
+from exdbsql.schema.model.withheld_tables import require_rows
 from exdbsql.schema.sqlstate import OBJECT_NOT_IN_PREREQUISITE_STATE
 from exdbsql.schema.types.codec import pack, unpack_tuples
 
@@ -64,9 +65,10 @@ def write_dump(
                 raise
             info, unreachable = back_up(all_nodes=False), error
         with open_backup(path, lambda done, total: progress(info.rows + done, 2 * info.rows)) as backup:
-            dictionary = without_ignored_collations(backup.manifest.dictionary)
+            dictionary = respelled(backup.manifest.dictionary)
             database = name if dictionary.has_database(name) else ""
             script = DumpScript(dictionary, database)
+            require_rows(dictionary, [*script.tables, LARGE_OBJECTS])
             has_own_tables = any(table.kind is not TableKind.REPLICATED for table in script.tables)
             if has_own_tables and unreachable:
                 raise _incomplete(

@@ -37,7 +37,7 @@ def shows_progress(link: Link, sql: str) -> bool:
 
 
 def run_with_progress(link: Link, sql: str, params: dict[str, Any] | None = None) -> Result:
-    """Run the statement. Without a second connection, or on an older server, it runs without a bar."""
+    """Run the statement. Without a second connection, it runs without a bar."""
     pid = None
     if link.transaction_state == "idle":  # an error would abort an open transaction
         with suppress(Error):

@@ -8,7 +8,7 @@ import io
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 
-from exdbsql.schema.files.encodings import BYTE_ORDER_MARK, LONGEST_MARK, marked_encoding
+from exdbsql.schema.files.encodings import BYTE_ORDER_MARK, file_encoding
 
 
 class ScriptEncodingError(UnicodeError):
@@ -56,7 +56,8 @@ class Lines:
         except UnicodeDecodeError as error:
             raise self._error(
                 f"it is not {self.encoding.upper()} text (byte 0x{error.object[error.start]:02x} in line {self.number + 1}); "
-                "name its encoding, for example with SET client_encoding = 'WIN1252' at its start or with COPY's option ENCODING"
+                "name its encoding with COPY's option ENCODING or at its start, "
+                "as with SET client_encoding = 'WIN1252' for Excel's files"
             ) from None
 
     def _error(self, reason: str) -> ScriptEncodingError:
@@ -67,5 +68,5 @@ def _prepare(stream: io.TextIOWrapper) -> None:
     buffer = stream.buffer
     with suppress(io.UnsupportedOperation):  # standard input that was read before is already prepared
         stream.reconfigure(errors="surrogateescape", newline="")
-        if isinstance(buffer, io.BufferedReader) and (encoding := marked_encoding(buffer.peek(LONGEST_MARK))):
-            stream.reconfigure(encoding=encoding, errors="surrogateescape")
+        if isinstance(buffer, io.BufferedReader):
+            stream.reconfigure(encoding=file_encoding(buffer.peek()), errors="surrogateescape")

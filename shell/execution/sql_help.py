@@ -122,7 +122,7 @@ ALTER TEXT SEARCH CONFIGURATION name {ADD | ALTER} MAPPING FOR token_type, ... W
     "DROP SCHEMA": ("remove schemas", "DROP SCHEMA [IF EXISTS] name, ... [CASCADE]"),
     "CREATE DATABASE": (
         "create a database",
-        "CREATE DATABASE name [OWNER role] [TEMPLATE database] [LOCALE name] [IS_TEMPLATE bool]",
+        "CREATE [DISTRIBUTED] DATABASE name [OWNER role] [TEMPLATE database] [LOCALE name] [IS_TEMPLATE bool]",
     ),
     "ALTER DATABASE": (
         "change a database",
@@ -268,7 +268,9 @@ ALTER CLUSTER REMOVE NODE id                  remove a member that will not retu
 ALTER CLUSTER NODE id RANK rank               give a member another rank
 ALTER CLUSTER TRANSFER LEADERSHIP TO NODE id  make a voter the leader now
 ALTER CLUSTER PREFER LEADER {id, ... | NONE}  store the nodes that should lead, the best first
-ALTER CLUSTER UPGRADE                         activate the newest feature level once all members are upgraded
+ALTER CLUSTER MOVE HOME OF name TO NODE id    make a voter serve a database; FORCE goes on without a lost one
+ALTER CLUSTER UPGRADE [SKIP ABSENT SITES] [WITHHOLD TABLES]
+                                              activate the newest feature level once all members are upgraded
 ALTER CLUSTER FORCE RECOVERY                  continue alone after the permanent loss of the other nodes""",
     ),
     "SHOW": (

@@ -82,7 +82,6 @@ class Finding:
     POSSIBLE_ROWS: Final = Loss.ROWS  # a skipped title, comment or footer that can be a row
     SKIPPED_PART: Final = Loss.ROWS  # a file, folder, sheet or member of a JSON object
     SKIPPED_COLUMN: Final = Loss.VALUES
-    GUESSED_ENCODING: Final = Loss.GUESSES
     GUESSED_LAYOUT: Final = Loss.GUESSES  # the separator, the quoting, the header or the fields of a short row
     GUESSED_SPELLING: Final = Loss.GUESSES  # of a number, a date or a boolean
 

@@ -16,7 +16,7 @@ from typing import Final
 
 from exdbsql.schema.errors import DataError, Error, InterfaceError
 from exdbsql.schema.files import strict_paths
-from exdbsql.schema.files.encodings import BYTE_ORDER_MARK, marked_encoding
+from exdbsql.schema.files.encodings import decode_file
 from exdbsql.schema.files.local_paths import refuse_url
 from exdbsql.shell.importing.collation import collated
 from exdbsql.shell.importing.dialects import SCRIPT, dialect_of
@@ -71,16 +71,12 @@ def detect_format(path: Path) -> str:
     for found, magic in (("sqlite", b"SQLite format 3\0"), ("postgresql", (b"PGDMP\1", b"toc.dat\0"))):
         if head.startswith(magic):
             return found
-    text = _text(head)
+    text = decode_file(head, errors="replace")
     if not SCRIPT.match(text) and path.suffix.lower() != ".sql":
         return format_of(path, None)
-    if dialect := dialect_of(text) or dialect_of(_text(_head(path, _LONG_HEAD_BYTES))):
+    if dialect := dialect_of(text) or dialect_of(decode_file(_head(path, _LONG_HEAD_BYTES), errors="replace")):
         return dialect
     raise DataError(f"cannot tell the SQL dialect of {path}", hint="Set --format to sqlite, mysql or postgresql.")
-
-
-def _text(head: bytes) -> str:
-    return head.decode(marked_encoding(head) or "utf-8", "replace").removeprefix(BYTE_ORDER_MARK)
 
 
 def _check_options(found: str, options: Options) -> None:

@@ -5,9 +5,11 @@ A source never sees the target, and the loader knows no source format.
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Literal, NamedTuple
+from typing import Final, Literal, NamedTuple
 
 from exdbsql.shell.importing.losses import Loss, Verdict
+
+ENCODING_HINT: Final = "If the file has another encoding, name it, as with --encoding cp1252 for Excel's files."
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from exdbsql.schema.files.encodings import decode_file
+from exdbsql.schema.files.encodings import read_text
 
 FORMATS = ("table", "vertical", "csv", "tsv", "json", "jsonl", "markdown", "unaligned")
 HUMAN_FORMATS = frozenset({"table", "vertical"})
@@ -116,7 +116,7 @@ def change(settings: Settings, name: str, text: str) -> None:
 def load(settings: Settings, path: Path) -> list[str]:
     """Apply the configuration file at `path`; returns what was wrong in it, one sentence each."""
     try:
-        conf = tomllib.loads(decode_file(path.read_bytes()))
+        conf = tomllib.loads(read_text(path))
     except FileNotFoundError:
         return []
     except (OSError, UnicodeError, tomllib.TOMLDecodeError) as error:

@@ -37,8 +37,8 @@ def status_lines(status: Document, previous: Document | None = None) -> Iterator
     if status["cluster"] is not None:
         yield from _table([_member(member) for member in status["cluster"]["members"]])
     yield from _table(_tables(status))
-    yield from _exchanges(status.get("exchanges", ()))  # a node of an earlier version lacks the field
-    yield from _sites(status.get("sites", ()))
+    yield from _exchanges(status["exchanges"])
+    yield from _sites(status["sites"])
     yield from _table([_slow(statement) for statement in status["slow_statements"][:SLOW_SHOWN]])
 
 
@@ -52,16 +52,19 @@ def _summary(status: Document, previous: Document | None) -> Iterator[tuple[str,
         yield "Role", f"{status['role']} (node {cluster['node_id']}, term {cluster['term']}), {cluster['state']}"
         reason = cluster["quorum"]["reason"].removeprefix("no quorum: ").removeprefix("quorum: ")
         yield "Quorum", f"{'yes' if cluster['quorum']['has_quorum'] else 'NO'}, {reason}"
-        if (tolerated := cluster["quorum"].get("tolerated_failures")) is not None:
+        if (tolerated := cluster["quorum"]["tolerated_failures"]) is not None:
             yield "May fail", f"{tolerated or 'NO'} more {'voter' if tolerated == 1 else 'voters'}"
         yield "Features", f"level {cluster['feature_level']} is active"
         if cluster["waits_for"]:
             yield "Waits for", cluster["waits_for"]
+    for home in status.get("homes", ()):  # A node of the previous release reports none.
+        node = "none" if home["node_id"] is None else f"node {home['node_id']}"
+        yield "Home", f"{home['database']}: {node}, {home['state']}"
     if not status["ready"]:
         yield "Not ready", status["why_not_ready"]
-    for warning in status.get("warnings", ()):
+    for warning in status["warnings"]:
         yield "Warning", warning
-    if ends := [one["expires_at"] for one in status.get("certificates", ())]:
+    if ends := [one["expires_at"] for one in status["certificates"]]:
         yield "Certificates", f"valid until {datetime.fromtimestamp(min(ends), UTC):%Y-%m-%d %H:%M} UTC"
     states = "{total} ({active} active, {waiting} waiting for a lock, {idle_in_transaction} idle in transaction)"
     yield "Connections", states.format_map(status["connections"])
@@ -69,21 +72,21 @@ def _summary(status: Document, previous: Document | None) -> Iterator[tuple[str,
     memory = _size(sum(table["memory_bytes"] or 0 for table in status["tables"]))
     limit = f", limit {_size(status['memory_limit'])}" if status["memory_limit"] else ""
     yield "Tables", f"{len(status['tables'])}, about {memory}{limit}"
-    if disk := status.get("disk"):  # An older server lacks the fields about tables on disk.
+    if disk := status["disk"]:
         reads = disk["cache_hits"] + disk["cache_misses"]
         rate = f", hit rate {disk['cache_hits'] / reads:.0%}" if reads else ""
         yield "On disk", f"{_size(disk['file_bytes'])}, cache {_size(disk['cache_bytes'])}{rate}"
-    if snapshot := status.get("oldest_snapshot"):
+    if snapshot := status["oldest_snapshot"]:
         owner = f"session {snapshot['pid']}" if snapshot["pid"] else "a cursor or a task of the node"
         age = f", open for {timedelta(seconds=int(snapshot['age_s']))}" if snapshot["age_s"] else ""
         yield "Old snapshot", f"held by {owner}{age}"
     if status["backup"] is not None:
         yield "Last backup", _backup(status["backup"])
-    if archive := status.get("archive"):
+    if archive := status["archive"]:
         yield "Archive", _archive(archive)
-    for task in status.get("failed_tasks", ()):
+    for task in status["failed_tasks"]:
         yield "Failed task", f"{task['name']}, failure {task['failures']}: {task['last_error'] or 'see the log'}"
-    for name in status.get("discarded_files", ()):
+    for name in status["discarded_files"]:
         yield "Discarded", f"rows are saved in {name}; remove the file when you have checked it"
 
 
@@ -116,16 +119,16 @@ def _counter(name: str, status: Document, previous: Document | None) -> str:
 
 
 def _member(member: Document) -> Document:
-    health = member.get("health") or "healthy"
+    health = member["health"] or "healthy"
     notes = {
         health: health != "healthy",
-        "in another cluster": member.get("foreign_cluster_id"),
+        "in another cluster": member["foreign_cluster_id"],
         "leader": member["is_leader"],
         "this node": member["is_self"],
         "rank not counted": member["state"] == "active" and not member["counts"],
         f"silent for {member['silent_s']:.0f} s": member["silent_s"],
     }
-    lag, round_trip_s = member["lag_entries"], member.get("round_trip_s")  # an earlier version lacks the field
+    lag, round_trip_s = member["lag_entries"], member["round_trip_s"]
     return {
         "node": member["node_id"],
         "address": member["address"],
@@ -141,7 +144,7 @@ def _member(member: Document) -> Document:
 def _tables(status: Document) -> list[Document]:
     tables, rows = status["tables"], []
     has_databases = any(table["database"] != status["database"] for table in tables)
-    has_quarantined = any(table.get("quarantined") for table in tables)
+    has_quarantined = any(table["quarantined"] for table in tables)
     has_unshipped = any(table["unshipped"] for table in tables)
     for table in tables:
         row = {"database": table["database"]} if has_databases else {}
@@ -152,7 +155,7 @@ def _tables(status: Document) -> list[Document]:
             "memory": None if table["memory_bytes"] is None else _size(table["memory_bytes"]),
             "conflicts": table["conflicts"],
         }
-        if status.get("disk"):
+        if status["disk"]:
             row |= {"storage": _place(table), "disk": _size(table["disk_bytes"]) if table["disk_bytes"] else ""}
         if has_unshipped:
             row["unshipped"] = max(table["unshipped"].values(), default="")
@@ -179,7 +182,7 @@ def _site(one: Document) -> Document:
         "site": one["node_id"],
         "state": state if one["is_connected"] else "offline",
         "last success": _time(one["last_success"]) if one["last_success"] else "none yet",
-        **{name.replace("_", " "): "?" if one.get(name) is None else one[name] for name in figures},
+        **{name.replace("_", " "): "?" if one[name] is None else one[name] for name in figures},
     }
 
 

@@ -13,7 +13,7 @@ import click
 
 from exdbsql.schema.files import strict_paths
 from exdbsql.shell.subcommands.exits import or_exit
-from exdbsql.shell.subcommands.join_options import join_options
+from exdbsql.shell.subcommands.join_options import join_options, join_settings
 from exdbsql.shell.subcommands.paths import BackupPlace, LocalPath
 from exdbsql.shell.subcommands.server_options import ConnectingCommand
 
@@ -58,9 +58,10 @@ def backup(
     """
     import exdbsql
     from exdbsql.backup.places import name_of
+    from exdbsql.shell.connection.targets import for_reading
 
     place = or_exit(lambda: locate(target), code=2)
-    with or_exit(lambda: exdbsql.connect(place, without_archive="pause"), code=2) as connection:
+    with or_exit(lambda: exdbsql.connect(place, without_archive=for_reading(place)), code=2) as connection:
         info = run_with_progress(
             "backup",
             lambda progress: connection.backup(
@@ -79,12 +80,12 @@ def locate(target: str) -> str:
     """The argument for `connect`, with a password if the user was asked for one."""
     from exdbsql.schema.errors import OperationalError
     from exdbsql.shell.connection.link import CannotConnectError
-    from exdbsql.shell.connection.targets import link_to
+    from exdbsql.shell.connection.targets import is_running_node, link_to
 
     link = link_to(target)
     try:
         if link.embedded:
-            if not any(strict_paths.glob(Path(target).expanduser(), "*.checkpoint")):
+            if not (any(strict_paths.glob(Path(target).expanduser(), "*.checkpoint")) or is_running_node(target)):
                 hint = "For a cluster node, start it and give its address."
                 raise OperationalError(f"{target} is not the directory of a standalone database", hint=hint)
             return target
@@ -194,9 +195,9 @@ def _folder_destination(folder: Path, options: dict[str, Any]) -> Destination:
     if not any(options.values()):
         return Destination(folder)
     from exdbsql.daemon.folder_options import FolderOptions
-    from exdbsql.daemon.join import JoiningNode, JoinOptions
+    from exdbsql.daemon.join import JoiningNode
 
-    config = JoiningNode(FolderOptions(folder), JoinOptions(**options).with_variables(os.environ)).first_node_config()
+    config = JoiningNode(FolderOptions(folder), join_settings(options).with_variables(os.environ)).first_node_config()
     return replace(_destination_of(config), is_first_node=True)
 
 

@@ -29,7 +29,7 @@ def dump(target: str, file: Path | None, one_node: bool, allow_stale: bool, data
     TARGET is as for the shell, and `exdbsql shell -f` loads the script. A file is replaced once the dump is complete.
     """
     from exdbsql.commands.copy.replaced_file import replacing
-    from exdbsql.shell.connection.targets import connect_to
+    from exdbsql.shell.connection.targets import connect_to, for_reading
     from exdbsql.shell.execution.dump import write_dump
 
     def work(progress: Progress) -> list[str]:
@@ -39,6 +39,6 @@ def dump(target: str, file: Path | None, one_node: bool, allow_stale: bool, data
         return warnings
 
     place = or_exit(lambda: locate(target), code=2)
-    with or_exit(lambda: connect_to(place, database, "pause"), code=2) as connection:
+    with or_exit(lambda: connect_to(place, database, for_reading(place)), code=2) as connection:
         for warning in run_with_progress("dump", work):
             warn(warning)

@@ -26,7 +26,7 @@ def entrypoint(folder: Path, scripts: Path) -> None:
 
     The variables of `exdbsql serve` apply, such as EXDBSQL_CLUSTER_JOIN. DIR defaults to EXDBSQL_DATABASE_STATE_DIR.
     """
-    from exdbsql.daemon.signals import exit_on_stop_signals
+    from exdbsql.common.signals import exit_on_stop_signals
 
     with exit_on_stop_signals():
         from exdbsql.daemon.entrypoint import serve_container

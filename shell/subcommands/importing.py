@@ -97,7 +97,13 @@ def _parse_encoding(_context: click.Context, _option: click.Parameter, value: st
     "then do not serve ranges or ORDER BY on text.  [default: source, if it names its collation]",
 )
 @click.option("--table", metavar="NAME", help="The table for a data file.  [default: the file's name]")
-@click.option("--encoding", metavar="NAME", callback=_parse_encoding, help="The encoding of the text.")
+@click.option(
+    "--encoding",
+    metavar="NAME",
+    callback=_parse_encoding,
+    help="The encoding of text without a byte order mark, such as cp1252 for Excel's CSV.  "
+    "[default: what a dump declares, or utf-8]",
+)
 @click.option("--delimiter", metavar="CHAR", callback=_parse_delimiter, help="The field separator of CSV.")
 @click.option("--header/--no-header", default=None, help="Whether the first row has the column names.")
 @click.option("--quotes", type=click.Choice(["double", "backslash", "none"]), help="How CSV escapes a quote.")

@@ -15,11 +15,11 @@ if TYPE_CHECKING:
 
 _CONFINED: Final = (
     "Site n acts as the role site_n, a member of the role sites. Grants and policies decide what it exchanges.\n"
-    "Every site reads all REPLICATED tables. The admin.password in a site's folder opens only that site."
+    "The admin.password in a site's folder opens only that site."
 )
 _TRUSTED: Final = (
     "Each site is fully trusted: whoever controls one can read and change everything on the hub.\n"
-    "To prevent that, write a new chain with --confined, or convert this one with exdbsql confine."
+    "To prevent that, write a new chain without --trusted, or convert this one with exdbsql confine."
 )
 
 
@@ -28,7 +28,10 @@ _TRUSTED: Final = (
 @click.option("--hosts", metavar="A,B,C", help="Write a durable cluster with TLS and passwords, one folder per host.")
 @click.option("--nodes", type=int, help="Number of voting nodes on this machine.  [default: 3, or 1 with --sites]")
 @click.option("--sites", metavar="A,B,C", help="Also write sites that can work offline. The other nodes are their hub.")
-@click.option("--confined", is_flag=True, help="Give the sites none of the hub's secrets, and a role each.")
+@click.option(
+    "--trusted/--confined",
+    help="Give the sites the hub's secrets and all its rights, or only a role each.  [default: confined]",
+)
 @click.option("--add-site", metavar="NAME", help="Write one more site for the hub in DIR.")
 @click.option(
     "--schedules",
@@ -55,7 +58,7 @@ def init(
     hosts: str | None,
     nodes: int | None,
     sites: str | None,
-    confined: bool,
+    trusted: bool,
     add_site: str | None,
     schedules: Path | None,
     sql_port: int,
@@ -73,11 +76,11 @@ def init(
         nodes = 3 if sites is None else 1
     plan = InitPlan(nodes, sql_port, cluster_port, name, http_port=http_port, is_disk=disk)
     if add_site is not None:
-        or_exit(lambda: _add_site(folder, add_site, schedules, confined))
+        or_exit(lambda: _add_site(folder, add_site, schedules, not trusted))
     elif hosts is None and sites is None:
         _init_loopback(folder, plan)
     else:
-        or_exit(lambda: _init_deployment(folder, plan, _split(hosts), _split(sites), schedules, confined, founding))
+        or_exit(lambda: _init_deployment(folder, plan, _split(hosts), _split(sites), schedules, trusted, founding))
 
 
 def _check_options(context: click.Context) -> None:
@@ -85,10 +88,10 @@ def _check_options(context: click.Context) -> None:
     given = {name for name in context.params if context.get_parameter_source(name) is not default}
     if {"hosts", "nodes"} <= given:
         raise click.UsageError("--hosts and --nodes cannot be combined")
-    if "add_site" in given and (others := given - {"folder", "add_site", "schedules", "confined"}):
+    if "add_site" in given and (others := given - {"folder", "add_site", "schedules", "trusted"}):
         raise click.UsageError(f"--add-site and --{min(others).replace('_', '-')} cannot be combined")
-    if (for_sites := given & {"schedules", "confined"}) and not given & {"sites", "add_site"}:
-        raise click.UsageError(f"--{min(for_sites)} needs --sites or --add-site")
+    if given & {"schedules", "trusted"} and not given & {"sites", "add_site"}:
+        raise click.UsageError("--schedules, --trusted and --confined need --sites or --add-site")
     if "founding" in given and not given & {"hosts", "sites"}:
         raise click.UsageError("--founding needs --hosts or --sites")
     if not context.params["disk"] and given & {"hosts", "sites"}:
@@ -122,13 +125,13 @@ def _init_deployment(
     hosts: list[str],
     sites: list[str],
     schedules: Path | None,
-    is_confined: bool,
+    is_trusted: bool,
     founding: str | None,
 ) -> None:
     from exdbsql.common.address import Address
     from exdbsql.daemon.deployment import sql_addresses, write_deployment
 
-    is_local = not hosts
+    is_local, is_confined = not hosts, bool(sites) and not is_trusted
     if is_local:
         plan.check()
         hosts = ["hub"] if plan.nodes == 1 else [f"hub{node_id}" for node_id in range(plan.nodes)]
@@ -156,7 +159,7 @@ def _init_deployment(
     if schedules is not None:
         click.echo("Create the tables of the schedules on the hub, with CREATE DISTRIBUTED TABLE.")
     if sites:
-        click.echo(f"Add a site:    exdbsql init {shlex.quote(str(folder))} --add-site NAME")
+        click.echo(f"Add a site:    exdbsql init {shlex.quote(str(folder))} --add-site NAME{' --trusted' * is_trusted}")
         click.echo(_CONFINED if is_confined else _TRUSTED)
     if is_confined and is_local:
         click.echo(
@@ -165,15 +168,11 @@ def _init_deployment(
     click.echo(f"The password is in {folder / 'admin.password'}. Keep {folder} private: exdbsql certs needs it.")
 
 
-def _add_site(folder: Path, name: str, schedules: Path | None, must_be_confined: bool) -> None:
-    from exdbsql.daemon.deployment import add_host, open_deployment, sql_addresses
-    from exdbsql.daemon.generated_files import invalid
+def _add_site(folder: Path, name: str, schedules: Path | None, is_confined: bool) -> None:
+    from exdbsql.daemon.deployment import add_host, sql_addresses
     from exdbsql.daemon.site_roles import ADMIT_SCRIPT
 
-    is_confined = open_deployment(folder)[0].is_confined
-    if must_be_confined and not is_confined:
-        raise invalid(f"{folder} was written without --confined", "Convert it with exdbsql confine first.")
-    path = add_host(folder, name, (), is_site=True, schedules=schedules)
+    path = add_host(folder, name, (), is_site=True, is_confined=is_confined, schedules=schedules)
     addresses = sql_addresses(folder)
     click.echo(f"wrote {path}: node {len(addresses) - 1}, SQL at {addresses[path]}")
     click.echo(f"Admit it:      run {path / ADMIT_SCRIPT} on the hub" if is_confined else _TRUSTED)

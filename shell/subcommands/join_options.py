@@ -1,11 +1,14 @@
-"""The options that describe a node without a configuration file. They are the fields of ``JoinOptions``."""
+"""The options that describe a node without a configuration file."""
 
-from collections.abc import Callable
-from typing import Final
+from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING, Any, Final
 
 import click
 
 from exdbsql.shell.subcommands.paths import LocalPath
+
+if TYPE_CHECKING:
+    from exdbsql.database.folder_settings import FolderSettings
 
 _OPTIONS: Final = (
     click.option(
@@ -36,3 +39,15 @@ def join_options[F: Callable[..., object]](command: F) -> F:
     for option in reversed(_OPTIONS):
         command = option(command)
     return command
+
+
+def join_settings(values: Mapping[str, Any]) -> FolderSettings:
+    """The settings for the values that a command has got for these options."""
+    from exdbsql.database.folder_settings import FolderSettings
+
+    return FolderSettings(
+        join=values["founders"] or None,
+        advertise=values["advertise"] or None,
+        certs=values["certs"] and str(values["certs"].absolute()),
+        no_tls=values["no_tls"] or None,
+    )

@@ -39,13 +39,14 @@ def status(target: str, as_json: bool, watch: bool, interval: float) -> None:
 
     Exit codes: 0 the status was read, 1 the request failed, 2 no connection.
     """
-    from exdbsql.shell.connection.targets import link_to
+    from exdbsql.shell.connection.targets import for_reading, is_running_node, link_to
     from exdbsql.shell.render.status import status_lines
 
-    with closing(or_exit(lambda: link_to(target, without_archive="pause"))) as link:
+    with closing(or_exit(lambda: link_to(target, without_archive=for_reading(target)))) as link:
         try:
             if link.embedded:
                 _require_database(target)
+                or_exit(lambda: is_running_node(target), code=NO_CONNECTION)
             if watch:
                 with suppress(KeyboardInterrupt):
                     _watch(link, as_json, interval)
@@ -68,7 +69,6 @@ def _require_database(target: str) -> None:
 
 
 def _read(link: Link) -> Any:
-    from exdbsql.schema import sqlstate
     from exdbsql.schema.errors import Error
     from exdbsql.shell.connection.link import CannotConnectError, ConnectionLostError
 
@@ -78,10 +78,7 @@ def _read(link: Link) -> Any:
     except (CannotConnectError, ConnectionLostError) as error:
         raise _Unavailable(str(error), NO_CONNECTION) from error
     except Error as error:
-        if error.sqlstate != sqlstate.UNDEFINED_FUNCTION:
-            raise _Unavailable(str(error), 1) from error
-        hint = "Ask an upgraded member, or run SHOW CLUSTER on this one."
-        raise _Unavailable(f"{link.target} runs version 0.1.0, which reports no status\nHINT: {hint}", 1) from error
+        raise _Unavailable(str(error), 1) from error
     return json.loads(text)
 
 

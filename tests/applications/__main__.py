@@ -55,8 +55,8 @@ def check(name, cache, server):
     log = folder / "install.log"
     if not succeeds(["env", f"PYTHON={sys.executable}", "bash", script, "install", folder], log, INSTALL_TIMEOUT_S):
         return "NOT INSTALLED", log
-    log = folder / f"{server}.log"
-    command = namespace.isolated(sys.executable, "-m", "tests.applications.inside", server, script, folder)
+    log, servers = folder / f"{server}.log", "none" if declared(name, "OWN_NODES") else server
+    command = namespace.isolated(sys.executable, "-m", "tests.applications.inside", servers, script, folder)
     if succeeds(command, log, RUN_TIMEOUT_S):
         return "passed", log
     return ("blocked" if server == "exdbsql" and declared(name, "BLOCKED_BY") else "FAILED"), log
@@ -72,8 +72,9 @@ def main():
     parser.add_argument("--replay", action="store_true", help="time their statements on full tables beside PostgreSQL")
     parser.add_argument("--upgrade", action="store_true", help="run them on the latest release, upgrade, dump, restore")
     options = parser.parse_args()
-    known = FILLED if options.replay else NAMES
     server = next((mode for mode in ("replay", "postgresql", "upgrade") if getattr(options, mode)), "exdbsql")
+    names = FILLED if options.replay else NAMES
+    known = [name for name in names if server == "exdbsql" or not declared(name, "OWN_NODES")]
     if unknown := [name for name in options.names if name not in known]:
         parser.error(f"unknown application {unknown[0]}; choose from {', '.join(known)}")
     if not namespace.available():

@@ -56,6 +56,8 @@ def upgrade_after_journey(script, folder):
 
 def main(server, script, folder):
     start_loopback()
+    if server == "none":
+        return journey(script, folder, [], [])
     if server == "upgrade":
         return upgrade_after_journey(script, Path(folder))
     settings = LOG_SETTINGS if server == "replay" else ("wal_level=logical",)

@@ -36,6 +36,7 @@ def test_the_test_runner_and_the_admin_site(cluster, run):
         assert connection.execute("SELECT * FROM pg_database WHERE datname = 'test_exdb'").fetchall() == []
 
 
+@pytest.mark.slow
 def test_no_request_fails_and_no_write_is_lost_while_each_node_is_killed(cluster):
     with visitors() as visits:
         for node in range(3):

@@ -71,6 +71,7 @@ def wait_for_ddl(cluster, migration):
         )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("rows", "is_disk"),
     [

@@ -270,6 +270,7 @@ TRANSFER = """
 IS_WHOLE = "SELECT (SELECT sum(balance) FROM account) = count(*), count(*) FROM history"
 
 
+@pytest.mark.slow
 def test_kills_of_every_process_lose_and_repeat_nothing(new_move, tmp_path):
     def advances(process):
         def applied():
@@ -386,6 +387,7 @@ def test_commits_with_an_unknown_outcome_lose_and_repeat_nothing(move):
     assert move.is_clean()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("texts", "write", "refusal"),
     [
@@ -414,6 +416,7 @@ def test_a_killed_cut_over_never_hides_later_writes(move, texts, write, refusal)
     assert move.is_clean()
 
 
+@pytest.mark.slow
 def test_a_silent_source_is_given_up_and_a_busy_one_is_awaited(move):
     sql(move.source, SMALL)
     with closing(Relay(move.source)) as relay:

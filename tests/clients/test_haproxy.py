@@ -80,6 +80,7 @@ def test_a_node_that_is_not_ready_is_skipped(balanced):
     eventually(lambda: nodes_behind(proxy) == {0, 1, 2})
 
 
+@pytest.mark.slow
 def test_the_clients_of_a_paused_node_are_disconnected(balanced):
     cluster, proxy = balanced
     with connect_to(proxy, 2) as connection:

@@ -15,6 +15,7 @@ PROGRAM = Path(__file__).parents[2] / "examples" / "offline_django.py"
 VALUES = r"Of \d+ written values, \d+ are present, \d+ are superseded, [1-9]\d* are listed\."
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(1200)
 def test_a_stock_application_migrates_while_a_site_is_offline():
     command = [sys.executable, PROGRAM]

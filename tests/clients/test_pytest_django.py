@@ -30,6 +30,10 @@ SQLITE = """
 from guestbook.settings import *
 DATABASES = {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": "db.sqlite3", "OPTIONS": {"timeout": 9}}}
 """
+FOLDER = """
+from guestbook.settings import *
+DATABASES = {"default": {"ENGINE": "exdbsql.integrations.django", "NAME": "./data", "OPTIONS": {"archive": "./archive"}}}
+"""
 
 COMMON_TESTS = """
 from urllib.request import Request, urlopen
@@ -67,7 +71,9 @@ def run(tmp_path):
         (tmp_path / "settings.py").write_text(settings)
         (tmp_path / "test_it.py").write_text(tests)
         environment = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_")}
-        environment["PYTHONPATH"] = os.pathsep.join(map(str, (ROOT, GUESTBOOK, tmp_path)))
+        environment["PYTHONPATH"] = os.pathsep.join(
+            map(str, (ROOT, GUESTBOOK, tmp_path, os.getenv("PYTHONPATH", ROOT)))
+        )
         command = [sys.executable, "-m", "pytest", "-p", "exdbsql.testing.plugin", *options]
         done = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True, check=False)
         assert done.returncode == status, done.stdout + done.stderr
@@ -82,6 +88,14 @@ def test_a_postgresql_project_with_several_databases(run):
 
 def test_a_sqlite_project_with_xdist(run):
     assert "5 passed" in run(SQLITE, COMMON_TESTS, "-n", "2")
+
+
+@pytest.mark.parametrize("options", [(), ("-o", "exdbsql_django=false", "-n", "2")])
+def test_a_project_with_a_folder(run, tmp_path, options):
+    assert "5 passed" in run(FOLDER, COMMON_TESTS, *options)
+    assert [name for name in ("data", "archive", "data.test") if (tmp_path / name).exists()] == ["data.test"] * bool(
+        options
+    )
 
 
 def test_the_settings_stay_unchanged_without_the_option(run):

@@ -37,6 +37,7 @@ def subscriber():
         server.stop()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("options", "fault"), [("enabled", "kill"), ("binary, streaming", "pause")])
 def test_a_subscriber_copies_under_writes_and_outlives_its_node(tmp_path, subscriber, options, fault):
     def is_equal():

@@ -426,6 +426,7 @@ with exdb.open_database("traced", dictionary, params, False, state_dir=sys.argv[
 """
 
 
+@pytest.mark.slow
 def test_debug_output_traces_the_cluster_on_stderr(tmp_path: Path) -> None:
     traces = []
     for mode in ("0", "1"):

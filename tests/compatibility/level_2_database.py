@@ -1,9 +1,5 @@
 """A small database with the kinds of definitions that the release of feature level 2 added."""
 
-import pytest
-
-import exdbsql
-
 FIRST = [
     "CREATE EXTENSION citext",
     "CREATE EXTENSION btree_gist",
@@ -36,40 +32,16 @@ SECOND = [
     "DELETE FROM stay WHERE id = 2",
     "CREATE MATERIALIZED VIEW stays AS SELECT count(*) FROM stay",
 ]
-RESULTS = {
-    "SELECT count(*), sum((room).floor) FROM stay": [(299, 45148)],
-    "SELECT code, room::text FROM stay WHERE guest = 'GUEST3'": [("C3", "(3,open)")],
-    "SELECT id FROM stay WHERE to_tsvector('english', note) @@ 'walk'": [(1,)],
-    "SELECT id FROM stay WHERE (at AT TIME ZONE 'Europe/Berlin')::date = '2024-01-05'": [(4,)],
-    "TABLE stays": [(299,)],
-    "TABLE draft": [(1, "closed", 7)],
-}
-REFUSED = {
-    "INSERT INTO stay (id, code) VALUES (400, 'd1')": "23505",
-    "INSERT INTO stay (id, at) VALUES (400, '2024-01-05 01:00Z')": "23505",
-    "INSERT INTO stay (id, note, nights) VALUES (400, 'Running', '[5,7)')": "23P01",
-    "SET LOCAL ROLE clerk; TABLE audit": "42501",
-}
-
-
-def check_scripts(connection, results, refused):
-    connection.autocommit = False
-    for script, rows in results.items():
-        *_, cursor = map(connection.execute, script.split(";"))
-        assert cursor.fetchall() == rows, script
-        connection.rollback()
-    for script, sqlstate in refused.items():
-        with pytest.raises(exdbsql.Error) as raised:
-            for statement in script.split(";"):
-                connection.execute(statement)
-        assert raised.value.sqlstate == sqlstate, script
-        connection.rollback()
-
-
-def check(connection):
-    """Check the rows, constraints, trigger and privileges. Nothing is committed."""
-    check_scripts(connection, RESULTS, REFUSED)
-    for statement in ("SET ROLE clerk", "INSERT INTO stay (id, code) VALUES (400, 'c1')", "RESET ROLE"):
-        connection.execute(statement)
-    assert connection.execute("SELECT count(*), max(id) FROM audit").fetchall() == [(301, 400)]
-    connection.rollback()
+PROBES = [
+    "SELECT count(*), sum((room).floor) FROM stay",
+    "SELECT code, room::text FROM stay WHERE guest = 'GUEST3'",
+    "SELECT id FROM stay WHERE to_tsvector('english', note) @@ 'walk'",
+    "SELECT id FROM stay WHERE (at AT TIME ZONE 'Europe/Berlin')::date = '2024-01-05'",
+    "TABLE stays",
+    "TABLE draft",
+    "INSERT INTO stay (id, code) VALUES (400, 'd1')",
+    "INSERT INTO stay (id, at) VALUES (400, '2024-01-05 01:00Z')",
+    "INSERT INTO stay (id, note, nights) VALUES (400, 'Running', '[5,7)')",
+    "SET LOCAL ROLE clerk; TABLE audit",
+]
+"""Scripts whose rows or errors a sample records."""

@@ -1,8 +1,5 @@
 """A small database with the kinds of definitions and stored forms that the release of feature level 3 added."""
 
-import level_2_database as level_2
-import released
-
 FIRST = [
     "CREATE EXTENSION ltree",
     "CREATE ROLE north",
@@ -36,40 +33,19 @@ SECOND = [
     "INSERT INTO short_remark VALUES ('same')",
     "SELECT lo_put(4711, 5, 'r')",
 ]
-RESULTS = {
-    "SELECT count(*), sum(amount)::text FROM sale": [(100, "1262.50")],
-    "SELECT id, tenant FROM new_sale": [(102, "north")],
-    "SET LOCAL ROLE north; SELECT count(*) FROM sale": [(50,)],
-    "SELECT count(*), sum(size) FROM shelf WHERE path <@ 'a' AND open @> time '8:30'": [(299, 2094)],
-    "SELECT name FROM shelf WHERE doc @> '{\"n\": 5}' ORDER BY id": [("Shelf1",), ("Shelf5",)],
-    "INSERT INTO shelf DEFAULT VALUES RETURNING id > 300, size": [(True, 7)],
-    "INSERT INTO remark VALUES ('same'); TABLE short_remark": [("same",)] * 4,
-    "SELECT lo_get(4711)": [(b"larger",)],
-}
-REFUSED = {
-    "INSERT INTO sale VALUES (300)": "23514",
-    "DELETE FROM sale WHERE id = 1": "23503",
-    "INSERT INTO shelf (name) VALUES ('SHELF3')": "23505",
-    "INSERT INTO short_remark VALUES ('too long')": "44000",
-    "SET LOCAL ROLE north; INSERT INTO sale VALUES (150, 'south')": "42501",
-}
-
-
-def statements(commit):
-    """The statements of both levels that a release can run, in two parts."""
-    if commit == released.LEVEL_3_COMMIT:
-        return level_2.FIRST + FIRST, level_2.SECOND + SECOND
-    return (level_2.FIRST, level_2.SECOND) if commit == released.LEVEL_2_COMMIT else ([], [])
-
-
-def check(connection, commit):
-    """Check the outcome of `statements`. Nothing is committed."""
-    if commit in (released.LEVEL_2_COMMIT, released.LEVEL_3_COMMIT):
-        level_2.check(connection)
-    if commit == released.LEVEL_3_COMMIT:
-        level_2.check_scripts(connection, RESULTS, REFUSED)
-
-
-def checkpoint_format(folder):
-    """The format in the header of the newest checkpoint."""
-    return int.from_bytes(max(folder.rglob("*.checkpoint")).read_bytes()[8:12])
+PROBES = [
+    "SELECT count(*), sum(amount)::text FROM sale",
+    "SELECT id, tenant FROM new_sale",
+    "SET LOCAL ROLE north; SELECT count(*) FROM sale",
+    "SELECT count(*), sum(size) FROM shelf WHERE path <@ 'a' AND open @> time '8:30'",
+    "SELECT name FROM shelf WHERE doc @> '{\"n\": 5}' ORDER BY id",
+    "INSERT INTO shelf DEFAULT VALUES RETURNING id > 300, size",
+    "INSERT INTO remark VALUES ('same'); TABLE short_remark",
+    "SELECT lo_get(4711)",
+    "INSERT INTO sale VALUES (300)",
+    "DELETE FROM sale WHERE id = 1",
+    "INSERT INTO shelf (name) VALUES ('SHELF3')",
+    "INSERT INTO short_remark VALUES ('too long')",
+    "SET LOCAL ROLE north; INSERT INTO sale VALUES (150, 'south')",
+]
+"""Scripts whose rows or errors a sample records."""

@@ -3,10 +3,6 @@
 It also has arrays, checks and derived columns, which keep their meaning although new ones have another.
 """
 
-import level_2_database as level_2
-import level_3_database as level_3
-import released
-
 FIRST = [
     "CREATE ROLE auditor IN ROLE pg_read_all_data",
     "CREATE DOMAIN grade AS integer CHECK (VALUE < 7)",
@@ -31,35 +27,18 @@ SECOND = [
     """CREATE FUNCTION grade_of(n integer) RETURNS integer LANGUAGE plpgsql
         AS $$DECLARE d depot; BEGIN SELECT * INTO d FROM depot WHERE id = n; RETURN d.grade; END$$""",
 ]
-RESULTS = {
-    "SET LOCAL ROLE auditor; SELECT at::text, twice FROM depot WHERE loads = '{7,0}'": [("(7,1)", 14)],
-    "SET LOCAL ROLE north; SELECT count(id) FROM depot": [(51,)],
-    "SELECT loads, array_lower(loads, 1) FROM depot WHERE id = 51": [([None, None, 5], 1)],
-    "SELECT tablename, rowfilter FROM pg_publication_tables": [("depot", "(id > 1)")],
-    "SELECT relreplident FROM pg_class WHERE relname = 'depot'": [("f",)],
-    "SET LOCAL TimeZone = 'Asia/Tokyo'; INSERT INTO shift TABLE shift RETURNING day::text": [("2024-01-01",)],
-    "INSERT INTO supply VALUES (1, 2); UPDATE supply SET amount = amount + 1 RETURNING amount": [(3,)],
-    "UPDATE graded SET grade = grade + 8 RETURNING grade": [(9,)],
-    "SELECT *, grade_of(2) FROM rounded": [("1.3", -1, 1)],
-}
-REFUSED = {
-    "INSERT INTO depot (id, loads) VALUES (60, '{NULL,NULL,5}')": "23505",
-    "SET LOCAL ROLE north; SELECT grade FROM depot": "42501",
-    "SET LOCAL TimeZone = 'Asia/Tokyo'; UPDATE shift SET day = at::date": "23514",
-}
-
-
-def statements(commit):
-    """The statements of all levels that a release can run, in two parts."""
-    if commit != released.LEVEL_4_COMMIT:
-        return level_3.statements(commit)
-    first, second = level_3.statements(released.LEVEL_3_COMMIT)
-    return first + FIRST, second + SECOND
-
-
-def check(connection, commit):
-    """Check the outcome of `statements`. Nothing is committed."""
-    if commit == released.LEVEL_4_COMMIT:
-        level_2.check_scripts(connection, RESULTS, REFUSED)
-        commit = released.LEVEL_3_COMMIT
-    level_3.check(connection, commit)
+PROBES = [
+    "SET LOCAL ROLE auditor; SELECT at::text, twice FROM depot WHERE loads = '{7,0}'",
+    "SET LOCAL ROLE north; SELECT count(id) FROM depot",
+    "SELECT loads, array_lower(loads, 1) FROM depot WHERE id = 51",
+    "SELECT tablename, rowfilter FROM pg_publication_tables",
+    "SELECT relreplident FROM pg_class WHERE relname = 'depot'",
+    "SET LOCAL TimeZone = 'Asia/Tokyo'; INSERT INTO shift TABLE shift RETURNING day::text",
+    "INSERT INTO supply VALUES (1, 2); UPDATE supply SET amount = amount + 1 RETURNING amount",
+    "UPDATE graded SET grade = grade + 8 RETURNING grade",
+    "SELECT *, grade_of(2) FROM rounded",
+    "INSERT INTO depot (id, loads) VALUES (60, '{NULL,NULL,5}')",
+    "SET LOCAL ROLE north; SELECT grade FROM depot",
+    "SET LOCAL TimeZone = 'Asia/Tokyo'; UPDATE shift SET day = at::date",
+]
+"""Scripts whose rows or errors a sample records."""

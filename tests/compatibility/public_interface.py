@@ -6,7 +6,7 @@ import inspect
 import exdbsql
 from exdbsql.shell.cli import main
 
-MODULES = ("schema.errors", "cluster.parameters", "shell.tables", "shell.messages")
+MODULES = ("schema.errors", "cluster.parameters")
 SPECIAL_METHODS = {"__init__", "__enter__", "__exit__", "__aenter__", "__aexit__", "__iter__", "__aiter__"}
 
 
@@ -47,7 +47,7 @@ def flags():
         f"{name} {flag} {choice}".strip()
         for name, command in main.commands.items()
         for parameter in command.params
-        for flag in parameter.opts
+        for flag in (*parameter.opts, *parameter.secondary_opts)
         for choice in getattr(parameter.type, "choices", [""])
     )
 

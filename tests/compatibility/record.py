@@ -1,4 +1,4 @@
-"""Writes data/ with the released version. Run it as `python tests/compatibility/record.py`."""
+"""Writes data/ with release 0.1.0. Run it as `python tests/compatibility/record.py`."""
 
 import json
 import pickle
@@ -10,12 +10,12 @@ from pathlib import Path
 HERE = Path(__file__).resolve().parent
 sys.path += [str(HERE.parent), str(HERE.parent.parent / "examples")]
 
-import public_interface
 import released
 import sample_database as sample
 
 import exdbsql
 
+COMMIT = "e820670"
 DATA = HERE / "data"
 FIRST_PORT = 9340
 """The stored cluster contains its addresses. These ports are outside the range that other tests use."""
@@ -35,7 +35,7 @@ def record_standalone(folder):
 
 def record_cluster(folder):
     cluster = released.MixedCluster(folder)
-    cluster.commit = released.COMMIT
+    cluster.commit = COMMIT
     cluster.initialize(FIRST_PORT, sample.SCHEMA, is_disk=True)
     try:
         cluster.start_all()
@@ -48,9 +48,6 @@ def record_cluster(folder):
 
 
 def record():
-    write_json("names.json", public_interface.names())
-    write_json("errors.json", public_interface.errors())
-    (DATA / "flags.txt").write_text("\n".join(public_interface.flags()) + "\n")
     for name, write in (("standalone", record_standalone), ("cluster", record_cluster)):
         with tempfile.TemporaryDirectory() as folder:
             write(Path(folder))
@@ -58,4 +55,4 @@ def record():
 
 
 if __name__ == "__main__":
-    released.run("sys.path.append(sys.argv[1]); import record; record.record()", HERE)
+    released.run("sys.path.append(sys.argv[1]); import record; record.record()", HERE, commit=COMMIT)

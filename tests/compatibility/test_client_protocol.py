@@ -1,5 +1,6 @@
-"""The released and the current client get the same results from a node of the other version."""
+"""Drivers and nodes work with those of the latest release, and refuse older ones."""
 
+import socket
 import subprocess
 import sys
 
@@ -7,10 +8,16 @@ import psycopg
 import pytest
 import released
 import sample_database as sample
+from typed_samples import SAMPLES
 
 import exdbsql
-from loopback import free_ports
+from exdbsql.common.address import Address
+from exdbsql.database.database import Database
+from exdbsql.engine.database import Database as Engine
+from exdbsql.protocol import messages
+from exdbsql.server.service import SqlService
 
+LATEST = released.LATEST_COMMIT
 CLIENT = """
 import sys, exdbsql
 with exdbsql.connect(*sys.argv[1:]) as con:
@@ -26,35 +33,48 @@ with exdbsql.connect(*sys.argv[1:]) as con:
         print(cursor.description, cursor.fetchall())
     con.execute("DROP TABLE sample")
 """
-RECORDS = """
-import sys, exdbsql
-with exdbsql.connect(*sys.argv[1:]) as con:
-    con.execute("CREATE TEMP TABLE pair AS SELECT 1 AS a, 'b c' AS b")
-    for count in (1, 500):
-        print({(p, tuple(a)) for p, a in con.execute("SELECT pair, ARRAY[ROW(a)] FROM pair, generate_series(1, ?)", [count])})
-"""
 
 
-def run_current(*arguments):
-    return subprocess.run([sys.executable, "-c", CLIENT, *arguments], capture_output=True, text=True, check=True).stdout
+def run_current(code, *arguments):
+    return subprocess.run([sys.executable, "-c", code, *arguments], capture_output=True, text=True, check=True).stdout
 
 
-@pytest.mark.slow
-def test_clients_of_both_versions(tmp_path):
-    port, cluster = free_ports(6).start, released.MixedCluster(tmp_path)
-    cluster.commit = released.COMMIT
-    cluster.initialize(port, "", is_disk=False)
-    try:
-        cluster.start_all()
-        embedded = run_current()
-        assert run_current(f"exdb://127.0.0.1:{port}") == embedded
-        with pytest.raises(exdbsql.OperationalError, match="too old for the URL options"):
-            exdbsql.connect(f"exdb://127.0.0.1:{port}/?options=-csearch_path=a")
-        cluster.upgrade_together()
-        assert released.run(CLIENT, f"exdb://127.0.0.1:{port}") == embedded
-        assert released.run(RECORDS, f"exdb://127.0.0.1:{port}") == "{('(1,\"b c\")', ('(1)',))}\n" * 2
-    finally:
-        cluster.stop()
+@pytest.fixture
+def service():
+    with Database("exdb", Engine(exdbsql.load_dictionary(""))) as database:
+        running = SqlService(database, Address("127.0.0.1", 0))
+        running.start()
+        yield running
+        running.stop()
+
+
+@pytest.mark.parametrize("records", [{}, {"records": True}, {"records": 2}])
+def test_a_node_refuses_the_hello_of_an_older_driver(service, records):
+    """These are the fields of 0.1.x, of 0.2.0, and of 0.3.0 and 0.4.0."""
+    hello = ["hello", {"magic": "exdbsql", "versions": [3], "client": "old", "database": None, "user": None} | records]
+    with socket.create_connection(("127.0.0.1", service.address.port)) as client, client.makefile("rb") as replies:
+        client.sendall(messages.encode(hello))
+        (reply,) = messages.FrameReader().feed(replies.read())
+    with pytest.raises(exdbsql.OperationalError, match=r"needs a driver or shell of exdbsql 0\.5\.0") as raised:
+        messages.check_welcome(reply)
+    assert (raised.value.sqlstate, raised.value.hint) == ("08001", "Upgrade exdbsql on the client.")
+
+
+@pytest.mark.parametrize(
+    "fields", [{"server": "0.2.0"}, *({"server": one, "takes_settings": True} for one in ("0.3.0", "0.4.0"))]
+)
+def test_the_driver_refuses_the_welcome_of_an_older_node(service, monkeypatch, fields):
+    monkeypatch.setattr(messages, "welcome", lambda values: ["welcome", values | fields | {"version": 3}])
+    with pytest.raises(exdbsql.OperationalError, match=rf"{service.address} is older than exdbsql 0\.5\.0") as raised:
+        exdbsql.connect(f"exdb://{service.address}")
+    assert raised.value.sqlstate == "08001"
+
+
+@pytest.mark.parametrize("version", ["0.5.0", "0.30.0", "10.4.0"])
+def test_the_driver_accepts_later_versions(service, monkeypatch, version):
+    monkeypatch.setattr("exdbsql.server.service.SERVER_VERSION", version)
+    with exdbsql.connect(f"exdb://{service.address}") as con:
+        assert con.session.welcome["server"] == version
 
 
 def postgresql_answers(address):
@@ -75,44 +95,65 @@ def postgresql_answers(address):
         yield raised.value.diag.constraint_name, raised.value.diag.message_detail
 
 
-@pytest.mark.slow
-def test_both_protocols_beside_the_latest_release(tmp_path):
-    with released.running(tmp_path, sample.SCHEMA, upgraded={1, 2}) as cluster:
-        old, new = cluster.address(0), cluster.address(1)
-        expected = run_current(f"exdb://{old}")
-        with cluster.connect_consistent(0) as connection:
-            sample.execute(connection, sample.FIRST)
-        assert released.run(CLIENT, f"exdb://{new}", commit=cluster.commit) == expected
-        assert list(postgresql_answers(new)) == list(postgresql_answers(old))
-
-
-SEARCHABLE = """
+DEFINITIONS = """
 CREATE EXTENSION citext; CREATE EXTENSION hstore; CREATE EXTENSION vector; CREATE EXTENSION pg_trgm;
-CREATE DOMAIN mail AS citext; CREATE TYPE pair AS (a int, h hstore); CREATE TABLE u (m mail, p pair);
-CREATE TABLE t (
-    c citext PRIMARY KEY, h hstore, v vector(2), w tsvector, r int4range, b bit(2), z timetz, a citext[], s text,
-    EXCLUDE USING gist (r WITH &&)
-);
-CREATE INDEX ON t USING gin (s gin_trgm_ops); CREATE INDEX ON t USING hnsw (v vector_l2_ops);
-CREATE INDEX ON t (s) WITH (fillfactor = 70);
-INSERT INTO t VALUES ('Ann', 'a=>1', '[1,2]', 'a:1', '[1,3)', '01', '10:00+02', '{Bo}', 's')
+CREATE EXTENSION ltree; CREATE EXTENSION earthdistance CASCADE; CREATE DOMAIN mail AS citext CHECK (VALUE <> '');
+CREATE TYPE pair AS (a int, h hstore); CREATE TYPE hours AS RANGE (subtype = time);
+CREATE TABLE u (m mail, p pair, h hours, x xml, at point, v int GENERATED ALWAYS AS (at[0]), c char(3) UNIQUE);
+CREATE TABLE t (s text, r int4range, z timestamptz CHECK (z::date > '2000-01-01'), EXCLUDE USING gist (r WITH &&));
+CREATE INDEX ON t USING gin (s gin_trgm_ops); CREATE TABLE parent (a int) PARTITION BY LIST (a);
+CREATE DISTRIBUTED TABLE d (id int PRIMARY KEY, a int) WITH (on_conflict = 'newest_column');
+CREATE VIEW v AS SELECT s FROM t WITH CHECK OPTION; CREATE AGGREGATE total(int) (sfunc = int4pl, stype = int)
 """
-SEARCH = """
+READ = """
 import sys, exdbsql
 with exdbsql.connect(sys.argv[1]) as con:
-    dictionary = con._session.dictionary()
-    print(*dictionary.tables["t"].column_names, len(dictionary.indexes))
-    print(*con.execute("SELECT * FROM t WHERE c = ? AND w @@ ?", ["ann", "a"]).fetchone(), sep="|")
+    dictionary = con.session.dictionary()
+    for name in "utd":
+        print([(one.name, str(one.type)) for one in dictionary.tables[name].columns], dictionary.tables[name].on_conflict)
+    print(sorted(dictionary.types), sorted(dictionary.views), sorted(dictionary.routines))
+    print(sorted((name, one.method) for name, one in dictionary.indexes.items()))
+    for name, text in zip(sys.argv[2::2], sys.argv[3::2]):
+        for count in (1, 500):
+            query = f"SELECT a, ARRAY[a], ROW(a) FROM (SELECT ?::{name}) s (a), generate_series(1, {count})"
+            print(con.execute(query, [text]).fetchall()[-1])
 """
+VALUES = [word for name, texts in SAMPLES.items() for word in (name, texts[0])] + ["int[]", "[0:0]={7}"]
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("commit", [released.COMMIT, released.LEVEL_1_COMMIT])
-def test_a_released_client_reads_the_types_of_extensions(tmp_path, commit):
-    with released.running(tmp_path, "", upgraded={0, 1, 2}) as cluster, cluster.connect_consistent(0) as connection:
-        for statement in SEARCHABLE.split(";"):
-            connection.execute(statement)
-        assert released.run(SEARCH, f"exdb://{cluster.address(0)}/", commit=commit).splitlines() == [
-            "c h v w r b z a s 4",
-            """Ann|"a"=>"1"|[1,2]|'a':1|[1,3)|01|10:00:00+02|Array(['Bo'])|s""",
-        ]
+def test_both_protocols_beside_the_latest_release(tmp_path):
+    with released.running(tmp_path, sample.SCHEMA, commit=LATEST) as cluster:
+        old, new = cluster.address(0), cluster.address(1)
+        expected = run_current(CLIENT)
+        assert run_current(CLIENT, f"exdb://{old}") == expected
+        with cluster.connect_consistent(0) as connection:
+            sample.execute(connection, sample.FIRST + DEFINITIONS.split(";"))
+        cluster.upgrade(1)
+        assert list(postgresql_answers(new)) == list(postgresql_answers(old))
+        answers = [released.run(READ, f"exdb://{node}", *VALUES, commit=LATEST) for node in (old, new)]
+        answers += [run_current(READ, f"exdb://{node}", *VALUES) for node in (old, new)]
+        assert answers == answers[:1] * 4 and "newest_column" in answers[0]
+
+
+@pytest.mark.slow
+def test_the_driver_and_the_shell_of_the_latest_release(service):
+    url = f"exdb://{service.address}"
+    assert released.run(CLIENT, url, commit=LATEST) == run_current(CLIENT)
+    with exdbsql.connect(url) as connection:
+        sample.execute(connection, DEFINITIONS.split(";"))
+    assert released.run(READ, url, *VALUES, commit=LATEST) == run_current(READ, url, *VALUES)
+    shown = released.run(released.CLI, "shell", url, "-c", r"\dt", "-c", r"\d t", commit=LATEST)
+    assert "parent" in shown and "gin_trgm_ops" in shown
+    assert "standalone" in released.run(released.CLI, "status", url, commit=LATEST)
+
+
+def test_a_client_gets_neither_roles_nor_settings(service):
+    with exdbsql.connect(f"exdb://{service.address}") as con:
+        con.autocommit = True
+        con.execute("CREATE DATABASE app")
+        con.execute("CREATE USER ann PASSWORD 'sesame'")
+        for owner in ("ROLE ann", "ROLE ALL", "DATABASE app"):
+            con.execute(f"ALTER {owner} SET my.token = 'secret'")
+        sent = con.session.dictionary()
+    assert (sent.databases["app"], dict(sent.common_settings), "ann" in sent.access.roles) == ({}, {}, False)

@@ -1,4 +1,4 @@
-"""Knowledge of earlier releases stays in engine/compat, docs/reference/upgrading.md and the changelog."""
+"""Knowledge of earlier releases stays in engine/upgrade, docs/reference/upgrading.md and the changelog."""
 
 import re
 from dataclasses import MISSING, fields
@@ -6,12 +6,12 @@ from dataclasses import MISSING, fields
 import pytest
 from released import ROOT
 
-from exdbsql.engine.compat import allow_list
-from exdbsql.engine.compat.level_1.binding import WITHOUT_PARTITIONS
-from exdbsql.engine.compat.rules import LEVEL_0_RULES
 from exdbsql.engine.query.functions.information_functions import SIGNATURES
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.functions.signatures import Function
+from exdbsql.engine.upgrade import allow_list
+from exdbsql.engine.upgrade.level_1.binding import WITHOUT_PARTITIONS
+from exdbsql.engine.upgrade.rules import LEVEL_0_RULES
 from exdbsql.extensions.system_views import functions as system_views
 from exdbsql.schema.model.objects import access, table
 from exdbsql.schema.model.statements import access_actions, ddl_actions, ddl_statements
@@ -21,7 +21,7 @@ SOURCES = {
     path.relative_to(ROOT).as_posix(): path.read_text(encoding="utf-8")
     for folder in ("schema", "engine", "cluster", "exdbsql", "shell")
     for path in (ROOT / folder).rglob("*.py")
-    if path.resolve() == ROOT.resolve() / path.relative_to(ROOT) and "compat" not in path.parts[len(ROOT.parts) :]
+    if path.resolve() == ROOT.resolve() / path.relative_to(ROOT) and "upgrade" not in path.parts[len(ROOT.parts) :]
 }
 
 
@@ -40,18 +40,20 @@ def test_few_modules_ask_for_overrides_or_set_them():
         "engine/query/binder/scalars/casts.py",
         "engine/query/binder/definitions.py",
         "engine/txn/altering/rebuilds.py",
-        "exdbsql/database/startup_schema.py",
         "schema/versioning/overrides.py",
         "schema/model/dictionary.py",
         "engine/query/dictionary.py",
     }
 
 
-def test_each_overridable_function_has_a_replacement_and_none_is_added():
+def test_each_hook_is_listed_and_has_a_replacement_and_none_is_added():
     """DDL at the current level is logged as its result, so a new feature needs none."""
-    marked = sum(len(re.findall(r"(?m)^ *@overridable$", text)) for text in SOURCES.values())
-    replaced = [one for one in LEVEL_0_RULES.functions if _is_marked(one) and ".compat." not in one.__module__]
-    assert marked == len(replaced) <= 74
+    lines = (ROOT / "engine/upgrade/hooks.txt").read_text(encoding="utf-8").splitlines()
+    listed = [line for line in lines if line and not line.startswith("#")]
+    replaced = [one for one in LEVEL_0_RULES.functions if _is_marked(one) and ".upgrade." not in one.__module__]
+    assert len(replaced) == sum(len(re.findall(r"(?m)^ *@overridable$", text)) for text in SOURCES.values()) <= 75
+    functions = [f"{one.__module__.removeprefix('exdbsql.')}.{one.__qualname__}" for one in replaced]
+    assert sorted(listed) == sorted([*functions, *files_with(r"(?<!def )has_current_rules\(")])
 
 
 def _is_marked(function):
@@ -112,6 +114,7 @@ def test_the_optional_fields_that_level_1_lacks():
             "ConfigureRole.from_current",
             "AlterDatabase.from_current",
         ),
+        *("CreateDatabase.is_distributed", "AlterDatabase.home"),
         *("CreateDatabase.template", "CreateDatabase.flags", "CreateDatabase.ctype", "AlterDatabase.flags"),
         "Column.is_virtual",
         "Check.uses_session_zone",

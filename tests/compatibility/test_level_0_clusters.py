@@ -1,9 +1,8 @@
 """A cluster at feature level 0 opens whole on this version."""
 
+import frozen
 import pytest
-import released
-
-import exdbsql
+from samples.probes import answers
 
 pytestmark = pytest.mark.slow
 
@@ -41,24 +40,21 @@ SCRIPTS = [
 ]
 
 
-def contents(cluster, node):
-    query = "SELECT table_digest('{0}'), count(*) FROM pg_indexes WHERE tablename = '{0}'"
-    with cluster.connect_consistent(node) as connection:
-        return [connection.execute(query.format(f"t{n}")).fetchall() for n in range(len(SCRIPTS))]
+LOGGED = frozen.ClusterScript(
+    "level-0-results",
+    "0.1.0",
+    "",
+    [
+        statement
+        for n, (*setup, last) in enumerate(SCRIPTS)
+        for statement in (*(one.format(f"t{n}") for one in setup), frozen.Attempt(last.format(f"t{n}")))
+    ],
+    [f"SELECT table_digest('t{n}'), count(*) FROM pg_indexes WHERE tablename = 't{n}'" for n in range(len(SCRIPTS))],
+)
 
 
 def test_the_logs_of_the_first_release_replay_with_its_results(tmp_path):
-    with released.running(tmp_path, "", is_disk=True, commit=released.COMMIT) as cluster:
-        with cluster.connect_consistent(0) as connection:
-            for n, (*setup, last) in enumerate(SCRIPTS):
-                for statement in setup:
-                    connection.execute(statement.format(f"t{n}"))
-                try:
-                    connection.execute(last.format(f"t{n}"))
-                except exdbsql.DatabaseError:
-                    connection.rollback()
-        expected = contents(cluster, 0)
-
-        cluster.upgrade_together()
-        assert [contents(cluster, node) for node in range(3)] == [expected] * 3
-        assert cluster.status(0)["cluster"]["feature_level"] == 2
+    with LOGGED.running(tmp_path) as cluster:
+        for node in range(3):
+            with cluster.connect_consistent(node) as connection:
+                assert answers(connection, LOGGED.queries) == LOGGED.expected["answers"]

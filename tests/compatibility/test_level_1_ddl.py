@@ -4,8 +4,7 @@ import json
 from dataclasses import replace
 from datetime import UTC, date, datetime
 
-import pytest
-import released
+import frozen
 
 import exdbsql
 from exdbsql.cluster.replica.agreements import Agreements
@@ -101,18 +100,18 @@ import json
 connection = exdbsql.connect()
 connection.autocommit = True
 failed = []
-for text in sys.argv[1:]:
+for text in sys.argv[2:]:
     try:
         connection.execute(text)
     except exdbsql.Error:
         failed.append(text)
 print(json.dumps(failed))
 """
+APPLIED = frozen.Program("level-1-ddl", "0.1.1", APPLY, *SCHEMA.split(";"), *LEVEL_1, *LEVEL_2)
 
 
 def test_exactly_the_statements_that_the_release_rejects_are_rejected():
-    failed = released.run(APPLY, *SCHEMA.split(";"), *LEVEL_1, *LEVEL_2, commit=released.LEVEL_1_COMMIT)
-    assert json.loads(failed) == LEVEL_2
+    assert json.loads(APPLIED.output) == LEVEL_2
     database = Database(Dictionary().with_all(parse_ddl(SCHEMA)))
     assert [text for text in LEVEL_1 + LEVEL_2 if replay_text(database, text)] == LEVEL_2
 
@@ -166,13 +165,10 @@ def test_renaming_a_label_that_a_check_uses_stays_rejected():
     assert replay_text(Database(dictionary), text.format("b")).sqlstate == "22P02"
 
 
-def test_the_release_refuses_a_checkpoint_of_level_2():
+def test_a_checkpoint_keeps_level_2():
     agreements = Agreements()
     agreements.feature_level = 2
     assert Agreements.from_wire(agreements.to_wire()).feature_level == 2
-    code = f"from exdbsql.cluster.replica.agreements import Agreements; Agreements.from_wire({agreements.to_wire()})"
-    with pytest.raises(AssertionError, match="ValueError"):
-        released.run(code, commit=released.LEVEL_1_COMMIT)
 
 
 def test_a_start_up_script_converts_rows_under_its_own_settings():

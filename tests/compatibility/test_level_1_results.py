@@ -7,8 +7,8 @@ import sys
 from contextlib import closing
 from pathlib import Path
 
+import frozen
 import pytest
-import released
 
 import exdbsql
 
@@ -49,7 +49,7 @@ PATTERNS_AND_CASE = [
     "SELECT to_json(2500000::real)::text, format('%s', 2500000::real), array_to_string('{2500000}'::real[], '')",
 ]
 UNDER_LEVEL_1 = """
-from exdbsql.engine.compat.rules import LEVEL_1_RULES
+from exdbsql.engine.upgrade.rules import LEVEL_1_RULES
 from exdbsql.schema.versioning import overrides
 from contextvars import ContextVar
 overrides._active = ContextVar("overrides", default=LEVEL_1_RULES)
@@ -73,41 +73,41 @@ def scalar_queries():
         yield from (f"SELECT ({part})::text" for part in re.split(r" AS [a-z](?:, |$)", select_list) if part)
 
 
-def answers(command, queries):
-    return json.loads(subprocess.check_output(command, input=json.dumps(queries), text=True))
+ANSWERED = frozen.Program(
+    "level-1-results",
+    "0.1.1",
+    ANSWER_QUERIES,
+    make_input=lambda: [*scalar_queries(), *EXTRACTED_FIELDS, *NEGATED_LITERALS, *MIXED_STRINGS, *PATTERNS_AND_CASE],
+)
 
 
 @pytest.mark.slow
 def test_the_rules_of_level_1_give_the_results_of_its_release():
-    queries = [*scalar_queries(), *EXTRACTED_FIELDS, *NEGATED_LITERALS, *MIXED_STRINGS, *PATTERNS_AND_CASE]
-    expected = answers(released.python(ANSWER_QUERIES, released.LEVEL_1_COMMIT), queries)
+    expected = json.loads(ANSWERED.output)
     assert len(expected) > 100
-    assert answers([sys.executable, "-c", UNDER_LEVEL_1 + ANSWER_QUERIES], queries) == expected
+    command = [sys.executable, "-c", UNDER_LEVEL_1 + ANSWER_QUERIES]
+    assert json.loads(subprocess.check_output(command, input=json.dumps(list(expected)), text=True)) == expected
 
 
-STORE_CORRECTED = """
-con = exdbsql.connect(sys.argv[1])
-con.autocommit = True
-for statement in (
-    "CREATE TABLE t (id int PRIMARY KEY, c char(3), s text, span interval)",
-    "INSERT INTO t VALUES (1, 'a', NULL, '-4 months'), (2, NULL, 'a ', '-3 months')",
-    "CREATE UNIQUE INDEX ON t (coalesce(c, s))",
-    "CREATE UNIQUE INDEX ON t (extract(quarter FROM span))",
-    "ALTER TABLE t ADD CHECK (octet_length(coalesce(c, s)) < 3)",
-    "ALTER TABLE t ADD g text GENERATED ALWAYS AS (coalesce(c, s)) STORED",
-    "ALTER TABLE t ADD q numeric GENERATED ALWAYS AS (extract(quarter FROM span)) STORED",
-    "CREATE VIEW v AS SELECT c FROM t WHERE id = 1 UNION SELECT s FROM t WHERE id = 2",
-    "CREATE MATERIALIZED VIEW m AS SELECT id, coalesce(c, s) FROM t",
-):
-    con.execute(statement)
-con.close()
-"""
+STORED = frozen.Directory(
+    "corrected-results",
+    "0.1.1",
+    [
+        "CREATE TABLE t (id int PRIMARY KEY, c char(3), s text, span interval)",
+        "INSERT INTO t VALUES (1, 'a', NULL, '-4 months'), (2, NULL, 'a ', '-3 months')",
+        "CREATE UNIQUE INDEX ON t (coalesce(c, s))",
+        "CREATE UNIQUE INDEX ON t (extract(quarter FROM span))",
+        "ALTER TABLE t ADD CHECK (octet_length(coalesce(c, s)) < 3)",
+        "ALTER TABLE t ADD g text GENERATED ALWAYS AS (coalesce(c, s)) STORED",
+        "ALTER TABLE t ADD q numeric GENERATED ALWAYS AS (extract(quarter FROM span)) STORED",
+        "CREATE VIEW v AS SELECT c FROM t WHERE id = 1 UNION SELECT s FROM t WHERE id = 2",
+        "CREATE MATERIALIZED VIEW m AS SELECT id, coalesce(c, s) FROM t",
+    ],
+)
 
 
-@pytest.mark.slow
 def test_rows_that_corrected_definitions_would_reject_open(tmp_path):
-    released.run(STORE_CORRECTED, tmp_path, commit=released.LEVEL_1_COMMIT)
-    with closing(exdbsql.connect(tmp_path)) as con:
+    with closing(exdbsql.connect(STORED.unpack(tmp_path))) as con:
         assert con.execute("SELECT g, q FROM t ORDER BY id").fetchall() == [("a", -1), ("a ", 0)]
         assert con.execute("TABLE v").fetchall() == [("a  ",)]
         for condition in ("coalesce(c, s) = 'a'", "extract(quarter FROM span) = 0"):

@@ -1,7 +1,7 @@
 """Statements and stored definitions of the third release keep their results beside the later types and functions."""
 
+import frozen
 import pytest
-import released
 
 import exdbsql
 
@@ -22,15 +22,17 @@ QUERIES = {
     "SELECT x, 'own'::xid8, 'own'::regoper FROM pg_config": [("own",) * 3],
     "SELECT txid_current(), json_value('1', '$'), lo_get(1::oid)": [("own",) * 3],
 }
-STORE = f"""
-with exdbsql.connect(sys.argv[1]) as con:
-    for text in {SETUP!r}:
-        con.execute(text)
-    for at, (text, rows) in enumerate({QUERIES!r}.items()):
-        con.execute(f"CREATE VIEW v{{at}} AS {{text}}")
-        assert con.execute(f"TABLE v{{at}}").fetchall() == rows, text
-    con.commit()
-"""
+VIEWS = frozen.Directory(
+    "level-2-views",
+    "0.2.0",
+    ["BEGIN", *SETUP, *(f"CREATE VIEW v{at} AS {text}" for at, text in enumerate(QUERIES)), "COMMIT"],
+    [f"TABLE v{at}" for at in range(len(QUERIES))],
+)
+AMBIGUOUS = frozen.Directory(
+    "ambiguous-view",
+    "0.2.0",
+    ["BEGIN", "CREATE TABLE t (sessions int)", "CREATE VIEW v AS SELECT sessions FROM t, pg_stat_database", "COMMIT"],
+)
 
 
 def test_statements():
@@ -40,23 +42,14 @@ def test_statements():
         assert {text: con.execute(text).fetchall() for text in QUERIES} == QUERIES
 
 
-@pytest.mark.slow
 def test_stored_views(tmp_path):
-    released.run(STORE, tmp_path / "db", commit=released.LEVEL_2_COMMIT)
-    with exdbsql.connect(tmp_path / "db") as con:
+    assert VIEWS.answers == list(map(repr, QUERIES.values()))
+    with exdbsql.connect(VIEWS.unpack(tmp_path)) as con:
         assert {text: con.execute(f"TABLE v{at}").fetchall() for at, text in enumerate(QUERIES)} == QUERIES
 
 
-@pytest.mark.slow
 def test_a_view_that_no_longer_binds_blocks_neither_ddl_nor_the_catalogs(tmp_path):
-    code = """
-with exdbsql.connect(sys.argv[1]) as con:
-    con.execute("CREATE TABLE t (sessions int)")
-    con.execute("CREATE VIEW v AS SELECT sessions FROM t, pg_stat_database")
-    con.commit()
-"""
-    released.run(code, tmp_path / "db", commit=released.LEVEL_2_COMMIT)
-    with exdbsql.connect(tmp_path / "db") as con:
+    with exdbsql.connect(AMBIGUOUS.unpack(tmp_path)) as con:
         con.autocommit = True
         with pytest.raises(exdbsql.ProgrammingError, match="ambiguous"):
             con.execute("TABLE v")

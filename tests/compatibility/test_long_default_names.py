@@ -1,7 +1,7 @@
 """Definitions keep the default names that a release gave them, which can differ from PostgreSQL's."""
 
+import frozen
 import pytest
-import released
 
 import exdbsql
 from exdbsql.schema.ddl.files import canonical
@@ -10,18 +10,15 @@ pytestmark = pytest.mark.slow
 LONG = "greenhouse_irrigation_schedule_exceptions_by_calendar_week"
 TABLE = f"CREATE TABLE {LONG} (id int PRIMARY KEY, a_column_with_a_name_of_some_length int UNIQUE)"
 NAMES = "SELECT conname FROM pg_constraint ORDER BY 1"
-STORE = """
-connection = exdbsql.connect(sys.argv[1])
-connection.execute(sys.argv[2])
-connection.commit()
-connection.close()
-"""
 
 
-@pytest.mark.parametrize("commit", [released.COMMIT, released.LEVEL_5_COMMIT], ids=["logged text", "logged result"])
-def test_stored_names_stay(tmp_path, commit):
-    released.run(STORE, tmp_path, TABLE, commit=commit)
-    with exdbsql.connect(str(tmp_path)) as con, exdbsql.connect() as copy:
+@pytest.mark.parametrize(
+    "directory",
+    [frozen.Directory("long-names", version, [TABLE]) for version in ("0.1.0", "0.5.0")],
+    ids=["logged text", "logged result"],
+)
+def test_stored_names_stay(tmp_path, directory):
+    with exdbsql.connect(directory.unpack(tmp_path)) as con, exdbsql.connect() as copy:
         stored = con.execute(NAMES).fetchall()
         assert (f"{LONG[:-1]}_pkey",) in stored
         assert "CONSTRAINT" not in con.session.dictionary.to_sql()  # Its digest is that of the release.

@@ -2,8 +2,7 @@
 
 import json
 
-import pytest
-import released
+import frozen
 
 import exdbsql
 from exdbsql.engine.database import Database
@@ -19,29 +18,17 @@ CREATE INDEX ON t (v); CREATE VIEW w AS SELECT v, 'week'::daterange AS d, c::cit
 INSERT INTO t (vs, d, c, n) VALUES ('{down}', 'week', 'a', 1);
 """
 QUERY = "SELECT w.v::text, w.d::text, same, vs[1] > t.v, (SELECT max(v)::text FROM t), n + 1 FROM w, t ORDER BY t.v"
-STORE = """
-from pathlib import Path
-from exdbsql.engine.durability.storage import Storage
-for source in ("log", "checkpoint"):
-    with exdbsql.connect(f"{sys.argv[1]}/{source}") as connection:
-        connection.autocommit = True
-        for statement in sys.argv[2].split(";")[:-1]:
-            connection.execute(statement)
-storage = Storage.open(Path(sys.argv[1], "checkpoint"))
-storage.write_checkpoint()
-storage.close()
-"""
-REFUSED = """
+TRY_EACH = """
 import json
 connection = exdbsql.connect()
 connection.autocommit = True
-accepted = []
-for text in sys.argv[1:]:
+is_accepted = {}
+for text in json.load(sys.stdin):
     try:
-        accepted.append(connection.execute(text) and text)
+        is_accepted[text] = bool(connection.execute(text))
     except exdbsql.Error:
-        pass
-print(json.dumps(accepted))
+        is_accepted[text] = False
+print(json.dumps(is_accepted))
 """
 NEW = [
     *(f'CREATE EXTENSION "{one.name}"' for one in manifests() if one.version),
@@ -68,30 +55,34 @@ NEW = [
 ]
 
 
-@pytest.mark.slow
-def test_stored_objects_keep_names_that_are_now_types(tmp_path):
-    released.run(STORE, tmp_path, SCHEMA, commit=released.LEVEL_1_COMMIT)
-    for source in ("log", "checkpoint"):
-        with exdbsql.connect(tmp_path / source) as connection:
-            assert connection.execute(QUERY).fetchall() == [("up", "week", False, True, "up", 2)]
-            connection.execute("CREATE TABLE more AS SELECT * FROM t")
-            connection.execute("CREATE SCHEMA ext")
-            connection.execute("CREATE EXTENSION vector SCHEMA ext")
-            connection.execute("ALTER TABLE more ADD e ext.vector(1) DEFAULT '[1]'")
-        with exdbsql.connect(tmp_path / source) as connection:
-            assert connection.execute("SELECT v::text, e::text FROM more").fetchall() == [("up", "[1]")]
+TRIED = frozen.Program("new-names", "0.1.1", TRY_EACH, make_input=lambda: NEW)
+BOX = [
+    "CREATE TABLE box (w int)",
+    "CREATE FUNCTION area(b box) RETURNS int RETURN b.w",
+    "CREATE TABLE shelf (b box DEFAULT '(2)'::box)",
+    "INSERT INTO shelf DEFAULT VALUES",
+    "CREATE VIEW v AS SELECT area(b) + area('(1)'::box) AS total FROM shelf",
+]
 
 
-@pytest.mark.slow
-def test_a_stored_table_keeps_the_name_box(tmp_path):
-    schema = """CREATE TABLE box (w int); CREATE FUNCTION area(b box) RETURNS int RETURN b.w;
-        CREATE TABLE shelf (b box DEFAULT '(2)'::box); INSERT INTO shelf DEFAULT VALUES;
-        CREATE VIEW v AS SELECT area(b) + area('(1)'::box) AS total FROM shelf;"""
-    released.run(STORE, tmp_path, schema, commit=released.LEVEL_3_COMMIT)
-    for source in ("log", "checkpoint"):
-        with exdbsql.connect(tmp_path / source) as connection:
-            connection.execute("CREATE OR REPLACE FUNCTION area(b box) RETURNS int RETURN -b.w")
-            assert connection.execute("SELECT total, area('2,2,0,0'::pg_catalog.box) FROM v").fetchall() == [(-3, 4)]
+@frozen.log_and_checkpoint("new-names", "0.1.1", SCHEMA.split(";")[:-1])
+def test_stored_objects_keep_names_that_are_now_types(tmp_path, stored):
+    folder = stored.unpack(tmp_path)
+    with exdbsql.connect(folder) as connection:
+        assert connection.execute(QUERY).fetchall() == [("up", "week", False, True, "up", 2)]
+        connection.execute("CREATE TABLE more AS SELECT * FROM t")
+        connection.execute("CREATE SCHEMA ext")
+        connection.execute("CREATE EXTENSION vector SCHEMA ext")
+        connection.execute("ALTER TABLE more ADD e ext.vector(1) DEFAULT '[1]'")
+    with exdbsql.connect(folder) as connection:
+        assert connection.execute("SELECT v::text, e::text FROM more").fetchall() == [("up", "[1]")]
+
+
+@frozen.log_and_checkpoint("table-named-box", "0.3.0", BOX)
+def test_a_stored_table_keeps_the_name_box(tmp_path, stored):
+    with exdbsql.connect(stored.unpack(tmp_path)) as connection:
+        connection.execute("CREATE OR REPLACE FUNCTION area(b box) RETURNS int RETURN -b.w")
+        assert connection.execute("SELECT total, area('2,2,0,0'::pg_catalog.box) FROM v").fetchall() == [(-3, 4)]
 
 
 def test_such_names_replay():
@@ -100,7 +91,6 @@ def test_such_names_replay():
         assert replay_text(database, text) is None, text
 
 
-@pytest.mark.slow
 def test_what_the_release_rejects_stays_rejected():
-    assert json.loads(released.run(REFUSED, *NEW, commit=released.LEVEL_1_COMMIT)) == []
+    assert set(json.loads(TRIED.output).values()) == {False}
     assert [text for text in NEW if not replay_text(Database(Dictionary()), text)] == []

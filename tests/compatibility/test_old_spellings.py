@@ -1,9 +1,7 @@
 """Definitions with spellings that only the releases accepted open and keep their results."""
 
-import json
-
+import frozen
 import pytest
-import released
 
 import exdbsql
 
@@ -22,30 +20,21 @@ STATEMENTS = [
     "INSERT INTO t VALUES (1, NULL, 'ab', '{1}'), (2, 5, NULL, NULL)",
     *(f"CREATE VIEW v{n} AS {query}" for n, query in enumerate(QUERIES)),
 ]
-STORE = f"""
-import json
-connection = exdbsql.connect(sys.argv[1])
-connection.autocommit = True
-for statement in {STATEMENTS!r}:
-    connection.execute(statement)
-print(json.dumps([repr(connection.execute(f"SELECT * FROM v{{n}}").fetchall()) for n in range({len(QUERIES)})]))
-connection.close()
-"""
+READS = [f"SELECT * FROM v{n}" for n in range(len(QUERIES))]
 
 
 def contents(connection):
-    return [repr(connection.execute(f"SELECT * FROM v{n}").fetchall()) for n in range(len(QUERIES))]
+    return [repr(connection.execute(query).fetchall()) for query in READS]
 
 
-@pytest.mark.parametrize("commit", [released.COMMIT, pytest.param(released.LEVEL_1_COMMIT, marks=pytest.mark.slow)])
-def test_stored_definitions(tmp_path, commit):
-    expected = json.loads(released.run(STORE, tmp_path, commit=commit))
-    with exdbsql.connect(str(tmp_path)) as connection:
+@pytest.mark.parametrize(
+    "stored", [frozen.Directory("old-spellings", version, STATEMENTS, READS) for version in ("0.1.0", "0.1.1")]
+)
+def test_stored_definitions(tmp_path, stored):
+    expected = stored.answers
+    with exdbsql.connect(stored.unpack(tmp_path)) as connection:
         connection.autocommit = True
         assert contents(connection) == expected
-        with pytest.raises(exdbsql.NotSupportedError, match="view v2 depends on"):  # It has no * to expand.
-            connection.execute("ALTER TABLE t ADD extra integer")
-        connection.execute("CREATE OR REPLACE VIEW v2 AS SELECT * FROM t")
         connection.execute("ALTER TABLE t ADD extra integer")
         assert contents(connection) == expected
         assert connection.execute("INSERT INTO t (id) VALUES (7) RETURNING g").fetchall() == [(7,)]
@@ -60,12 +49,20 @@ def test_new_definitions_are_refused(query):
             connection.execute(f"CREATE VIEW v AS {query}")
 
 
-@pytest.mark.slow
+UNBOUND = frozen.Directory(
+    "unbound-view",
+    "0.1.1",
+    [
+        "BEGIN",
+        "CREATE VIEW v AS SELECT make_interval(days => 1, days => 2)",
+        "CREATE TABLE t AS SELECT 1 AS a",
+        "COMMIT",
+    ],
+)
+
+
 def test_a_view_that_binds_in_no_version_does_not_keep_a_database_from_opening(tmp_path):
-    program = "c = exdbsql.connect(sys.argv[1]); c.execute(sys.argv[2]); c.execute(sys.argv[3]); c.commit(); c.close()"
-    view = "CREATE VIEW v AS SELECT make_interval(days => 1, days => 2)"
-    released.run(program, tmp_path, view, "CREATE TABLE t AS SELECT 1 AS a", commit=released.LEVEL_1_COMMIT)
-    with exdbsql.connect(str(tmp_path)) as connection:
+    with exdbsql.connect(UNBOUND.unpack(tmp_path)) as connection:
         assert connection.execute("TABLE t").fetchall() == [(1,)]
         connection.execute("DROP VIEW v")
 

@@ -1,41 +1,26 @@
-"""A bpchar[] column keeps its padding from feature level 4 on."""
+"""A bpchar[] column keeps its padding."""
 
 import pytest
 import released
 
 import exdbsql
-import loopback
 
 
 @pytest.mark.slow
-def test_padding_is_kept_after_the_upgrade_and_a_crash(tmp_path):
-    cluster = released.MixedCluster(tmp_path)
-    cluster.commit, cluster.upgraded = released.LEVEL_3_COMMIT, {0}
-    cluster.initialize(loopback.free_ports(6).start, "CREATE TABLE t (c char(2));", is_disk=True)
+def test_padding_is_kept_in_a_cluster_and_after_a_crash(tmp_path):
+    def padded(node):
+        return [list(row[0]) for row in cluster.query(node, "TABLE padded ORDER BY a")]
 
-    def run(node, *statements):
-        with cluster.connect(node) as con:
-            for statement in statements:
-                cursor = con.execute(statement)
-            return [list(row[0]) for row in cursor] if cursor.description else None
-
-    try:
-        cluster.start_all()
-        run(0, "INSERT INTO t VALUES ('a')", "CREATE TABLE trimmed AS SELECT array_agg(c) FROM t")
-        assert run(2, "TABLE trimmed") == [["a"]]
-        cluster.upgrade(1)
-        cluster.upgrade(2)
-        run(1, "ALTER CLUSTER UPGRADE", "CREATE TABLE padded AS SELECT array_agg(c) AS a FROM t")
-        run(0, "ALTER TABLE padded ADD UNIQUE (a)")
+    with released.running(tmp_path, "CREATE TABLE t (c char(2));", is_disk=True, upgraded=range(3)) as cluster:
+        cluster.query(1, "INSERT INTO t VALUES ('a')", "CREATE TABLE padded AS SELECT array_agg(c) AS a FROM t")
+        cluster.query(0, "ALTER TABLE padded ADD UNIQUE (a)")
         cluster.kill(2)
         cluster.start(2)
         cluster.wait_ready(2)
-        run(2, """INSERT INTO padded VALUES ('{a}'), ('{"long "}') ON CONFLICT DO NOTHING""")
-        assert run(0, "TABLE padded ORDER BY a") == [["a "], ["long "]]
-        run(1, "CREATE TABLE child (a bpchar[] REFERENCES padded (a))", "INSERT INTO child VALUES ('{a}')")
-        assert run(2, "TABLE padded ORDER BY a") == [["a"], ["long"]]
-    finally:
-        cluster.stop()
+        cluster.query(2, """INSERT INTO padded VALUES ('{a}'), ('{"long "}') ON CONFLICT DO NOTHING""")
+        assert padded(0) == [["a "], ["long "]]
+        cluster.query(1, "CREATE TABLE child (a bpchar[] REFERENCES padded (a))", "INSERT INTO child VALUES ('{a}')")
+        assert padded(2) == [["a"], ["long"]]
 
 
 @pytest.mark.parametrize(

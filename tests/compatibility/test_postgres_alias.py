@@ -77,17 +77,18 @@ def query(cluster, node, name, sql):
         return cursor.description and cursor.fetchall()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_disk", [False, True])
 def test_a_rolling_upgrade(tmp_path, is_disk):
     with released.running(tmp_path, SCHEMA, is_disk=is_disk, commit=released.LEVEL_5_COMMIT) as cluster:
         query(cluster, 0, "postgres", "INSERT INTO t VALUES (1)")
         cluster.upgrade(0)
-        query(cluster, 0, "template1", "CREATE DATABASE shop")
-        with pytest.raises(psycopg.NotSupportedError, match='"template1" requires feature level 6'):
+        with pytest.raises(psycopg.errors.ObjectNotInPrerequisiteState, match="until the upgrade"):
             query(cluster, 0, "template1", "DROP SCHEMA public CASCADE")
         for node in (1, 2):
             cluster.upgrade(node)
         query(cluster, 0, "postgres", "ALTER CLUSTER UPGRADE")
+        query(cluster, 0, "template1", "CREATE DATABASE shop")
         query(cluster, 0, "template1", "DROP SCHEMA public CASCADE")
         query(cluster, 1, "postgres", "CHECKPOINT")
         cluster.upgrade(1)
@@ -97,7 +98,7 @@ def test_a_rolling_upgrade(tmp_path, is_disk):
 def test_a_session_that_precedes_the_node_s_knowledge(tmp_path, monkeypatch):
     with nodes(tmp_path, (1, 1, 1), SCHEMA, start=False) as made:
         with monkeypatch.context() as patch:
-            patch.setattr("exdbsql.cluster.features.MemberLevels.lowest", lambda self, members: 5)
+            patch.setattr("exdbsql.cluster.host.first_level.SUPPORTED_LEVEL", 5)
             for node in range(3):
                 made.start(node)
             made.ready()

@@ -1,4 +1,4 @@
-"""Every name, parameter, flag and configuration key of the releases is still accepted."""
+"""Every name, parameter, flag and configuration key of the latest release is still accepted."""
 
 import inspect
 import json
@@ -8,12 +8,10 @@ from pathlib import Path
 import public_interface
 import pytest
 import released
-from long_runs import soak
 
 import exdbsql
 from exdbsql.daemon.config import load_config
 
-DATA = Path(__file__).with_name("data")
 DESCRIBE = """
 sys.path.append(sys.argv[1])
 import json, public_interface as interface
@@ -21,24 +19,10 @@ print(json.dumps({part: getattr(interface, part)() for part in sys.argv[2:]}))
 """
 
 
-def describe(commit, *parts):
-    return json.loads(released.run(DESCRIBE, DATA.parent, *parts, commit=commit))
-
-
-@pytest.fixture(
-    scope="module",
-    params=[
-        released.COMMIT,
-        soak(released.LEVEL_2_COMMIT),
-        soak(released.LEVEL_3_COMMIT),
-        pytest.param(released.LEVEL_4_COMMIT, marks=pytest.mark.slow),
-    ],
-)
-def release(request):
-    if request.param != released.COMMIT:
-        return describe(request.param, "names", "errors", "flags")
-    recorded = {part: json.loads((DATA / f"{part}.json").read_text()) for part in ("names", "errors")}
-    return recorded | {"flags": (DATA / "flags.txt").read_text().splitlines()}
+@pytest.fixture(scope="module")
+def release():
+    parts = "names", "errors", "flags", "configuration", "settings"
+    return json.loads(released.run(DESCRIBE, Path(__file__).parent, *parts, commit=released.LATEST_COMMIT))
 
 
 def test_the_public_signatures_can_be_inspected():
@@ -49,8 +33,14 @@ def test_the_public_signatures_can_be_inspected():
     assert len(list(map(inspect.signature, functions))) > 100
 
 
-CHANGED_DEFAULTS = {"is_disk", "all_nodes", "decimals", "schemas", "databases", "database_flags"}
-"""The changelog has the upgrade steps. The last three are parts of a dictionary, which has the system databases."""
+CHANGED_DEFAULTS = {"is_disk", "all_nodes", "decimals"}
+"""The changelog has the upgrade steps."""
+UNDOCUMENTED = {
+    *("exdbsql:Dictionary.__init__", "exdbsql:Dictionary.hidden", "exdbsql:SharedDatabase.__init__"),
+}
+"""The manual makes these objects only with `load_dictionary` and `open_database`."""
+DATABASE_MEMBERS = {"connect", "connect_async", "close", "node_id", "dictionary", "__enter__", "__exit__"}
+"""The manual has no others."""
 
 
 def positional(parameters):
@@ -64,6 +54,9 @@ def test_released_names_are_exported(release):
 
 def test_released_calls_keep_their_meaning(release):
     for name, old in release["names"].items():
+        owner, _, member = name.partition(".")
+        if name in UNDOCUMENTED or (owner == "exdbsql:Database" and member not in DATABASE_MEMBERS):
+            continue
         new = public_interface.parameters(pkgutil.resolve_name(name))
         assert positional(new)[: len(positional(old))] == positional(old), name
         defaults = {parameter: default for parameter, _, default in new}
@@ -90,11 +83,10 @@ def test_released_configuration_keys_are_read():
     assert config.cluster.parameters().window.length == 5
 
 
-@pytest.mark.slow
-def test_settings_exist_and_configuration_keys_keep_their_types_bounds_and_defaults():
-    latest, current = describe(released.LATEST_COMMIT, "configuration", "settings"), public_interface.configuration()
-    assert {"work_mem"} <= set(latest["settings"]) <= set(public_interface.settings())
-    for name, section in latest["configuration"].items():
+def test_settings_exist_and_configuration_keys_keep_their_types_bounds_and_defaults(release):
+    current = public_interface.configuration()
+    assert {"work_mem"} <= set(release["settings"]) <= set(public_interface.settings())
+    for name, section in release["configuration"].items():
         assert set(current[name].get("required", ())) <= CHANGED_DEFAULTS.union(section.get("required", ())), name
         for key, old in section["properties"].items():
             new = current[name]["properties"][key]

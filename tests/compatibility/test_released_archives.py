@@ -1,10 +1,14 @@
 """Archives that release 0.4.0 has written, or reads."""
 
+from datetime import datetime
+
+import frozen
 import pytest
 import released
 
 import exdbsql
 import loopback
+from exdbsql.archive import clock_steps
 from exdbsql.backup.stores import ObjectStore
 from waiting import eventually
 
@@ -24,43 +28,41 @@ for error_us in (7200 * 10**6, 0, 0):
 print(con.execute("SELECT now()").fetchone()[0])
 con.execute(insert)
 """
+CLOSED = frozen.Program("archive", "0.4.0", f"{OPEN}con.close()")
+STEPPED = frozen.Program("archive-with-clock-step", "0.4.0", f"{OPEN}{STEP}con.close()")
 
 
-def run(folder, code=""):
-    return released.run(f"{OPEN}{code}\ncon.close()", folder, commit=released.LEVEL_4_COMMIT)
-
-
-def test_a_clock_step_is_named(tmp_path):
-    moment = run(tmp_path, STEP)
+def test_a_clock_step_is_named(tmp_path, monkeypatch):
+    """The step shows while the time of its commits lies in the future."""
+    now_us = int(datetime.fromisoformat(STEPPED.output.strip()).timestamp() * 10**6)
+    monkeypatch.setattr(clock_steps, "wall_clock_us", lambda: now_us)
+    archive = STEPPED.unpack(tmp_path) / "archive"
     with pytest.raises(exdbsql.InvalidParameterError, match=r"clock stepped back .* 4 commits .* --before \d+"):
-        exdbsql.restore(tmp_path / "archive", tmp_path / "copy", to=moment)
-    assert exdbsql.restore(tmp_path / "archive", tmp_path / "copy").rows == 5
+        exdbsql.restore(archive, tmp_path / "copy", to=STEPPED.output)
+    assert exdbsql.restore(archive, tmp_path / "copy").rows == 5
 
 
 def test_a_backup_follows_the_upgrade(tmp_path):
     """The release leaves no record of its chain, which may have a hole."""
-    run(tmp_path)
-    max((tmp_path / "archive").glob("commits/*/*/*/*")).unlink()
-    exdbsql.connect(tmp_path / "db", archive=tmp_path / "archive").close()
-    assert exdbsql.restore(tmp_path / "archive", tmp_path / "copy").rows == 1
+    folder = CLOSED.unpack(tmp_path)
+    max((folder / "archive").glob("commits/*/*/*/*")).unlink()
+    exdbsql.connect(folder / "db", archive=folder / "archive").close()
+    assert exdbsql.restore(folder / "archive", tmp_path / "copy").rows == 1
 
 
 def test_a_series_of_the_release_continues_without_conditional_writes(tmp_path, monkeypatch):
-    """The release must not take the commits that it can find for the whole archive."""
     monkeypatch.setattr(ObjectStore, "has_conditional_writes", lambda store: False)
-    run(tmp_path)
-    with exdbsql.connect(tmp_path / "db", archive=tmp_path / "archive") as con:
+    folder = CLOSED.unpack(tmp_path)
+    with exdbsql.connect(folder / "db", archive=folder / "archive") as con:
         con.execute("INSERT INTO t DEFAULT VALUES")
         con.commit()
-    assert len(list((tmp_path / "archive").glob("backups/*/*.after-*"))) == 1
-    assert exdbsql.restore(tmp_path / "archive", tmp_path / "copy").rows == 2
-    code = "try: exdbsql.restore(*sys.argv[1:])\nexcept exdbsql.Error as error: print(error.sqlstate)"
-    assert released.run(code, tmp_path / "archive", tmp_path / "old", commit=released.LEVEL_4_COMMIT) == "XX001\n"
+    assert len(list((folder / "archive").glob("backups/*/*.after-*"))) == 1
+    assert exdbsql.restore(folder / "archive", tmp_path / "copy").rows == 2
 
 
 def test_the_release_restores_what_a_new_node_beside_it_has_archived(tmp_path):
     cluster, archive = released.MixedCluster(tmp_path / "cluster"), tmp_path / "archive"
-    cluster.commit, cluster.upgraded = released.LEVEL_4_COMMIT, {0}
+    cluster.upgraded = {0}
     cluster.initialize(loopback.free_ports(6).start, "CREATE TABLE t (n int)", is_disk=True)
     with (cluster.folder / "node0.toml").open("a") as file:
         file.write(f"\n[archive]\nurl = '{archive}'\n")

@@ -1,7 +1,6 @@
 """The release of feature level 1 stored GIN indexes as btree indexes. These serve searches now, and all nodes agree on their definitions."""
 
-import pytest
-import released
+import frozen
 
 import exdbsql
 
@@ -14,18 +13,6 @@ CREATE INDEX by_both ON t (id, name) WITH (fillfactor = 80);
 ALTER INDEX by_both SET (fillfactor = 70);
 """
 ROWS = """INSERT INTO t VALUES (1, 'x', '{a,b}', '{"k": [1]}'), (2, 'y', '{b}', '{"k": [2]}');"""
-STORE = """
-from pathlib import Path
-from exdbsql.engine.durability.storage import Storage
-with exdbsql.connect(sys.argv[1]) as connection:
-    connection.autocommit = True
-    for statement in sys.argv[3].split(";")[:-1]:
-        connection.execute(statement)
-if sys.argv[2] == "checkpoint":
-    storage = Storage.open(Path(sys.argv[1]))
-    storage.write_checkpoint()
-    storage.close()
-"""
 SERVED = {
     """doc @> '{"k": [1]}'""": "Bitmap Index Scan on by_doc",
     """doc = '{"k": [1]}'""": "Index Scan using by_doc",
@@ -40,9 +27,7 @@ def check(connection, served):
         assert connection.execute(f"SELECT id FROM t WHERE {condition}").fetchall() == [(1,)]
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("source", ["checkpoint", "log"])
-def test_stored_indexes_gain_searches(tmp_path, source):
-    released.run(STORE, tmp_path, source, SCHEMA + ROWS, commit=released.LEVEL_1_COMMIT)
-    with exdbsql.connect(str(tmp_path)) as connection:
+@frozen.log_and_checkpoint("gin-indexes", "0.1.1", (SCHEMA + ROWS).split(";")[:-1])
+def test_stored_indexes_gain_searches(tmp_path, stored):
+    with exdbsql.connect(stored.unpack(tmp_path)) as connection:
         check(connection, SERVED)

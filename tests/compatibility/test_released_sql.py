@@ -3,7 +3,7 @@
 from datetime import date, timedelta
 from decimal import Decimal
 
-import released
+import frozen
 
 import exdbsql
 
@@ -37,10 +37,11 @@ with exdbsql.connect(sys.argv[1]) as connection:
     for statement, value in {CASES!r}:
         print(connection.execute(statement, [value]).fetchall())
 """
+ANSWERED = frozen.Program("parameters", "0.1.0", PROGRAM)
 
 
 def test_parameters_give_the_released_results(tmp_path):
-    expected = released.run(PROGRAM, tmp_path / "released").splitlines()
+    expected = ANSWERED.output.splitlines()
     with exdbsql.connect(str(tmp_path / "current")) as connection:
         for statement in SETUP:
             connection.execute(statement)

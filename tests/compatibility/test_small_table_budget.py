@@ -1,84 +1,56 @@
-"""Folders and backups of each release open whole when their rows exceed the table budget."""
+"""Directories and backups of each release open whole when their rows exceed the table budget."""
 
-import inspect
 import json
-import threading
-from contextlib import contextmanager
 
-import level_4_database as level_4
+import frozen
 import pytest
-import released
-import sample_database as sample
-from test_stored_data import ROWS, check_definitions
+from long_runs import soak
+from samples.probes import answers
 
 import exdbsql
-import local_cluster
-import loopback
-from exdbsql import api
+import forked
 from exdbsql.engine.placement import settings
-from forked import Popen
+from local_cluster import EXDBSQL
+
+pytestmark = [pytest.mark.slow, pytest.mark.rocksdb]
+VERSIONS = ["0.1.0", soak("0.1.1"), soak("0.2.0"), soak("0.3.0"), "0.4.0", soak("0.5.0")]
 
 
-def session(folder, port, schema):
-    """Yield a database and a connection. With a port, it is the only node of a cluster. The releases also run this."""
-    exdbsql.init_runtime(cluster=True, is_disk=True)
-    nodes = port and [exdbsql.ClusterNodeParams(f"127.0.0.1:{port}", 1)]
-    params = port and exdbsql.ClusterParams(nwtype="TCP", nodeId=0, nodes=nodes)
-    database = exdbsql.open_database("old", exdbsql.load_dictionary(schema), params, is_disk=True, state_dir=folder)
-    if port:
-        threading.Thread(target=database.connect().listen, daemon=True).start()
-        database.replication.wait_member()  # Before that, a node may not show its last commits.
-    try:
-        yield database, database.connect()
-    finally:
-        database.close()
-
-
-WRITE = f"""
-import json, os, threading
-{inspect.getsource(session)}
-folder, port, schema, statements, backup = json.loads(sys.argv[1])
-for _, connection in session(folder, port, schema):
-    connection.autocommit = True
-    for statement in statements:
-        connection.execute(statement)
-    if backup:
-        connection.backup(backup)
-    os._exit(0)
-"""
-
-
-@pytest.mark.parametrize("is_node", [False, True])
-@pytest.mark.parametrize(
-    "commit",
-    [
-        pytest.param(released.COMMIT, marks=pytest.mark.slow),
-        pytest.param(released.LEVEL_1_COMMIT, marks=pytest.mark.soak),
-        pytest.param(released.LEVEL_2_COMMIT, marks=pytest.mark.soak),
-        pytest.param(released.LEVEL_3_COMMIT, marks=pytest.mark.soak),
-        pytest.param(released.LEVEL_4_COMMIT, marks=pytest.mark.slow),
-    ],
-)
-def test_checkpoint_log_and_backup(tmp_path, monkeypatch, commit, is_node):
-    port = loopback.free_ports(1).start if is_node else None
-    first, second = level_4.statements(commit)
-    statements = sample.FIRST + first + sample.FILLER + sample.SECOND + second
-    backup = None if commit == released.COMMIT else str(tmp_path / "backup")  # The first release cannot write one.
-    released.run(WRITE, json.dumps([str(tmp_path / "old"), port, sample.SCHEMA, statements, backup]), commit=commit)
-    monkeypatch.setattr(api, "_runtime", api._runtime)
+@pytest.mark.parametrize("version", VERSIONS)
+def test_a_directory_and_its_backup(tmp_path, monkeypatch, version):
+    sample = frozen.Sample(f"standalone/{version}")
+    sample.unpack(tmp_path)
     monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings(budget=1))
-    check(tmp_path / "old", port, sample.SCHEMA, commit)
-    if backup:
-        assert Popen([local_cluster.EXDBSQL, "restore", backup, str(tmp_path / "new")]).wait() == 0
-        check(tmp_path / "new", None, "", commit)
+    archive = {"archive": tmp_path / "archive"} if "moment" in sample.expected else {}
+    check(tmp_path / "data", sample.expected["answers"], **archive)
+    if "backup" in sample.expected:
+        exdbsql.restore(tmp_path / "backup", tmp_path / "restored")
+        check(tmp_path / "restored", sample.expected["backup"])
 
 
-def check(folder, port, schema, commit):
-    with contextmanager(session)(folder, port, schema) as (database, connection):
-        assert database.engine.tables["item"].is_on_disk
-        assert sample.contents(connection) == ROWS
-        level_4.check(connection, commit)
-        check_definitions(connection)
-        changed = sample.contents(connection)
-    with contextmanager(session)(folder, port, schema) as (_, connection):
-        assert sample.contents(connection) == changed
+def check(folder, expected, **options):
+    expected = dict(expected)
+    for key in (100, 101):
+        with exdbsql.connect(folder, **options) as connection:
+            assert connection.session.engine.tables["item"].is_on_disk
+            assert answers(connection, expected) == expected
+            frozen.add_event(connection, key, expected)
+
+
+@pytest.mark.parametrize("version", VERSIONS)
+def test_a_cluster(tmp_path, version):
+    """A configuration's smallest budget would hold the sample, so it asks for the disk outright."""
+    sample = frozen.Sample(f"cluster/{version}")
+    expected = sample.expected["answers"][0]
+    with sample.nodes(tmp_path) as nodes:
+        config = tmp_path / "node0.toml"
+        text = config.read_text(encoding="utf-8").replace("[database]\n", "[database]\nstorage = 'disk'\n")
+        config.write_text(text, encoding="utf-8")
+        for key in (100, 101):
+            nodes.start_together(*nodes.nodes)
+            status = json.loads(forked.run([EXDBSQL, "status", nodes.address(0), "--json"]).stdout)
+            assert [table["storage"] for table in status["tables"] if table["name"] == "item"] == ["disk"]
+            with nodes.connect_consistent(0) as connection:
+                assert answers(connection, expected) == expected
+                frozen.add_event(connection, key, expected)
+            nodes.kill_all()

@@ -5,7 +5,6 @@ import sys
 
 import pytest
 import released
-from long_runs import soak
 
 from exdbsql.daemon.local_cluster import LocalCluster
 
@@ -29,20 +28,19 @@ replicated_state.exported_rows = with_empty_batches
 
 def command(cluster, node):
     current = [sys.executable, "-P", "-c", EMPTY_BATCHES + SHORT_LOG]
-    program = current if node in cluster.upgraded else released.python(SHORT_LOG, cluster.commit)
+    program = current if node in cluster.upgraded else released.python(SHORT_LOG)
     return [*program, "serve", "--until-eof", "-c", str(cluster.folder / f"node{node}.toml")]
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    "commit", [soak(released.LEVEL_2_COMMIT), soak(released.LEVEL_3_COMMIT), released.LEVEL_4_COMMIT]
-)
-def test_wiped_nodes_are_rebuilt_in_both_directions(tmp_path, monkeypatch, commit):
+def test_wiped_nodes_are_rebuilt_in_both_directions(tmp_path, monkeypatch):
     monkeypatch.setattr(released.MixedCluster, "start", LocalCluster.start)
     monkeypatch.setattr(released.MixedCluster, "command", command)
-    with released.running(tmp_path / "cluster", SCHEMA, is_disk=True, commit=commit) as cluster:
-        config = cluster.folder / "node1.toml"
-        config.write_text(config.read_text().replace("[database]\n", '[database]\nstorage = "disk"\n'))
+    with released.running(tmp_path / "cluster", SCHEMA, is_disk=True) as cluster:
+        cluster.wait_for(
+            0, lambda: cluster.query(0, "ALTER CLUSTER UPGRADE", "SELECT 1")
+        )  # A cut log begins at level 2.
+        cluster.edit(1, "[database]\n", '[database]\nstorage = "disk"\n')
         with cluster.connect_consistent(0) as con:
             con.execute("INSERT INTO t SELECT i, md5(i::text) FROM generate_series(1, 3000) i")
             con.execute("INSERT INTO keyless SELECT i / 7.0 FROM generate_series(1, 3000) i")

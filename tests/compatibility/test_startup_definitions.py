@@ -145,6 +145,7 @@ FILES = [
 ]
 
 
+@pytest.mark.slow
 def test_directories_keep_their_definitions(tmp_path, monkeypatch):
     code = """
 exdbsql.init_runtime(is_disk=True)
@@ -163,9 +164,13 @@ for at, schema in enumerate(sys.argv[2:]):
         options = {"is_disk": True, "state_dir": tmp_path / str(at)}
         dictionary = exdbsql.load_dictionary(schema)
         assert "notes" in dictionary.tables, schema
-        with exdbsql.open_database("old", dictionary, **options) as database:
-            assert database.connect().execute("TABLE notes").fetchall() == [(1,)], schema
-            assert database.dictionary.digest() == digest, schema
+        with monkeypatch.context() as patch:
+            patch.setattr("exdbsql.engine.upgrade.directories.migrate", lambda _: None)
+            with exdbsql.open_database("old", dictionary, **options) as database:
+                assert database.dictionary.digest() == digest, schema
+        for _ in range(2):  # The first start respells some definitions, and the second compares them with the file.
+            with exdbsql.open_database("old", dictionary, **options) as database:
+                assert database.connect().execute("TABLE notes").fetchall() == [(1,)], schema
 
 
 def test_the_files_have_their_properties():
@@ -189,6 +194,7 @@ def restart(cluster, node, *, upgraded, is_emptied=False):
     cluster.wait_ready(node)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_disk", [False, True], ids=["memory", "disk"])
 @pytest.mark.parametrize("schema", [DIFFERENT, REFUSED], ids=["different", "refused"])
 def test_a_rolling_upgrade(tmp_path, schema, is_disk):
@@ -260,6 +266,7 @@ LATER = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("schema", [DIFFERENT, REFUSED], ids=["different", "refused"])
 def test_a_site_which_no_node_dials(tmp_path, monkeypatch, schema):
     monkeypatch.setattr(api, "_runtime", api._runtime)

@@ -5,12 +5,8 @@ import pickle
 import shutil
 from pathlib import Path
 
-import level_3_database as level_3
-import level_4_database as level_4
 import pytest
-import released
 import sample_database as sample
-from long_runs import soak
 
 import exdbsql
 import local_cluster
@@ -58,50 +54,6 @@ def test_cluster_folders(tmp_path):
             cluster.wait_for(1, lambda: len(connection.active_nodes()) == 3)
             connection.execute("GATHER spread FROM 0")
             assert connection.execute("SELECT * FROM spread").fetchall() == [(1,)]
-
-
-@pytest.mark.slow
-def test_backup_of_the_second_release(tmp_path):
-    """The first release cannot write one."""
-    shutil.unpack_archive(DATA / "standalone.zip", tmp_path / "old")
-    program = "with exdbsql.connect(sys.argv[1]) as connection: connection.backup(sys.argv[2])"
-    released.run(program, tmp_path / "old", tmp_path / "backup", commit=released.LEVEL_1_COMMIT)
-    assert Popen([local_cluster.EXDBSQL, "restore", str(tmp_path / "backup"), str(tmp_path / "new")]).wait() == 0
-    with exdbsql.connect(str(tmp_path / "new")) as connection:
-        assert sample.contents(connection) == ROWS
-        check_definitions(connection)
-
-
-WRITE = """
-import json
-with exdbsql.connect(sys.argv[1]) as connection:
-    connection.autocommit = True
-    for statement in json.loads(sys.argv[3]):
-        connection.execute(statement)
-    connection.backup(sys.argv[2])
-"""
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize(
-    ("commit", "checkpoint_format"),
-    [(released.LEVEL_2_COMMIT, 1), soak(released.LEVEL_3_COMMIT, 4), (released.LEVEL_4_COMMIT, 4)],
-)
-def test_folder_and_backup_of_a_later_release(tmp_path, commit, checkpoint_format):
-    shutil.unpack_archive(DATA / "standalone.zip", tmp_path / "old")
-    first, second = level_4.statements(commit)
-    statements = json.dumps(first + sample.FILLER + second)
-    released.run(WRITE, tmp_path / "old", tmp_path / "backup", statements, commit=commit)
-    assert level_3.checkpoint_format(tmp_path / "old") == checkpoint_format
-    assert Popen([local_cluster.EXDBSQL, "restore", str(tmp_path / "backup"), str(tmp_path / "new")]).wait() == 0
-    for folder in ("old", "new"):
-        with exdbsql.connect(str(tmp_path / folder)) as connection:
-            assert sample.contents(connection) == ROWS
-            level_4.check(connection, commit)
-            check_definitions(connection)
-            sample.execute(connection, ["ALTER TABLE stay ADD extra integer", "UPDATE stay SET extra = 1"])
-        with exdbsql.connect(str(tmp_path / folder)) as connection:
-            level_4.check(connection, commit)
 
 
 def test_pickled_rows():

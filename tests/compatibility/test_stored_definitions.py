@@ -1,12 +1,12 @@
 """Definitions that the release accepted stay usable, even if they are now refused as new definitions."""
 
-import json
+import ast
 
+import frozen
 import pytest
-import released
+from samples.probes import answers
 
 import exdbsql
-import loopback
 
 REFUSED_NOW = {
     "current_setting(a, true)": "42P17",
@@ -27,35 +27,28 @@ CORRECTED = [
     "length(normalize(a || repeat(chr(769), 3000)))",
 ]
 EXPRESSIONS = SAME_VALUE + CORRECTED
-STORE = """
-import json
-from pathlib import Path
-from exdbsql.engine.storage import Storage
-connection = exdbsql.connect(sys.argv[1])
-connection.autocommit = True
-values = []
-for n, expression in enumerate(sys.argv[3:]):
-    value = f"({expression})::text"
-    connection.execute(f"CREATE TABLE t{n} (a text CHECK ({value} <> 'never'))")
-    connection.execute(f"INSERT INTO t{n} VALUES ('app.who')")
-    connection.execute(f"ALTER TABLE t{n} ADD g text GENERATED ALWAYS AS ({value}) STORED")
-    connection.execute(f"CREATE UNIQUE INDEX ON t{n} ((a || {value}))")
-    connection.execute(f"CREATE VIEW v{n} AS SELECT {value} AS g FROM t{n}")
-    values += connection.execute(f"SELECT g FROM t{n}").fetchone()
-connection.close()
-if sys.argv[2] == "checkpoint":
-    storage = Storage.open(Path(sys.argv[1]))
-    storage.write_checkpoint()
-    storage.close()
-print(json.dumps(values))
-"""
 
 
-@pytest.mark.parametrize("source", ["log", "checkpoint"])
+def definitions(n, value):
+    return [
+        f"CREATE TABLE t{n} (a text CHECK ({value} <> 'never'))",
+        f"INSERT INTO t{n} VALUES ('app.who')",
+        f"ALTER TABLE t{n} ADD g text GENERATED ALWAYS AS ({value}) STORED",
+        f"CREATE UNIQUE INDEX ON t{n} ((a || {value}))",
+        f"CREATE VIEW v{n} AS SELECT {value} AS g FROM t{n}",
+    ]
+
+
 @pytest.mark.slow
-def test_stored_definitions_open_and_work(tmp_path, source):
-    values = json.loads(released.run(STORE, tmp_path, source, *EXPRESSIONS))
-    with exdbsql.connect(str(tmp_path)) as connection:
+@frozen.log_and_checkpoint(
+    "stored-definitions",
+    "0.1.0",
+    [one for n, expression in enumerate(EXPRESSIONS) for one in definitions(n, f"({expression})::text")],
+    [f"SELECT g FROM t{n}" for n in range(len(EXPRESSIONS))],
+)
+def test_stored_definitions_open_and_work(tmp_path, stored):
+    folder, values = stored.unpack(tmp_path), [ast.literal_eval(rows)[0][0] for rows in stored.answers]
+    with exdbsql.connect(folder) as connection:
         connection.autocommit = True
         for n, value in enumerate(values[: len(SAME_VALUE)]):
             assert connection.execute(f"SELECT g FROM v{n}").fetchall() == [(value,)]
@@ -68,7 +61,7 @@ def test_stored_definitions_open_and_work(tmp_path, source):
             connection.execute(f"ALTER TABLE t{n} ADD extra integer")
             connection.execute(f"DROP VIEW v{n}")
             connection.execute(f"ALTER TABLE t{n} RENAME a TO b")
-    with exdbsql.connect(str(tmp_path)) as connection:
+    with exdbsql.connect(folder) as connection:
         assert [connection.execute(f"SELECT g FROM t{n}").fetchone()[0] for n in range(len(values))] == values
 
 
@@ -89,24 +82,27 @@ def test_new_definitions_are_refused(tmp_path, expression, sqlstate):
             assert raised.value.sqlstate == sqlstate
 
 
+LOGGED = frozen.ClusterScript(
+    "stored-definitions",
+    "0.1.0",
+    "CREATE TABLE t (a text);",
+    [
+        "INSERT INTO t VALUES ('app.who')",
+        *(
+            statement
+            for n, expression in enumerate(SAME_VALUE)
+            for statement in (
+                f"ALTER TABLE t ADD g{n} text GENERATED ALWAYS AS (({expression})::text) STORED",
+                f"CREATE UNIQUE INDEX ON t ((a || ({expression})::text))",
+            )
+        ),
+        "INSERT INTO t VALUES ('other')",
+    ],
+    ["SELECT * FROM t"],
+)
+
+
 @pytest.mark.slow
 def test_definitions_in_the_log_of_a_cluster(tmp_path):
-    cluster = released.MixedCluster(tmp_path)
-    cluster.commit = released.COMMIT
-    cluster.initialize(loopback.free_ports(6).start, "CREATE TABLE t (a text);", is_disk=True)
-    try:
-        cluster.start_all()
-        with cluster.connect(0) as connection:
-            connection.autocommit = True
-            connection.execute("INSERT INTO t VALUES ('app.who')")
-            for n, expression in enumerate(SAME_VALUE):
-                connection.execute(f"ALTER TABLE t ADD g{n} text GENERATED ALWAYS AS (({expression})::text) STORED")
-                connection.execute(f"CREATE UNIQUE INDEX ON t ((a || ({expression})::text))")
-            connection.execute("INSERT INTO t VALUES ('other')")
-            rows = connection.execute("SELECT * FROM t ORDER BY a").fetchall()
-        cluster.upgrade_together()
-        with cluster.connect(2) as connection:
-            connection.execute("SET read_consistency = linearizable")
-            assert connection.execute("SELECT * FROM t ORDER BY a").fetchall() == rows
-    finally:
-        cluster.stop()
+    with LOGGED.running(tmp_path) as cluster, cluster.connect_consistent(2) as connection:
+        assert answers(connection, LOGGED.queries) == LOGGED.expected["answers"]

@@ -29,9 +29,20 @@ DEFINITIONS = [
        m := m || k || (SELECT min(own.m::text) FROM own) || (SELECT n[1] FROM t WHERE id = 1);
        DROP VIEW own;
        RETURN m; END$$""",
+    """CREATE FUNCTION nested() RETURNS text LANGUAGE plpgsql AS $$BEGIN
+       DO $d$ BEGIN PERFORM set_config('x.y', ('ab' ~ 'a' || 'z')::text, false); END $d$;
+       RETURN current_setting('x.y'); END$$""",
     "CREATE FUNCTION mark() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN NEW.d := 'marked'; RETURN NEW; END$$",
     "CREATE TRIGGER mark BEFORE INSERT ON t FOR EACH ROW WHEN (NEW.a ~ 'b' || 'c') EXECUTE FUNCTION mark()",
     "CREATE POLICY p ON t USING (a ~ 'b' || 'c' AND EXISTS (SELECT FROM (SELECT) x JOIN (SELECT) y))",
+    """CREATE VIEW lenient AS WITH w (SELECT id FROM t WHERE id IN [1, 2,] FETCH 5)
+       SELECT count(*) FILTER (id = ANY ARRAY[1]) AS 'N', abs(SELECT -1) FROM w JOIN VALUES (1), 2 AS 'v'(id) USING id""",
+    "CREATE MATERIALIZED VIEW lenient_kept AS SELECT count(*) FILTER (id > 1) AS 'n' FROM 't'",
+    "ALTER TABLE t ADD CHECK (id IN [1, 2, 3, 4] AND a COLLATE 'C' NOT ~ 'y')",
+    """CREATE FUNCTION lenient_steps() RETURNS bigint LANGUAGE plpgsql AS $$BEGIN
+       CREATE TEMP TABLE k AS SELECT 1 AS 'k'; INSERT INTO TABLE k VALUES 2, 3; CREATE TEMP VIEW uv AS SELECT * FROM 'k';
+       PERFORM 1 FROM uv FETCH 1; DROP VIEW uv; ALTER TABLE k ADD CHECK (k IN [1, 2, 3]);
+       RETURN (SELECT count(*) FILTER (k > 1) FROM k); END$$""",
     "ALTER TABLE t ENABLE ROW LEVEL SECURITY",
     "CREATE ROLE reader",
     "GRANT SELECT ON t TO reader",
@@ -45,6 +56,11 @@ ANSWERS = {
     "REFRESH MATERIALIZED VIEW kept": None,
     "SELECT m FROM kept ORDER BY 1": [(False,), (False,), (True,)],
     "SELECT plain('ab'), standard('ab'), atomic_pairs(), steps('ab')": [("falsefalse", "false", 9, "false9false2")],
+    'SELECT "N", abs FROM lenient': [(1, 1)],
+    "REFRESH MATERIALIZED VIEW lenient_kept": None,
+    "SELECT n, lenient_steps() FROM lenient_kept": [(2, 2)],
+    "DROP TABLE pg_temp.k": None,
+    "SELECT nested()": [("false",)],
     "SET ROLE reader": None,
     "SELECT id FROM t": [(2,)],
     "RESET ROLE": None,
@@ -118,7 +134,7 @@ def test_printed_definitions_have_the_stored_meaning(folder):
         check(con)
 
 
-def test_both_releases_read_each_others_definitions_alike(tmp_path):
+def test_an_upgraded_node_keeps_the_readings_of_the_release_s_ddl(tmp_path):
     with (
         released.running(tmp_path, "", upgraded={0}, commit=released.LEVEL_5_COMMIT) as cluster,
         cluster.connect_consistent(0) as con,
@@ -127,7 +143,3 @@ def test_both_releases_read_each_others_definitions_alike(tmp_path):
         for statement in DEFINITIONS:
             former.execute(statement)
         check(con)
-        con.execute("CREATE VIEW later AS SELECT 'ab' ~ 'b' || 'c'")
-        con.execute("CREATE FUNCTION later() RETURNS text LANGUAGE plpgsql AS $$BEGIN RETURN 'ab' ~ 'b' || 'c'; END$$")
-        for one in (con, former):
-            assert one.execute("SELECT *, later() FROM later").fetchall() == [("truec", "truec")]

@@ -31,7 +31,8 @@ CREATE LOCAL TABLE cache (
     id integer GENERATED ALWAYS AS IDENTITY, twice integer GENERATED ALWAYS AS (id * 2) STORED,
     note text, data bytea, document jsonb, share real, at timestamptz, tags text[]
 );
-CREATE DISTRIBUTED TABLE reading (node integer, n integer, celsius integer, PRIMARY KEY (node, n));
+CREATE DISTRIBUTED TABLE reading (node integer, n integer, celsius integer, PRIMARY KEY (node, n))
+    WITH (strict_conflicts = true);
 """
 CACHE = r"""
 INSERT INTO cache (note, data, document, share, at, tags)
@@ -43,30 +44,26 @@ WHERE balance <> (SELECT count(*) FROM transfer WHERE target = a.id) - (SELECT c
 """
 
 
-def query(cluster, node, sql):
-    with cluster.connect_consistent(node) as connection:
-        cursor = connection.execute(sql)
-        return cursor.fetchall() if cursor.description else None
-
-
 def command(cluster, node, line):
-    return cluster.cli(*shlex.split(line.replace("$NODE", cluster.address(node))))
+    return cluster.cli(
+        *shlex.split(line.replace("$NODE", cluster.address(node)).replace("$OTHER", str((node + 1) % 3)))
+    )
 
 
 @contextmanager
 def loaded_cluster(folder, is_disk, upgraded=()):
     """Yield a cluster under load and a function that waits for commits of each client. Then check all rows."""
     with (
-        released.running(folder, SCHEMA, is_disk=is_disk, upgraded=upgraded, commit=released.LATEST_COMMIT) as cluster,
+        released.running(folder, SCHEMA, is_disk=is_disk, upgraded=upgraded) as cluster,
         ExitStack() as stack,
     ):
-        query(cluster, 0, "INSERT INTO account SELECT g, 0 FROM generate_series(0, 49) g")
+        cluster.query(0, "INSERT INTO account SELECT g, 0 FROM generate_series(0, 49) g")
         for node in NODES:
-            query(cluster, node, CACHE)
-            query(cluster, node, f"INSERT INTO reading SELECT {node}, g, 0 FROM generate_series(1, 3) g")
-        caches = [query(cluster, node, "SELECT table_digest('cache')") for node in NODES]
+            cluster.query(node, CACHE)
+            cluster.query(node, f"INSERT INTO reading SELECT {node}, g, 0 FROM generate_series(1, 3) g")
+        caches = [cluster.query(node, "SELECT table_digest('cache')") for node in NODES]
         clients = {}
-        for first, program in enumerate([released.python(CLIENT, cluster.commit), [sys.executable, "-c", CLIENT]]):
+        for first, program in enumerate([released.python(CLIENT), [sys.executable, "-c", CLIENT]]):
             hosts = ",".join(cluster.address((first + step) % 3) for step in NODES)
             path = folder / f"client{first}"
             with path.open("w") as output:
@@ -95,15 +92,15 @@ def loaded_cluster(folder, is_disk, upgraded=()):
 
 def check_rows(cluster, acknowledged, caches):
     for node in NODES:
-        assert query(cluster, node, "SELECT id FROM transfer ORDER BY id") == acknowledged
-        assert query(cluster, node, UNBALANCED) == []
-        assert query(cluster, node, "SELECT table_digest('cache')") == caches[node]
-        query(cluster, node, f"UPDATE reading SET celsius = 1 WHERE node = {node}")
-        query(cluster, node, "SCATTER reading TO ALL")
+        assert cluster.query(node, "SELECT id FROM transfer ORDER BY id") == acknowledged
+        assert cluster.query(node, UNBALANCED) == []
+        assert cluster.query(node, "SELECT table_digest('cache')") == caches[node]
+        cluster.query(node, f"UPDATE reading SET celsius = 1 WHERE node = {node}")
+        cluster.query(node, "SCATTER reading TO ALL")
     digests = (
         "SELECT table_digest('account'), table_digest('transfer'), table_digest('reading'), sum(celsius) FROM reading"
     )
-    [(*_, readings)] = {query(cluster, node, digests)[0] for node in NODES}
+    [(*_, readings)] = {cluster.query(node, digests)[0] for node in NODES}
     assert readings == 9
 
 
@@ -131,7 +128,7 @@ def change_version(cluster, node, is_disk, wait_for_commits):
 
 
 def is_leader(cluster, node):
-    return dict(query(cluster, node, "SHOW CLUSTER"))["role"] == "leader"
+    return dict(cluster.query(node, "SHOW CLUSTER"))["role"] == "leader"
 
 
 @pytest.mark.parametrize(
@@ -167,14 +164,12 @@ def test_downgrade_before_the_activation(tmp_path, is_disk):
     ],
 )
 def test_downgrade_after_the_activation_is_refused_and_loses_nothing(tmp_path, stored, message):
-    with released.running(
-        tmp_path, SCHEMA, is_disk=stored != "nothing", upgraded=NODES, commit=released.LATEST_COMMIT
-    ) as cluster:
-        query(cluster, 0, "CREATE TABLE branch (id integer) WITH (fillfactor = 90)")
-        query(cluster, 0, "INSERT INTO branch VALUES (1)")
+    with released.running(tmp_path, SCHEMA, is_disk=stored != "nothing", upgraded=NODES) as cluster:
+        cluster.query(0, "CREATE TABLE branch (id integer) WITH (fillfactor = 90)")
+        cluster.query(0, "INSERT INTO branch VALUES (1)")
         if stored == "checkpoint":  # the receiver of a large exchange writes one when it stops
-            query(cluster, 1, "INSERT INTO reading SELECT 1, g, 0 FROM generate_series(1, 5000) g")
-            query(cluster, 1, "SCATTER reading TO 0")
+            cluster.query(1, "INSERT INTO reading SELECT 1, g, 0 FROM generate_series(1, 5000) g")
+            cluster.query(1, "SCATTER reading TO 0")
         assert cluster.terminate(0) == 0
         cluster.upgraded -= {0}
         assert cluster.start(0).wait(30) != 0
@@ -182,4 +177,4 @@ def test_downgrade_after_the_activation_is_refused_and_loses_nothing(tmp_path, s
         cluster.upgraded |= {0}
         cluster.start(0)
         cluster.wait_ready(0)
-        assert query(cluster, 0, "TABLE branch") == [(1,)]
+        assert cluster.query(0, "TABLE branch") == [(1,)]

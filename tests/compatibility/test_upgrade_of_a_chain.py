@@ -1,4 +1,4 @@
-"""A rolling upgrade from 0.4.0 with a confined site, replication slots and an archive loses nothing.
+"""A rolling upgrade from the latest release with a site, replication slots and an archive loses nothing.
 
 Each transaction of the clients takes the next ticket from one counter. The tickets thus give the order of the commits,
 which the change stream and each restore must follow.
@@ -7,7 +7,7 @@ which the change stream and each restore must follow.
 import json
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager, suppress
 from functools import partial
 from itertools import accumulate, count
 from threading import Event
@@ -25,6 +25,12 @@ from local_cluster import EXDBSQL, DeployedCluster
 from loopback import free_ports
 from waiting import eventually
 
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.timeout(900),
+    pytest.mark.parametrize("is_disk", [True, False], ids=["disk", "memory"]),
+]
+
 VOTERS, SITE = range(3), 3
 SCHEMA = """
 CREATE TABLE counter (id integer PRIMARY KEY, ticket integer);
@@ -40,42 +46,40 @@ QUERIES = {
     "price": "SELECT product, cents FROM price",
 }
 """`exdbsql init` defines the DISTRIBUTED tables and their schedules. The site ships readings and fetches prices."""
+SKIP = "ALTER CLUSTER UPGRADE SKIP ABSENT SITES"
+REFUSAL = "the cluster uses feature level 6"
 
 
 class Chain(DeployedCluster, released.MixedCluster):
-    """Three voters with an archive, and a confined site that reaches them only through relays."""
+    """Three voters with an archive, and a site that reaches them only through relays. A durable site is confined."""
 
-    commit = released.LEVEL_4_COMMIT
     is_settled = False  # A busy machine can cause an election at any time, so `Client` always repeats its work.
 
-    def begin(self, stack):
+    def begin(self, stack, is_disk):
         sql, peers, relayed, closed = free_ports(4), free_ports(4), free_ports(3), free_ports(3)
-        options = f"--nodes=3 --sites=shop --confined --sql-port={sql[0]} --cluster-port={peers[0]}"
-        released.run(released.CLI, "init", self.folder, *options.split(), commit=self.commit)
+        options = f"--nodes=3 --sites=shop --sql-port={sql[0]} --cluster-port={peers[0]}"
+        released.run(released.CLI, "init", self.folder, *options.split(), *["--confined"] * is_disk)
         self.archive = self.folder / "archive"
         self.links = [stack.enter_context(relay(relayed[voter], peers[voter])) for voter in VOTERS]
         stack.callback(self.stop)
-        self.start_all()
-        self.stop()
-        for voter in VOTERS:  # A site also dials the advertised address, which can change only after the founding.
-            self.edit(voter, f':{peers[voter]}" }}', f':{closed[voter]}" }}')
-            self.edit(voter, "[[gather]]", f"[archive]\nurl = '{self.archive}'\n\n[[gather]]")
-            self.edit(SITE, f':{peers[voter]}" }}', f':{relayed[voter]}" }}')
         for node in self.nodes:
             self.edit(node, 'interval = "10s"', 'interval = "1s"')
             self.edit(node, "admin_password_file", "# admin_password_file")  # as the changelog advises
+            self.edit(node, "is_disk = true", f"is_disk = {json.dumps(is_disk)}")
         self.start_all()
+        for voter in VOTERS:  # A site also dials the advertised address, which can change only after the founding.
+            self.shut_down(voter)
+            self.edit(voter, f':{peers[voter]}" }}', f':{closed[voter]}" }}')
+            self.edit(voter, "[[gather]]", f"[archive]\nurl = '{self.archive}'\n\n[[gather]]")
+            self.edit(SITE, f':{peers[voter]}" }}', f':{relayed[voter]}" }}')
+            self.start(voter)
+            self.wait_active(VOTERS)
         self.start(SITE)
         self.wait_active(self.nodes)
         self.until(0, lambda: len(list(self.archive.glob("backups/*/*.backup"))) >= len(VOTERS))
 
-    def edit(self, node, old, new):
-        path = self._file(node, "toml")
-        assert old in path.read_text()
-        path.write_text(path.read_text().replace(old, new))
-
     def command(self, node):
-        program = [EXDBSQL] if node in self.upgraded else released.python(released.CLI, self.commit)
+        program = [EXDBSQL] if node in self.upgraded else released.python(released.CLI)
         return [*program, "serve", "-c", str(self._file(node, "toml"))]
 
     def until(self, node, condition):
@@ -94,6 +98,18 @@ class Chain(DeployedCluster, released.MixedCluster):
     def start_upgraded(self, node):
         self.upgraded |= {node}
         self.start(node)
+
+    def replace(self, node, meanwhile=lambda: None):
+        """Upgrade a connected node. One in memory hands its DISTRIBUTED rows to a voter, and fetches them again."""
+        keeper, is_disk = (node + 1) % len(VOTERS), self.config(node)["database"]["is_disk"]
+        if not is_disk:
+            self.run(node, f"SCATTER reading, price TO {keeper}")
+        self.shut_down(node)
+        meanwhile()
+        self.start_upgraded(node)
+        self.wait_active({node, *VOTERS})
+        if not is_disk:
+            self.run(node, f"GATHER reading, price FROM {keeper}")
 
     def wait_active(self, members):
         """Wait until each of these nodes is ready, and sees the others as active."""
@@ -276,9 +292,25 @@ def restored(chain, folder, time=None):
         return tables(connection)
 
 
-@pytest.mark.slow
-@pytest.mark.timeout(900)
-def test_nodes_consumers_and_restores_have_every_acknowledged_write(tmp_path):
+def withhold_and_grant(chain):
+    """The site keeps `counter`, and gives up the other tables until they are granted."""
+
+    def lacks(table):
+        with suppress(psycopg.errors.InsufficientPrivilege):
+            return chain.run(SITE, f"TABLE {table}") is None
+        return True
+
+    lost = r"Site 3 would lose exdb\.public\.in_memory, exdb\.public\.on_disk\."
+    with pytest.raises(psycopg.errors.ObjectNotInPrerequisiteState, match=lost):
+        chain.run(0, "ALTER CLUSTER UPGRADE")
+    assert not lacks("in_memory")
+    chain.run(0, "ALTER CLUSTER UPGRADE WITHHOLD TABLES")
+    chain.until(SITE, lambda: lacks("in_memory") and lacks("on_disk") and not lacks("counter"))
+    chain.run(0, "GRANT SELECT ON in_memory, on_disk TO sites")
+    chain.until(SITE, lambda: not lacks("on_disk"))
+
+
+def test_nodes_consumers_and_restores_have_every_acknowledged_write(tmp_path, is_disk):
     chain, ledger, moments = Chain(tmp_path / "chain"), Ledger(), []
 
     def exchange_and_note_the_moment():
@@ -290,16 +322,24 @@ def test_nodes_consumers_and_restores_have_every_acknowledged_write(tmp_path):
         moments.append((time, ticket - 1, ledger.readings.copy(), ledger.prices.copy()))
 
     def replace_voter():
-        voter = min(set(VOTERS) - chain.upgraded, key=partial(leads, chain))
-        chain.shut_down(voter)
-        write_on()
-        chain.start_upgraded(voter)
-        chain.wait_active(VOTERS)
+        chain.replace(min(set(VOTERS) - chain.upgraded, key=partial(leads, chain)), write_on)
         write_on()
 
+    def replace_site_with_unshipped_rows():
+        chain.set_online(False)
+        shipped = ledger.readings.copy()
+        collect(chain, ledger)
+        chain.shut_down(SITE)
+        chain.start_upgraded(SITE)
+        wait_for_rows(chain, SITE, {"reading": ledger.readings})
+        collect(chain, ledger)
+        write_on()
+        assert [dict(chain.run(voter, QUERIES["reading"])) for voter in VOTERS] == [shipped] * len(VOTERS)
+        chain.set_online(True)
+
     with ExitStack() as stack:
-        chain.begin(stack)
-        chain.run(0, SCHEMA)
+        chain.begin(stack, is_disk)
+        chain.run(0, SCHEMA + "GRANT SELECT ON counter TO sites" * is_disk)
         consumers = [
             stack.enter_context(closing(Consumer(chain, "resuming", 0, names_position=True))),
             stack.enter_context(closing(Consumer(chain, "plain", 1, names_position=False))),
@@ -317,27 +357,24 @@ def test_nodes_consumers_and_restores_have_every_acknowledged_write(tmp_path):
             chain.set_online(True)
             exchange_and_note_the_moment()
 
-            # The site is replaced while only it has its last rows.
-            chain.set_online(False)
-            shipped = ledger.readings.copy()
-            collect(chain, ledger)
-            with pytest.raises(psycopg.NotSupportedError, match="level 6"):
+            with pytest.raises(psycopg.NotSupportedError, match=r"Node 3 runs 0\.5\.0"):
                 chain.run(0, "ALTER CLUSTER UPGRADE")
-            chain.shut_down(SITE)
-            chain.start_upgraded(SITE)
-            wait_for_rows(chain, SITE, {"reading": ledger.readings})
-            collect(chain, ledger)
-            write_on()
-            assert [dict(chain.run(voter, QUERIES["reading"])) for voter in VOTERS] == [shipped] * len(VOTERS)
-            chain.set_online(True)
+            if is_disk:
+                replace_site_with_unshipped_rows()
+            else:
+                chain.replace(SITE, write_on)
             chain.wait_active(chain.nodes)
+            if is_disk:
+                withhold_and_grant(chain)
             command(chain, 0, ACTIVATE)
+            chain.run(1, "ALTER TABLE in_memory ADD note text DEFAULT 'added'; CREATE INDEX ON reading (value)")
             exchange_and_note_the_moment()
 
         final = ledger.tables(len(ledger.requests))
         for node in chain.nodes:
             wait_for_rows(chain, node, final)
             assert chain.status(node)["cluster"]["feature_level"] == 6
+            assert chain.run(node, "SELECT DISTINCT note FROM in_memory") == [("added",)]
         for consumer in consumers:
             eventually(partial(consumer.has_reached, len(ledger.requests)), f"slot {consumer.slot}", TIMEOUT_S)
             consumer.check(ledger.requests)
@@ -348,3 +385,75 @@ def test_nodes_consumers_and_restores_have_every_acknowledged_write(tmp_path):
     for time, ticket, readings, prices in moments:
         expected = ledger.tables(ticket) | {"reading": readings, "price": prices}
         assert restored(chain, tmp_path / f"ticket{ticket}", time) == expected
+
+
+def check_logins(chain, *logins):
+    """Each login is a node, a role, and the password that it must have there."""
+
+    def accepts(node, role, password):
+        url = f"exdb://{role}:{password}@{chain.address(node)}/"  # On loopback, 0.5.0 checks only native clients.
+        with suppress(exdbsql.OperationalError), exdbsql.connect(url):
+            return True
+
+    def has_password(node, role, password):
+        return not accepts(node, role, "wrong") and accepts(node, role, password)
+
+    for node, role, password in logins:
+        chain.until(node, partial(has_password, node, role, password))
+
+
+def test_a_skipped_site_works_offline_until_its_upgrade(tmp_path, is_disk):
+    chain, ledger = Chain(tmp_path / "chain"), Ledger()
+
+    def collect_while_refused():
+        """A voter logs a refusal only once, and the site never does."""
+        carried = [link.carried for link in chain.links]
+        chain.set_online(True)
+        chain.until(SITE, lambda: all(chain.links[voter].carried > carried[voter] for voter in VOTERS))
+        chain.until(SITE, lambda: all(REFUSAL in chain.log(voter, 0) for voter in VOTERS))
+        collect(chain, ledger)
+        wait_for_rows(chain, SITE, {"reading": ledger.readings})
+        assert [dict(chain.run(voter, QUERIES["reading"])) for voter in VOTERS] == [shipped] * len(VOTERS)
+
+    with ExitStack() as stack:
+        chain.begin(stack, is_disk)
+        chain.run(0, "CREATE ROLE ann LOGIN; CREATE ROLE clerk LOGIN")
+        chain.replace(0)
+        if is_disk:  # The passwords of a hub with a confined site are sealed.
+            chain.run(0, f"ALTER CLUSTER ADMIT SITE {SITE} AS site_{SITE} LOGINS (site_{SITE}, clerk)")
+        chain.run(0, "ALTER ROLE ann PASSWORD 'hub'; ALTER ROLE clerk PASSWORD 'shop'")
+        check_logins(chain, (1, "ann", "hub"), (SITE, "clerk", "shop"))
+        for voter in VOTERS[1:]:
+            chain.replace(voter)
+        collect(chain, ledger)
+        wait_for_exchanges(chain, ledger)
+        with pytest.raises(psycopg.NotSupportedError, match=r"Node 3 runs 0\.5\.0"):
+            chain.run(0, SKIP)
+
+        chain.set_online(False)
+        shipped = ledger.readings.copy()
+        collect(chain, ledger)
+        chain.until(0, lambda: chain.run(0, "SHOW NODES")[SITE][3].startswith("offline"))
+        with pytest.raises(psycopg.NotSupportedError, match="SKIP ABSENT SITES"):
+            chain.run(0, "ALTER CLUSTER UPGRADE")
+        if not is_disk:
+            with pytest.raises(psycopg.NotSupportedError, match="site 3 cannot be skipped"):
+                chain.run(0, SKIP)
+            chain.set_online(True)
+            wait_for_exchanges(chain, ledger)
+            return
+        chain.run(0, SKIP)
+        chain.run(1, "CREATE TABLE notice AS SELECT 'missed' AS body; GRANT SELECT ON notice TO sites")
+        collect_while_refused()
+        chain.set_online(False)
+        chain.shut_down(SITE)
+        chain.start(SITE)
+        wait_for_rows(chain, SITE, {"reading": ledger.readings})
+        collect_while_refused()
+
+        chain.shut_down(SITE)
+        chain.start_upgraded(SITE)
+        chain.wait_active(chain.nodes)
+        collect(chain, ledger)
+        wait_for_exchanges(chain, ledger)
+        assert chain.query(SITE, "TABLE notice") == [("missed",)]

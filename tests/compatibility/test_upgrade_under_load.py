@@ -5,7 +5,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
 from functools import partial
-from itertools import count
+from itertools import count, cycle
 
 import psycopg
 import pytest
@@ -128,15 +128,16 @@ def load(cluster, visits):
 
 
 def migrate(cluster, step):
-    """Alter the busy table, and create another one. Each statement runs on the next node."""
+    """Alter the busy table, and create another one. Each statement runs on the next node that accepts it."""
+    definers = sorted(set(NODES) - cluster.upgraded) or NODES
     statements = [
         f"ALTER TABLE event ADD COLUMN c{step} integer NOT NULL DEFAULT {step}",
         f"CREATE INDEX by_c{step} ON event (c{step}, number)",
         f"BEGIN; CREATE TABLE step{step} (id serial PRIMARY KEY, node integer); INSERT INTO step{step} (node) VALUES (9); COMMIT",
-        *(f"INSERT INTO step{step} (node) VALUES ({node})" for node in NODES),
     ]
+    inserts = {node: f"INSERT INTO step{step} (node) VALUES ({node})" for node in NODES}
     with closing(Client(cluster, with_psycopg)) as client:
-        for node, sql in enumerate(statements, step):
+        for node, sql in [*zip(cycle(definers), statements), *inserts.items()]:
             client.run(node, lambda connection, sql=sql: connection.execute(sql))
 
 
@@ -175,30 +176,20 @@ def check_ordered_keys(cluster):
 
 
 @pytest.mark.parametrize(
-    ("is_disk", "choose", "old_rows", "visits", "commit"),
+    ("is_disk", "choose", "old_rows", "visits"),
     [
-        pytest.param(False, max, 1000, 6, released.LATEST_COMMIT, marks=pytest.mark.soak, id="memory"),
-        pytest.param(True, min, 1000, 6, released.LATEST_COMMIT, marks=pytest.mark.slow, id="disk"),
-        pytest.param(True, min, 1000, 6, released.LEVEL_3_COMMIT, marks=pytest.mark.soak, id="level-3"),
-        pytest.param(True, max, 1000, 6, released.LEVEL_2_COMMIT, marks=pytest.mark.soak, id="level-2"),
+        pytest.param(False, max, 1000, 6, marks=pytest.mark.soak, id="memory"),
+        pytest.param(True, min, 1000, 6, marks=pytest.mark.slow, id="disk"),
         *(
-            pytest.param(
-                is_disk,
-                choose,
-                100_000,
-                40,
-                released.LATEST_COMMIT,
-                marks=pytest.mark.soak,
-                id=f"long-{medium}-{order}",
-            )
+            pytest.param(is_disk, choose, 100_000, 40, marks=pytest.mark.soak, id=f"long-{medium}-{order}")
             for is_disk, medium in ((False, "memory"), (True, "disk"))
             for choose, order in ((max, "leader-first"), (min, "leader-last"))
         ),
     ],
 )
 @pytest.mark.timeout(900)
-def test_no_acknowledged_row_is_lost_or_missed(tmp_path, is_disk, choose, old_rows, visits, commit):
-    with released.running(tmp_path, SCHEMA, is_disk=is_disk, commit=commit) as cluster:
+def test_no_acknowledged_row_is_lost_or_missed(tmp_path, is_disk, choose, old_rows, visits):
+    with released.running(tmp_path, SCHEMA, is_disk=is_disk) as cluster:
         cluster.is_settled = False
         with cluster.connect_consistent(0) as connection:
             connection.execute("INSERT INTO tally VALUES ('', 0)")
@@ -214,13 +205,15 @@ def test_no_acknowledged_row_is_lost_or_missed(tmp_path, is_disk, choose, old_ro
                 cluster.start(node)
                 cluster.wait_ready(node)
                 wait_for_commits()
+                if len(remaining) == 1:
+                    cluster.query(node, "ALTER CLUSTER UPGRADE")
                 migrate(cluster, len(cluster.upgraded))
                 wait_for_commits()
             cluster.is_settled = True
             migrate(cluster, 4)
             wait_for_commits()
         check_nodes(cluster, keys, old_rows, 5)
-        assert cluster.status(0)["cluster"]["feature_level"] == (5 if commit == released.LATEST_COMMIT else 3)
+        assert cluster.status(0)["cluster"]["feature_level"] == 6
         check_ordered_keys(cluster)
         if is_disk:  # the logs now have entries of both versions
             for node in NODES:

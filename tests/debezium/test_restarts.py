@@ -97,7 +97,7 @@ def following(folder, upgraded):
     """Yield a scenario whose connector has taken its snapshot. Each node stores its tables in another way."""
     assert [name for _, name in socket.if_nameindex()] == ["lo"], "run make test-debezium"
     cluster, connector = Cluster(folder / "cluster"), Connector(folder)
-    cluster.commit, cluster.upgraded = released.LEVEL_4_COMMIT, frozenset(upgraded)
+    cluster.upgraded = frozenset(upgraded)
     cluster.initialize(loopback.free_ports(6).start, SCHEMA, is_disk=True)
     for node, storage in enumerate(("memory", "disk", "auto")):
         path = cluster.folder / f"node{node}.toml"
@@ -130,23 +130,10 @@ def test_a_rolling_upgrade_and_the_activation(tmp_path, pauses):
                 scenario.cluster.upgrade(node)
                 if not pauses:
                     scenario.follow(node)
-            assert scenario.cluster.status(node)["cluster"]["feature_level"] == 4
+            assert scenario.cluster.status(node)["cluster"]["feature_level"] == 5
             scenario.query("ALTER CLUSTER UPGRADE")
             with pgbench(scenario.cluster, PURCHASE):
                 if pauses:
                     scenario.follow(node)
                 scenario.restart_all_at_random()
         assert not scenario.missed("history", "purchase")
-
-
-def test_the_loss_under_the_release_is_detected(tmp_path):
-    """Release 0.4.0 gives all changes of a transaction one LSN, so Debezium skips the rest of an interrupted one."""
-    with following(tmp_path, upgraded=()) as scenario:
-        with pgbench(scenario.cluster, TRANSFER):
-            for node in NODES:
-                scenario.enter_large_transaction()
-                scenario.connector.stop()
-                scenario.follow(node)
-        missed = scenario.missed("history")
-        print(f"missed: {dict(missed)}")
-        assert missed["bulk"]

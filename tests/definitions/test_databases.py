@@ -140,6 +140,7 @@ def test_a_start_up_schema_with_schemas():
     assert exdbsql.load_dictionary(OBJECTS + ";").schemas - RESERVED_SCHEMAS == {"public", "s"}
 
 
+@pytest.mark.slow
 def test_the_shell_changes_the_database_of_a_folder(tmp_path):
     def shell(script):
         command = [

@@ -2,12 +2,12 @@
 
 import json
 
-import released
+import frozen
 
 import exdbsql
-from exdbsql.engine.compat import text_ddl
 from exdbsql.engine.database import Database
 from exdbsql.engine.query.dictionary import Dictionary
+from exdbsql.engine.upgrade import text_ddl
 from exdbsql.schema.dictionary_wire import dictionary_to_wire
 from exdbsql.schema.types import codec
 
@@ -37,7 +37,7 @@ LOGGED_BY_THE_RELEASE = [
     "CREATE VIEW n6 AS SELECT CAST(b AS bpchar) FROM t",
     "CREATE VIEW n7 AS SELECT nextval(CAST('s' AS regclass))",
     *(f"ALTER TYPE e{i} RENAME TO renamed{i}" for i in (1, 2, 3)),
-    *["CREATE VIEW n11 AS SELECT @ a AS a FROM t"] * released.LIBRARIES.exists(),  # a later sqlglot parses it
+    "CREATE VIEW n11 AS SELECT @ a AS a FROM t",
     "ALTER TABLE t ALTER a SET DEFAULT 3000000000",
     "CREATE VIEW n8 AS SELECT N'x'",
     "ALTER TABLE t ALTER b SET DEFAULT N'x'",
@@ -60,7 +60,7 @@ from exdbsql.schema import dictionary
 connection = exdbsql.connect()
 connection.autocommit = True
 failed = []
-for text in sys.argv[1:]:
+for text in sys.argv[2:]:
     try:
         connection.execute(text)
     except exdbsql.Error:
@@ -68,6 +68,8 @@ for text in sys.argv[1:]:
 made = connection.session.dictionary
 print(json.dumps([failed, made.digest(), codec.pack(dictionary.dictionary_to_wire(made)).hex()]))
 """
+STATEMENTS = [*SCHEMA.split(";"), *OLD, *LOGGED_BY_THE_RELEASE]
+APPLIED = frozen.Program("level-0-ddl", "0.1.0", APPLY, *STATEMENTS)
 
 
 def without_references(dictionary):
@@ -76,12 +78,11 @@ def without_references(dictionary):
 
 
 def test_a_replay_rejects_the_statements_that_the_release_rejects():
-    statements = [*SCHEMA.split(";"), *OLD, *LOGGED_BY_THE_RELEASE]
-    failed, digest, packed = json.loads(released.run(APPLY, *statements))
+    failed, digest, packed = json.loads(APPLIED.output)
     assert failed == LOGGED_BY_THE_RELEASE
     exdbsql.connect().close()  # it registers the compiler of definitions
     database = Database(Dictionary())
-    outcomes = [text_ddl.apply_statement(database, at, "ddl", text) for at, text in enumerate(statements, 1)]
-    assert [text for text, error in zip(statements, outcomes, strict=True) if error] == failed
+    outcomes = [text_ddl.apply_statement(database, at, "ddl", text) for at, text in enumerate(STATEMENTS, 1)]
+    assert [text for text, error in zip(STATEMENTS, outcomes, strict=True) if error] == failed
     after = database.dictionary
     assert (after.digest(), codec.pack(without_references(after)).hex()) == (digest, packed)

@@ -85,6 +85,7 @@ CONTENTS = """
         current_setting('app.owner', true) FROM item"""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("locks", ["wait", "optimistic"])
 def test_a_copy_reaches_all_nodes_and_is_independent(tmp_path, locks):
     with nodes(tmp_path, (1, 1, 1), is_disk=True) as cluster, cluster.connect(1) as admin:
@@ -279,15 +280,6 @@ def test_an_option_does_not_outlive_its_database(change):
             run(con, "SET row_locks = optimistic; BEGIN; ALTER DATABASE model IS_TEMPLATE true")
             run(admin, f"SET row_locks = optimistic; {change}")
             assert state_of(con, "COMMIT") == "3D000"
-
-
-def test_earlier_levels_skip_is_template():
-    engine = Engine(exdbsql.Dictionary())
-    with Database("main", engine) as database, connect(database, None) as con:
-        engine.features.has_level_5 = lambda: False
-        result = con.session.execute("CREATE DATABASE model IS_TEMPLATE true")
-        assert "no effect below feature level 5" in str(result.notices)
-        assert con.execute(FLAGS).fetchall() == [("model", False, True)]
 
 
 @pytest.mark.parametrize("last", ["SELECT", "CHECKPOINT"])

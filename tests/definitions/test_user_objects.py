@@ -5,10 +5,8 @@ from contextlib import closing
 import pytest
 
 import exdbsql
-from exdbsql.engine.compat.inventories.gate import newer_forms
 from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.ddl.files import canonical
-from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 
 OBJECTS = {
@@ -106,20 +104,6 @@ def test_a_start_up_schema_keeps_its_meaning():
         assert not copy.difference(made)
         assert 'operator("=")' in copy.tables["t"].checks[0].expression
         assert copy.tables["t"].has_key_rule(["s"])
-
-
-@pytest.mark.parametrize(
-    ("text", "forms"),
-    [
-        ("CREATE TABLE t (q qty)", []),
-        ("CREATE TABLE t (q qty[])", ["type qty[]"]),
-        ("CREATE DOMAIN few AS qty", ["type few"]),
-        ("CREATE TYPE r AS RANGE (subtype = time)", ["type r", "type r_multirange"]),
-    ],
-)
-def test_the_forms_that_need_level_3(text, forms):
-    made = Dictionary().with_all(parse_ddl(f"CREATE DOMAIN qty AS int; {text}"))
-    assert sorted(newer_forms(Dictionary(), made)) == forms
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ import pytest
 
 import exdbsql
 from exdbsql.api import load_dictionary
-from exdbsql.engine.compat.level_0.rejected_ddl import new_definition
+from exdbsql.engine.upgrade.level_0.rejected_ddl import new_definition
 from exdbsql.schema.ddl.parser import parse_ddl
 
 

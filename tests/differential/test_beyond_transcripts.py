@@ -5,9 +5,6 @@ from contextlib import closing
 import pytest
 
 import exdbsql
-from exdbsql.engine.compat.inventories.gate import newer_forms
-from exdbsql.engine.query.dictionary import Dictionary
-from exdbsql.schema.ddl.parser import parse_ddl
 
 
 @pytest.fixture
@@ -39,8 +36,3 @@ def test_a_domain_cannot_name_a_type_that_contains_it(con, named):
         con.execute(statement)
     with pytest.raises(exdbsql.NotSupportedError, match="definition of domain"):
         con.execute(f"ALTER DOMAIN d ADD CHECK (VALUE::{named} IS NULL)")
-
-
-def test_an_enum_in_a_domain_needs_feature_level_3():
-    script = "CREATE TYPE e AS ENUM ('a'); CREATE DOMAIN d AS text CHECK (VALUE::e = 'a')"
-    assert newer_forms(Dictionary(), Dictionary().with_all(parse_ddl(script))) == ["type e in a domain's expression"]

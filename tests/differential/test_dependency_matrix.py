@@ -233,6 +233,7 @@ def con(request):
         chosen.rollback()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("older", "later"), [(a, b) for a in KEYS for b in KEYS if {a, b} != {"primary"}])
 @pytest.mark.parametrize("layout", ["", "PARTITION BY LIST (a)"])
 def test_a_foreign_key_outlives_a_later_key(con, older, later, layout):
@@ -248,6 +249,7 @@ def test_a_foreign_key_outlives_a_later_key(con, older, later, layout):
     assert con.execute(used).fetchall() == []
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("query", "expected"),
     [

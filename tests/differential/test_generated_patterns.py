@@ -107,12 +107,14 @@ def differences(seed, count):
     ours.close()
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not os.environ.get("EXDBSQL_POSTGRESQL"), reason="needs a PostgreSQL server")
 @pytest.mark.parametrize("seed", range(3))
 def test_postgresql_finds_the_same(seed):
     assert list(differences(seed, 300)) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 def test_the_libraries_and_the_automata_find_the_same(seed):
     unambiguous = 0

@@ -223,31 +223,43 @@ def with_waste(con, storage):
     return con
 
 
-@pytest.mark.parametrize(
-    ("storage", "owner", "step"),
-    [
-        ("memory", CheckpointFile, "write"),
-        ("memory", Checkpoints, "follow"),
-        ("disk", CheckpointFile, "write"),
-        ("disk", Checkpoints, "follow"),
-        ("disk", Rocks, "compact"),
-    ],
-)
+def has_freed_waste(small):
+    with suppress(FileNotFoundError):
+        files = [*small.glob("db/*.checkpoint"), *small.glob("db/*.tables/*.sst")]
+        return 0 < sum(file.stat().st_size for file in files) < 25 * ROW
+
+
+@pytest.mark.parametrize("storage", ["memory", "disk"])
+@pytest.mark.parametrize(("owner", "step"), [(CheckpointFile, "write"), (Checkpoints, "follow")])
 def test_a_drop_frees_its_files_although_another_program_takes_each_loan(small, monkeypatch, storage, owner, step):
     monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings("memory", cache=1 << 20))
     with_waste(exdbsql.connect(small / "db"), storage).close()
     original = getattr(owner, step)
     monkeypatch.setattr(owner, step, lambda *arguments: take_free_space(small) or original(*arguments))
-
-    def is_freed():
-        with suppress(FileNotFoundError):
-            files = [*small.glob("db/*.checkpoint"), *small.glob("db/*.tables/*.sst")]
-            return 0 < sum(file.stat().st_size for file in files) < 25 * ROW
-
     with full(small), exdbsql.connect(small / "db") as con:
         con.execute("DROP TABLE waste")
         con.commit()
-        eventually(is_freed)
+        eventually(lambda: has_freed_waste(small))
+    assert stored(small / "db") == 20
+
+
+def test_a_compaction_that_loses_its_loan_leaves_room_for_a_checkpoint(small, monkeypatch):
+    monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings("memory", cache=1 << 20))
+    with_waste(exdbsql.connect(small / "db"), "disk").close()
+    compact, begin, lost = Rocks.compact, Checkpoints.begin, []
+
+    def compact_without_loan(*arguments):
+        if not lost:  # Later, the other program would also take the loans of a concurrent checkpoint.
+            take_free_space(small)
+            lost.append(True)
+        compact(*arguments)
+
+    monkeypatch.setattr(Rocks, "compact", compact_without_loan)
+    monkeypatch.setattr(Checkpoints, "begin", lambda *arguments, **options: lost and begin(*arguments, **options))
+    with full(small), exdbsql.connect(small / "db") as con:
+        con.execute("DROP TABLE waste")
+        con.commit()
+        eventually(lambda: has_freed_waste(small))
     assert stored(small / "db") == 20
 
 

@@ -134,8 +134,8 @@ def test_power_cut_after_each_call_has_failed(run):
 @pytest.mark.parametrize(
     ("scenario", "site"),
     [
-        ("overwrite", "atomic_file: sync file"),
-        ("overwrite", "atomic_file: sync directory"),
+        ("overwrite", "atomic_write: sync file"),
+        ("overwrite", "atomic_write: sync directory"),
         ("schedule", "make_folder: sync directory"),
         ("schedule", "BackupSchedule._write: sync directory"),
         ("restore", "_new_folder: sync directory"),

@@ -117,7 +117,8 @@ def test_a_load_that_hides_a_shortage_is_not_cached():
 
 
 @pytest.mark.parametrize("work", ["is_applying", "is_committing"])
-def test_a_load_waits_only_during_a_commit(work):
+def test_a_load_waits_only_during_a_commit(work, monkeypatch):
+    monkeypatch.setattr(loads, "_committers", set())  # Other tests may have left databases that are committing.
     disk, read = Disk(), Mock(side_effect=[OSError(errno.EMFILE, os.strerror(errno.EMFILE)), "data"] * 2)
     with patch.object(disk, work, Mock(return_value=True)):
         assert loads.cached_load(read)() == "data"

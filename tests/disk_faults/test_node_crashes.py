@@ -74,7 +74,6 @@ def lifetime(disk, root):
                 con.execute("CHECKPOINT")
         con.execute("INSERT INTO x VALUES (?)", [OWN_ROW])
         disk.promise(own={OWN_ROW})
-        cluster.databases[1].require_level(1, "a staged SCATTER")
         other.execute("INSERT INTO x SELECT generate_series(1, 7)")
         other.scatter(nodes=[0])
         disk.promise(own={OWN_ROW, *SCATTERED})
@@ -236,7 +235,7 @@ def check_small_files(tmp_path, omit=None):
 
 def test_the_membership_file_and_discarded_rows_need_each_of_their_syncs(tmp_path):
     sites = check_small_files(tmp_path)
-    assert len(sites) == 6
+    assert len(sites) == 4  # Both files share the two syncs of `atomic_write`.
     for site in sites:
         with pytest.raises(AssertionError, match="power cut"):
             check_small_files(tmp_path, site)

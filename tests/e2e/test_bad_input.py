@@ -62,6 +62,7 @@ def test_a_configuration_that_is_not_there(tmp_path: Path) -> None:
     one_message(serve(tmp_path / "node9.toml"), "node9.toml")
 
 
+@pytest.mark.slow
 def test_a_port_in_use(cluster_folder: Path) -> None:
     node = LocalCluster(cluster_folder)
     for address in (node.address(0), node.config(0)["cluster"]["nodes"][0]["addr"]):
@@ -79,6 +80,7 @@ def test_a_shell_whose_node_is_not_there(cluster_folder: Path) -> None:
     assert address in done.stderr and "Traceback" not in done.stderr
 
 
+@pytest.mark.slow
 def test_two_nodes_with_one_id(cluster: LocalCluster, tmp_path: Path) -> None:
     """A second process with the id of a running node is refused, and the cluster does not notice."""
     config = (cluster.folder / "node1.toml").read_text()
@@ -95,6 +97,7 @@ def test_two_nodes_with_one_id(cluster: LocalCluster, tmp_path: Path) -> None:
         assert connection.cursor().execute("SELECT count(*) FROM sites").fetchall() == [(1,)]
 
 
+@pytest.mark.slow
 def test_a_node_with_another_dictionary_is_told_what_differs(cluster: LocalCluster) -> None:
     cluster.terminate(2)
     schema = cluster.folder / "schema.sql"

@@ -61,6 +61,7 @@ def long_timeout_cluster(cluster_folder, request):
     return request.getfixturevalue("cluster")
 
 
+@pytest.mark.slow
 def test_a_node_without_a_quorum_is_a_standby_that_takes_local_writes(cluster):
     with connect(cluster, 0, target_session_attrs="read-write") as open_before:
         open_before.execute("CREATE LOCAL TABLE own (n integer)")

@@ -1,4 +1,4 @@
-"""Chains from `exdbsql init --confined` and `exdbsql confine`, with a process for each node and passwords required."""
+"""Chains from `exdbsql init --sites` and `exdbsql confine`, with a process for each node and passwords required."""
 
 import os
 import shutil
@@ -55,7 +55,7 @@ class Chain(DeployedCluster):
 
 
 def test_the_owner_of_a_site_controls_only_that_site(tmp_path):
-    with Chain(tmp_path, "--sites=north", "--confined") as chain:
+    with Chain(tmp_path, "--sites=north") as chain:
         chain.run(0, "INSERT INTO price VALUES (1, 'tea', 250), (2, 'tea', 270)")
         chain.run(0, "INSERT INTO reading (site, value) VALUES (2, 20)")
         chain.run(0, "ALTER ROLE site_1 PASSWORD 'till'")
@@ -97,7 +97,7 @@ def test_a_running_chain_confines_its_sites(tmp_path):
         for voter in voters:
             deploy(voter)
 
-    with Chain(tmp_path, "--nodes=3", "--sites=north,south") as chain:
+    with Chain(tmp_path, "--nodes=3", "--sites=north,south", "--trusted") as chain:
         chain.run(0, "CREATE TABLE beat (id integer PRIMARY KEY)")
         chain.run(0, "CREATE USER office PASSWORD 'office'")
         former, former_login = shutil.copytree(chain.source / "north", tmp_path / "former"), chain.admin(3)
@@ -130,7 +130,7 @@ def test_a_running_chain_confines_its_sites(tmp_path):
 
 @pytest.mark.soak
 def test_the_start_up_schema_of_a_restored_hub_admits_no_site(tmp_path):
-    with Chain(tmp_path, "--sites=north", "--confined") as chain:
+    with Chain(tmp_path, "--sites=north") as chain:
         hub, site = chain.node_folders[0], chain.node_folders[1]
         subprocess.run([EXDBSQL, "backup", f"exdb://{chain.admin(0)}@{chain.address(0)}/", tmp_path / "b"], check=True)
         chain.run(0, "ALTER CLUSTER REMOVE NODE 1")

@@ -1,12 +1,9 @@
 """Rows that the release accepted stay, although they violate a constraint whose operators were corrected since."""
 
-import json
-
+import frozen
 import pytest
-import released
 
 import exdbsql
-import loopback
 
 RULE = "name NOT LIKE ALL (ARRAY['sys%', 'bot%'])"
 WRITTEN = [
@@ -21,16 +18,7 @@ WRITTEN = [
     "COMMIT",
     "INSERT INTO handle VALUES (4, 'ann', 'NO', 1)",
 ]
-WRITER = """
-import json, os
-connection = exdbsql.connect(sys.argv[1])
-connection.autocommit = True
-for sql in json.loads(sys.argv[2]):
-    connection.execute(sql)
-if sys.argv[3] == "checkpoint":
-    connection._session._database.storage.write_checkpoint()
-os._exit(0)
-"""
+LOGGED = frozen.ClusterScript("corrected-constraints", "0.1.0", "CREATE TABLE other (id integer);", WRITTEN)
 CURRENT = [
     "CREATE TABLE page (path text)",
     "INSERT INTO page VALUES ('a')",
@@ -49,11 +37,13 @@ def check(connection):
         assert raised.value.sqlstate == sqlstate
 
 
-@pytest.mark.parametrize("ending", ["checkpoint", "killed"])
-def test_standalone_folder(tmp_path, ending):
-    released.run(WRITER, tmp_path, json.dumps(WRITTEN), ending)
+@pytest.mark.parametrize(
+    "stored", [frozen.Directory("corrected-constraints", "0.1.0", WRITTEN, end=end) for end in ("checkpoint", "kill")]
+)
+def test_standalone_folder(tmp_path, stored):
+    folder = stored.unpack(tmp_path)
     for statements in (CURRENT, ["DELETE FROM handle"]):
-        with exdbsql.connect(str(tmp_path)) as connection:
+        with exdbsql.connect(folder) as connection:
             check(connection)
             for sql in statements:
                 connection.execute(sql)
@@ -61,22 +51,11 @@ def test_standalone_folder(tmp_path, ending):
 
 @pytest.mark.slow
 def test_cluster_folders(tmp_path):
-    cluster = released.MixedCluster(tmp_path)
-    cluster.commit = released.COMMIT
-    try:
-        cluster.initialize(loopback.free_ports(6).start, "CREATE TABLE other (id integer);", is_disk=True)
-        cluster.start_all()
-        with cluster.connect(0) as connection:
-            connection.autocommit = True
-            for sql in WRITTEN:
-                connection.execute(sql)
-        cluster.upgrade_together()
+    with LOGGED.running(tmp_path) as cluster:
         for node in range(3):
-            with cluster.connect(node) as connection:
-                connection.execute("SET read_consistency = linearizable")
-                connection.commit()
+            with cluster.connect_consistent(node) as connection:
                 check(connection)
-                for sql in CURRENT if node == 2 else ():
-                    connection.execute(sql)
-    finally:
-        cluster.stop()
+        cluster.activate()
+        with cluster.connect(2) as connection:
+            for sql in CURRENT:
+                connection.execute(sql)

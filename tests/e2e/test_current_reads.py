@@ -29,6 +29,7 @@ def committed(connection, sql, *parameters):
     return cursor
 
 
+@pytest.mark.slow
 def test_write_on_one_node_and_use_the_next(cluster, three):
     for key, (a, b, c) in enumerate(list(itertools.permutations(three)) * 8):
         committed(a, "INSERT INTO parent VALUES (%s, 0)", key)

@@ -18,10 +18,10 @@ from http_client import readiness
 from exdbsql.cluster.host.placement import STEADY_S
 from exdbsql.common.address import Address
 from exdbsql.daemon.config import check_config
-from exdbsql.daemon.drain import IDLE_S
 from exdbsql.daemon.local_cluster import LocalCluster
-from exdbsql.daemon.serve import open_configured
+from exdbsql.daemon.node import open_configured
 from exdbsql.protocol import messages
+from exdbsql.server.drain import IDLE_S
 from exdbsql.server.service import SqlService
 from exdbsql.shell.cli import main
 from forked import Popen
@@ -73,6 +73,7 @@ def rows_after_restart(cluster):
         return [n for (n,) in con.execute("SELECT n FROM t ORDER BY n")]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_standalone", [False, True])
 def test_unfinished_work_outlasts_the_idle_sessions(tmp_path, is_standalone):
     with serving(tmp_path, is_standalone=is_standalone) as cluster, ExitStack() as stack, ThreadPoolExecutor() as pool:
@@ -109,6 +110,7 @@ def test_unfinished_work_outlasts_the_idle_sessions(tmp_path, is_standalone):
         assert rows_after_restart(cluster) == [1, 2, 3, 4, 5, 6]
 
 
+@pytest.mark.slow
 def test_waiting_for_events_or_for_a_login_does_not_keep_a_node_running(tmp_path):
     with (
         serving(tmp_path) as cluster,
@@ -133,6 +135,7 @@ def test_waiting_for_events_or_for_a_login_does_not_keep_a_node_running(tmp_path
         assert cluster.processes[0].wait(60) == 0
 
 
+@pytest.mark.slow
 def test_an_arriving_request_and_an_advisory_lock_are_unfinished_work(tmp_path):
     with serving(tmp_path) as cluster, ExitStack() as stack:
         sender, locker, idle = (stack.enter_context(connect(cluster)) for _ in range(3))
@@ -154,6 +157,7 @@ def test_an_arriving_request_and_an_advisory_lock_are_unfinished_work(tmp_path):
         assert locker.execute("SELECT pg_advisory_unlock(1)").fetchall() == [(True,)]
 
 
+@pytest.mark.slow
 def test_the_timeout_rolls_a_transaction_back(tmp_path):
     with serving(tmp_path, timeout=0.5) as cluster, connect(cluster) as stuck:
         stuck.execute("BEGIN; INSERT INTO t VALUES (1)")
@@ -191,6 +195,7 @@ def test_a_session_has_a_grace_between_its_statements_until_the_last_call(tmp_pa
         eventually(lambda: not service.links)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("second", [signal.SIGTERM, "end of input"])
 def test_a_node_serves_through_its_delay_until_a_second_reason_to_stop(tmp_path, second):
     with serving(tmp_path, delay=600) as cluster:
@@ -225,6 +230,7 @@ def test_a_node_that_was_never_ready_has_no_delay(tmp_path):
         assert process.wait(60) == 0
 
 
+@pytest.mark.slow
 def test_a_preferred_leader_hands_over_for_good_and_the_last_voters_wait_for_its_clients(tmp_path):
     with serving(tmp_path, 3) as cluster, connect(cluster) as con, connect(cluster, 1) as other:
         con.execute("ALTER CLUSTER PREFER LEADER 0")

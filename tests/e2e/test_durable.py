@@ -116,7 +116,7 @@ def test_what_was_acknowledged_survives_kill(tmp_path: Path) -> None:
     assert len(there) > 50
 
 
-def test_one_process_has_a_database_open(tmp_path: Path) -> None:
+def test_a_second_process_reads_an_open_database(tmp_path: Path) -> None:
     folder = tmp_path / "db"
     script = "import sys, exdbsql; print(exdbsql.connect(sys.argv[1]).execute('SELECT a FROM t').fetchall())"
     with exdbsql.connect(folder) as con, exdbsql.connect(str(folder)) as second:
@@ -124,8 +124,7 @@ def test_one_process_has_a_database_open(tmp_path: Path) -> None:
         con.commit()
         second.execute("INSERT INTO t VALUES (1)")
         second.commit()
-        other = python(script, folder)
-        assert f"is open already, in process {os.getpid()}" in other.stderr
+        assert python(script, folder).stdout == "[(1,)]\n"
         assert con.execute("SELECT a FROM t").fetchall() == [(1,)]
     assert python(script, folder).stdout == "[(1,)]\n"
 

@@ -58,6 +58,7 @@ def app(cluster):
         yield con
 
 
+@pytest.mark.slow
 def test_they_fire_once_on_the_origin(cluster, app):
     app.execute("CREATE ROLE ann LOGIN; GRANT CREATE ON SCHEMA public TO ann; LISTEN pgrst")
     with connect(cluster, 1, user="ann") as ann, connect(cluster, 2, "exdb") as elsewhere:
@@ -79,6 +80,7 @@ def test_they_fire_once_on_the_origin(cluster, app):
         assert moved.execute(TRIGGERS).fetchall() == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("locks", ["wait", "optimistic"])
 def test_conflicts_repeat_no_effect(cluster, app, locks):
     app.execute("CREATE TABLE t ()")
@@ -97,6 +99,7 @@ def test_conflicts_repeat_no_effect(cluster, app, locks):
     assert app.execute("SELECT count(*) FROM watch.log").fetchall() == [(25,)]
 
 
+@pytest.mark.slow
 def test_dumps_restore_them_without_firing(cluster, app):
     app.execute("CREATE TABLE t (a int PRIMARY KEY); COMMENT ON TABLE t IS 'x'")
     address = f"exdb://{cluster.address(0)}"
@@ -113,5 +116,6 @@ def test_dumps_restore_them_without_firing(cluster, app):
                 assert sorted(copy.execute(query)) == sorted(app.execute(query))
 
 
+@pytest.mark.slow
 def test_the_released_shell_works_beside_them(cluster, app):
-    assert "public.old" in released.run(CLIENT, f"exdb://{cluster.address(0)}/app", commit=released.LEVEL_4_COMMIT)
+    assert "public.old" in released.run(CLIENT, f"exdb://{cluster.address(0)}/app", commit=released.LATEST_COMMIT)

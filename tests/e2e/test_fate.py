@@ -83,6 +83,7 @@ class CounterAlone(Counter):
                 con = None
 
 
+@pytest.mark.slow
 def test_every_transaction_runs_once_whichever_node_is_killed(cluster: LocalCluster) -> None:
     with cluster.connect(0) as con:
         con.executemany("INSERT INTO sites VALUES (?, ?, 'XX')", [(row, f"{row}: 0") for row in range(CLIENTS)])

@@ -74,7 +74,7 @@ class Chain(DeployedCluster):
 def chain(request, tmp_path_factory):
     folder, (sql_port, _, peer_port, _, hidden_port) = tmp_path_factory.mktemp("chain"), free_ports(5)
     (folder / "schedules.toml").write_text(SCHEDULES)
-    options = ["--sites=north", f"--schedules={folder}/schedules.toml", *["--confined"] * (request.param == "confined")]
+    options = ["--sites=north", f"--schedules={folder}/schedules.toml", f"--{request.param}"]
     ports = [f"--sql-port={sql_port}", f"--cluster-port={peer_port}"]
     subprocess.run([EXDBSQL, "init", folder / "chain", *options, *ports], check=True)
     chain = Chain(folder / "chain")
@@ -141,6 +141,7 @@ def test_a_row_that_is_larger_than_a_connection_arrives(chain):
 
 def test_a_large_entry_arrives_while_the_leader_commits(chain):
     chain.define("CREATE TABLE manual (id int PRIMARY KEY, owner text, body text)", "CREATE TABLE beat (n int)")
+    chain.define("GRANT SELECT ON manual, beat TO sites")
     with chain.writing(HUB, "INSERT INTO beat VALUES ({n})"):
         chain.fill(HUB, "manual", 1, width=40_000)
         chain.wait_for(SITE, lambda: chain.checksum(SITE, "manual") == chain.checksum(HUB, "manual"), 300)
@@ -148,6 +149,7 @@ def test_a_large_entry_arrives_while_the_leader_commits(chain):
 
 def test_a_snapshot_arrives_while_the_leader_commits(chain):
     chain.define("CREATE TABLE part (id int PRIMARY KEY, owner text, body text)", "CREATE TABLE junk (body text)")
+    chain.define("GRANT SELECT ON part, junk TO sites")
     chain.link.limit = 0
     chain.fill(HUB, "part", 1500)
     chain.run(HUB, *["INSERT INTO junk VALUES (repeat('x', 3000000))"] * 12, "TRUNCATE junk")  # This compacts the log.

@@ -32,6 +32,7 @@ def load(url, table, *options):
     assert "notes:" not in done.stdout
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["replicated", "distributed"])
 def test_no_node_generates_an_imported_key(urls, kind):
     insert = f"INSERT INTO {kind}_t DEFAULT VALUES RETURNING id"

@@ -136,4 +136,6 @@ def test_a_standalone_database_becomes_the_first_node(nodes):
     nodes.sql(1, "INSERT INTO t DEFAULT VALUES")
     assert nodes.sql(2, "SELECT count(DISTINCT n) FROM t") == [(2,)]
     assert nodes.sql(0, "SELECT n FROM l") == [(5,)]
-    assert "--join" in run("serve", nodes.folder / "0").output
+    assert "is open already" in run("serve", nodes.folder / "0").output
+    nodes.kill(0)
+    assert "--join" in run("serve", (nodes.folder / "0").rename(nodes.folder / "moved")).output

@@ -44,6 +44,7 @@ class Writer:
                 self.stop.wait(0.05)
 
 
+@pytest.mark.slow
 def test_nothing_acknowledged_is_lost_and_nothing_refused_appears(cluster: LocalCluster) -> None:
     rng = random.Random(20261122)
     stop = threading.Event()

@@ -11,6 +11,7 @@ from exdbsql.daemon.initialize import InitPlan, write_cluster
 from forked import Popen
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(200)
 def test_a_dead_machine_is_replaced(tmp_path: Path) -> None:
     base = loopback.free_ports(8).start

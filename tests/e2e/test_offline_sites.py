@@ -15,7 +15,7 @@ import psycopg
 import pytest
 
 from exdbsql.daemon.config import load_config
-from exdbsql.daemon.serve import open_configured
+from exdbsql.daemon.node import open_configured
 from exdbsql.daemon.site_schedules import sample_schedules
 from local_cluster import EXDBSQL, DeployedCluster
 
@@ -148,7 +148,7 @@ def set_up(chain):
         schedules = schedules.replace(sample, faster)
     (chain.folder / "fast.toml").write_text(schedules)
     hosts, sites = (",".join(map(address_of, nodes)) for nodes in (chain.voters, chain.sites[:2]))
-    chain.init("--hosts", hosts, "--sites", sites, "--schedules", chain.folder / "fast.toml")
+    chain.init("--hosts", hosts, "--sites", sites, "--trusted", "--schedules", chain.folder / "fast.toml")
     for voter in chain.voters:
         chain.start(voter)
     chain.wait_ready(HUB)
@@ -156,7 +156,7 @@ def set_up(chain):
     chain.run(HUB, f"INSERT INTO price SELECT n, {chain.sites[0]} + n % 3, 100 FROM generate_series(1, 300) n", "exdb")
     for site in chain.sites[:2]:
         chain.start(site)
-    chain.init("--add-site", address_of(chain.sites[2]))
+    chain.init("--add-site", address_of(chain.sites[2]), "--trusted")
     chain.start(chain.sites[2])
     for site in chain.sites:
         chain.wait_ready(site)

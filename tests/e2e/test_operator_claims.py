@@ -113,7 +113,7 @@ def test_only_show_gives_the_version_of_exdbsql(con):
 
 
 def test_the_table_of_releases_has_this_version():
-    assert f"| {RELEASE} | This version | `{VERSION}` |" in section("upgrading.md", "Upgrading")
+    assert f"| This version | | `{VERSION}` |" in section("upgrading.md", "Upgrading")
 
 
 def test_states_of_a_node():

@@ -50,6 +50,7 @@ def test_a_command_that_needs_unix_points_to_the_image(command):
     assert not Path("data").exists()
 
 
+@pytest.mark.slow
 def test_each_request_for_the_disk_says_what_to_do(monkeypatch):
     requests = [
         "CREATE TABLE d (n int) WITH (storage = disk)",
@@ -73,6 +74,7 @@ def stored_files():
     return {path: path.read_bytes() for path in Path("data").rglob("*") if path.is_file() and path.name != "lock"}
 
 
+@pytest.mark.slow
 def test_a_folder_with_table_files_stays_unchanged_and_its_backup_opens():
     with exdbsql.connect("data") as con:
         con.autocommit = True
@@ -124,6 +126,7 @@ class MixedCluster(LocalCluster):
             self.wait_for(node, lambda: con.execute(COUNT.format(table)).fetchall() == [(3000,)])
 
 
+@pytest.mark.slow
 def test_a_member_without_rocksdict_follows_tables_on_disk(tmp_path):
     cluster = MixedCluster.create(tmp_path / "cluster")
     cluster.environment["EXDBSQL_DATABASE_DB_SEGMENT_SIZE"] = str(48 << 20)  # each FILL spills and is staged

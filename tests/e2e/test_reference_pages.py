@@ -59,7 +59,7 @@ def test_every_public_name_and_connection_member_is_documented():
     assert not undocumented([*exdbsql.__all__, *members], "python-api.md")
 
 
-@pytest.mark.parametrize("name", ["connect", "init_runtime", "load_dictionary", "open_database", "discover"])
+@pytest.mark.parametrize("name", ["connect", "open", "init_runtime", "load_dictionary", "open_database", "discover"])
 def test_every_argument_is_documented(name):
     assert not undocumented(inspect.signature(getattr(exdbsql, name)).parameters, "python-api.md")
 

@@ -102,6 +102,7 @@ def test_only_a_quorum_callback_changes_the_default_of_founding():
     assert exdbsql.ClusterParams(0, "TCP", nodes, quorumCallback=bool, founding="all").founds_with_all
 
 
+@pytest.mark.slow
 def test_two_emptied_nodes_found_no_second_cluster(tmp_path):
     cluster = LocalCluster.create(tmp_path, schema="CREATE TABLE t (k int);")
     cluster.popen = forked.Popen
@@ -110,10 +111,11 @@ def test_two_emptied_nodes_found_no_second_cluster(tmp_path):
             con.execute("INSERT INTO t VALUES (1)")
         for node in range(3):
             cluster.kill(node)
+        earlier = len(cluster.log(0))  # The first start may have waited for node 2 as well.
         for node in (0, 1):
             shutil.rmtree(tmp_path / f"state{node}")
             cluster.start(node)
-        eventually(lambda: "not heard of: node 2; every listed node" in cluster.log(0))
+        eventually(lambda: "not heard of: node 2; every listed node" in cluster.log(0)[earlier:])
         with cluster.connect(0) as con, pytest.raises(exdbsql.NoQuorumError):
             con.execute("SELECT count(*) FROM t")
 

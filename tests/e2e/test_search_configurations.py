@@ -1,5 +1,6 @@
 """An index and a generated column over a user's text search configuration, on three durable nodes."""
 
+import pytest
 import released
 
 SETUP = """
@@ -20,6 +21,7 @@ main()
 """
 
 
+@pytest.mark.slow
 def test_all_nodes_agree_after_a_restart(tmp_path):
     with released.running(tmp_path, "", is_disk=True, upgraded={0, 1, 2}) as cluster:
         with cluster.connect_consistent(0) as con:
@@ -31,4 +33,4 @@ def test_all_nodes_agree_after_a_restart(tmp_path):
                     assert con.execute(QUERY).fetchall() == [("Hôtels", "own", "'hotel':1")]
             cluster.stop()
             cluster.start_all()
-        assert "Hôtels" in released.run(SHELL, cluster.url(1), commit=released.LEVEL_4_COMMIT)
+        assert "Hôtels" in released.run(SHELL, cluster.url(1), commit=released.LATEST_COMMIT)

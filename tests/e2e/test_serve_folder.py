@@ -202,6 +202,7 @@ def test_every_command_takes_a_port_and_the_password_file(tmp_path, monkeypatch)
                 assert CliRunner().invoke(main, [command[0], "-h"]).output.startswith("Usage:")
 
 
+@pytest.mark.slow
 def test_a_client_without_an_engine_binds_the_domains_of_fields(tmp_path):
     with server(tmp_path / "shop") as (_, url):
         with psycopg.connect(url, autocommit=True) as con:

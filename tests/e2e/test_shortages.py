@@ -72,6 +72,7 @@ def is_each_shortage_known(cluster):
     return True
 
 
+@pytest.mark.slow
 def test_equal_disks_fill_together(cluster):
     for table in TABLES:
         with ThreadPoolExecutor(6) as pool:
@@ -83,6 +84,7 @@ def test_equal_disks_fill_together(cluster):
         expect_room(cluster, table)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("table", TABLES)
 def test_nearly_equal_disks_fill_one_after_another(cluster, table):
     for node, megabytes in ((0, 5), (1, 1)):
@@ -100,6 +102,7 @@ def test_nearly_equal_disks_fill_one_after_another(cluster, table):
     expect_room(cluster, table)
 
 
+@pytest.mark.slow
 def test_another_program_fills_all_disks_and_the_nodes_restart(cluster):
     assert (insert(cluster, 0, "memory", 10), insert(cluster, 0, "disk", 60)) == (10, 60)
     expect_rows(cluster, "disk", 60)
@@ -116,6 +119,7 @@ def test_another_program_fills_all_disks_and_the_nodes_restart(cluster):
     expect_rows(cluster, "memory", 13)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("table", TABLES)
 def test_one_full_node_waits_and_resumes(cluster, table):
     """Each table has its own cluster. The space of a dropped table could otherwise hold the new rows."""
@@ -134,6 +138,7 @@ def test_one_full_node_waits_and_resumes(cluster, table):
     expect_rows(cluster, table, 45)
 
 
+@pytest.mark.slow
 def test_a_node_with_room_refuses_writes_that_need_full_nodes(cluster):
     cluster.sql(2, "CREATE LOCAL TABLE own (body bytea)")
     with cluster.fault("full disk", 0), cluster.fault("full disk", 1):
@@ -144,6 +149,7 @@ def test_a_node_with_room_refuses_writes_that_need_full_nodes(cluster):
     expect_room(cluster, "memory")
 
 
+@pytest.mark.slow
 def test_file_descriptors_run_out(cluster):
     """The first round meets the opening of the table files and of modules. The second meets their flushes."""
     victim, other = (cluster.leader() + 1) % 3, cluster.leader()
@@ -161,6 +167,7 @@ def test_file_descriptors_run_out(cluster):
     assert len(cluster.digests("disk")) == 1
 
 
+@pytest.mark.slow
 def test_an_entry_waits_for_the_file_of_a_time_zone(cluster):
     """The first index loads the modules, so that only the zone is missing for the second."""
     change = "CREATE INDEX ON {} ((at AT TIME ZONE place))"

@@ -72,6 +72,7 @@ def check_return(cluster, sick, healthy):
         assert len(cluster.digests(table)) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fault", "role", "cluster"),
     [
@@ -126,6 +127,7 @@ def test_a_commit_on_a_hung_node_loses_its_connection(cluster):
     assert len(cluster.digests("counter")) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("absence", "megabytes"), [("kill", 20), soak("kill", 80), soak("network cut", 20)])
 def test_nobody_waits_for_a_node_that_catches_up(cluster, absence, megabytes):
     sick, healthy = sick_and_healthy(cluster, "follower")
@@ -159,6 +161,7 @@ def test_a_leader_whose_entries_do_not_arrive_resigns(cluster):
     check_return(cluster, sick, healthy)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("role", ["leader", soak("follower")])
 def test_a_node_with_the_only_slow_disk_is_left_out(cluster, role):
     sick, healthy = sick_and_healthy(cluster, role)
@@ -173,6 +176,7 @@ def test_a_node_with_the_only_slow_disk_is_left_out(cluster, role):
     check_return(cluster, sick, healthy)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("restarted", ["leader", soak("all"), soak("none")])
 def test_nodes_whose_disks_are_all_slow_keep_one_leader(cluster, restarted):
     victims = {"leader": [cluster.leader()], "all": NODES, "none": []}[restarted]

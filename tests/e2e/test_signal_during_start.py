@@ -24,6 +24,7 @@ main()
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("event", "ending"), [("import", "exdbsql.api"), ("open", ".wal")])
 def test_the_first_process_of_a_container_stops_during_its_start(tmp_path, event, ending):
     unshare = ["unshare", "--pid", "--fork", "--kill-child", *(["--map-root-user"] if os.geteuid() else [])]

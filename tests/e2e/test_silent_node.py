@@ -36,6 +36,7 @@ def test_whoever_waits_for_a_paused_node_is_told(cluster: LocalCluster) -> None:
         cluster.processes[2].send_signal(signal.SIGCONT)
 
 
+@pytest.mark.slow
 def test_a_commit_at_a_paused_node_has_a_name_that_says_what_became_of_it(cluster: LocalCluster) -> None:
     """It is void for all who ask while the node is paused, and so it stays when that wakes up and finds it."""
     con = exdbsql.connect(target(cluster, 2))

@@ -16,7 +16,7 @@ SCHEDULES = '[[scatter]]\nnodes = [0]\ninterval = "1s"\n'
 @pytest.mark.slow
 def test_the_lag_of_an_offline_site_survives_a_restart_of_the_hub(tmp_path):
     (tmp_path / "own.toml").write_text(SCHEDULES, encoding="utf-8")
-    port, options = free_ports(6)[0], ["--sites", "north,south", "--confined", "--schedules", tmp_path / "own.toml"]
+    port, options = free_ports(6)[0], ["--sites", "north,south", "--schedules", tmp_path / "own.toml"]
     ports = ["--sql-port", str(port), "--cluster-port", str(port + 3)]
     subprocess.run([EXDBSQL, "init", tmp_path / "chain", *options, *ports], check=True)
     chain = DeployedCluster(tmp_path / "chain", popen=forked.Popen)

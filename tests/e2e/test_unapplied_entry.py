@@ -38,6 +38,7 @@ def follow_guide(folder, start):
     return done.stderr
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_disk", [True, False], ids=["durable", "in memory"])
 def test_a_new_cluster_gets_all_earlier_commits(tmp_path, is_disk):
     cluster = DefectiveCluster.create(tmp_path / "mycluster", is_disk=is_disk)

@@ -36,6 +36,7 @@ print((resident_bytes() - before) >> 20)
 """
 
 
+@pytest.mark.slow
 @pytest.mark.rocksdb
 def test_deferred_events_and_locked_rows_stay_within_the_limit(tmp_path):
     cluster = LocalCluster.create(tmp_path / "cluster", 1)

@@ -9,6 +9,8 @@ import pytest
 
 from exdbsql.api import load_dictionary
 from exdbsql.client.remote_session import connect_remote
+from exdbsql.cluster.features import SUPPORTED_LEVEL
+from exdbsql.cluster.information import MemberInfo
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.common.address import Address
@@ -16,7 +18,7 @@ from exdbsql.database.database import Database
 from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.database import Database as Engine
 from exdbsql.replication.replicator import Replication
-from exdbsql.schema.errors import ClusterStoppedError, CommitOutcomeUnknownError, NoQuorumError
+from exdbsql.schema.errors import ClusterError, ClusterStoppedError, CommitOutcomeUnknownError, NoQuorumError
 from exdbsql.server.service import SqlService
 
 SCHEMA = """
@@ -95,6 +97,7 @@ class ModelLog:
 
     def __init__(self) -> None:
         self.nodes: list[ModelNode] = []
+        self.node_ids: set[int] = set()
         self.entries: list[tuple[Origin, bytes]] = []
         self.submitted = 0
         self.has_quorum = True
@@ -142,7 +145,8 @@ class ModelReads:
 class ModelNode:
     """What `Replication` needs of a cluster node, over a ModelLog."""
 
-    feature_level = 2
+    feature_level = SUPPORTED_LEVEL
+    round_trips = SimpleNamespace(allowance_ms=lambda node_id: 0)
 
     def __init__(self, log: ModelLog, node_id: int, replication: Replication) -> None:
         self.log = log
@@ -154,11 +158,17 @@ class ModelNode:
         self.outcomes: dict[str, str] = {}
         self.unheard: Callable[[object], object] | None = None
         log.nodes.append(self)
+        log.node_ids.add(node_id)
         replication.log.use_level(self.feature_level)
 
     def members(self):
-        """The model has no connections between nodes."""
-        return []
+        """The other nodes, which are no voters. Only `send_to_peer` reaches them."""
+        return [MemberInfo(one, "", 0, "active") for one in self.log.node_ids if one != self.node_id]
+
+    def send_to_peer(self, node_id, arguments):
+        call, peer = Call(), next((one for one in self.log.nodes if one.node_id == node_id), None)
+        call.settle(peer.replication.peer_sessions.answer(self.node_id, arguments) if peer else ClusterError("away"))
+        return call
 
     @property
     def place(self) -> tuple[int, int]:
@@ -207,14 +217,6 @@ class ModelNode:
 
     def read_mark(self) -> None:
         self.require_quorum()
-
-    def supports_level(self, level: int) -> bool:
-        return True
-
-    def require_level(self, level: int, feature: str) -> None:
-        for node in self.log.nodes:
-            node.feature_level = max(node.feature_level, level)
-            node.replication.log.use_level(node.feature_level)
 
     def require_quorum(self) -> None:
         if self.stopped:

@@ -5,8 +5,8 @@ from pathlib import Path
 from typing import Any
 
 from exdbsql.database.database import Database
-from exdbsql.engine.compat.text_ddl import fingerprint
 from exdbsql.engine.durability.storage import Storage
+from exdbsql.engine.upgrade.text_ddl import fingerprint
 
 
 def opened(folder: Path) -> Database:

@@ -75,8 +75,6 @@ def costs(dictionary, nodes, in_transaction):
         replication = Replication(engine, node_id) if nodes > 1 else None
         if replication is not None:
             replication.attach_node(ModelNode(log, node_id, replication))
-            replication.log.use_level(2)
-            replication.log.use_level = lambda level: None  # A real node calls it only when the level changes.
         databases.append(Database(f"node{node_id}", engine, replication))
     with databases[0], databases[0].connect() as con:
         con.autocommit = True

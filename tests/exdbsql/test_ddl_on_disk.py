@@ -137,16 +137,7 @@ def test_nodes_agree_although_only_one_has_the_table_on_disk(monkeypatch, tmp_pa
         assert made.on_all(lambda other: (sqlstates, contents(other.execute))) == {0: expected, 1: expected}
 
 
-def test_a_rewrite_beyond_the_memory_limit_needs_feature_level_3(monkeypatch):
-    with connected(monkeypatch, "disk") as sql:
-        create(sql, 600)
-        engine = sql.__self__._session.engine
-        engine.features.records_layouts, engine.memory.limit = False, 100_000
-        with pytest.raises(exdbsql.OperationalError) as caught:
-            sql("ALTER TABLE t ALTER few TYPE text")
-        assert caught.value.sqlstate == "53200"
-
-
+@pytest.mark.sampled
 @pytest.mark.parametrize(("kind", "spill"), [("", 1000), ("", None), ("DISTRIBUTED", None)])
 @pytest.mark.parametrize("alters_first", [False, True])
 def test_keys_follow_the_positions_of_their_labels(monkeypatch, kind, spill, alters_first):

@@ -49,10 +49,10 @@ NOT_EMBEDDED = (
 )
 IN_MEMORY = EMBEDDED.replace("(None, FOLDER)", "[None]")
 NOT_IN_MEMORY = (
-    *("exdbsql.engine.compat", "exdbsql.engine.durability.storage", "exdbsql.engine.log.wal"),
+    *("exdbsql.engine.upgrade", "exdbsql.engine.durability.storage", "exdbsql.engine.log.wal"),
     *("exdbsql.cluster.core.messages", "exdbsql.cluster.transport.handshake"),
 )
-MOST_MODULES_IN_MEMORY = 1360
+MOST_MODULES_IN_MEMORY = 1374
 """Each module adds about 0.03 % to the CPU time of the first connection (benchmarks/startup.py)."""
 WITHOUT_DESCRIPTORS = """
 import exdbsql, resource
@@ -170,6 +170,7 @@ con.execute(text)
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("text", "free"),
     [

@@ -81,6 +81,7 @@ def test_a_node_that_is_paused_comes_back_and_the_death_of_one_stops_nobody(tmp_
     assert by_rank(output) == {0: ["goes on"], 1: ["goes on"], 2: ["came back"]}
 
 
+@pytest.mark.slow
 def test_the_example_runs_over_mpi_too(tmp_path: Path) -> None:
     output = run(tmp_path, [sys.executable, str(ROOT / "examples" / "cluster_embedded.py"), "mpi"])
     for rank in range(PROCESSES):

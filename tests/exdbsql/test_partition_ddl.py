@@ -77,6 +77,7 @@ def test_a_later_write_does_not_use_the_former_bounds(pair, start, key, ddl, for
     assert first.execute(f"SELECT * FROM {former}").fetchall() == []
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("order", [1, -1])
 @pytest.mark.parametrize(
     "rivals",

@@ -10,7 +10,8 @@ from waiting import eventually
 from .confined_chain import confined_chain
 
 SCHEMA = """
-CREATE DISTRIBUTED TABLE customer (name text PRIMARY KEY, email text UNIQUE) WITH (on_error = quarantine);
+CREATE DISTRIBUTED TABLE customer (name text PRIMARY KEY, email text UNIQUE)
+    WITH (on_error = quarantine, strict_conflicts = false);
 CREATE DISTRIBUTED TABLE price (sku int PRIMARY KEY);
 """
 

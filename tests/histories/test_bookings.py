@@ -11,7 +11,6 @@ from contextlib import ExitStack, contextmanager, suppress
 
 import psycopg
 import pytest
-import released
 from bookings import FLIGHTS, SCHEMA, ZONE, Attempt, History, anomalies, stored_rows
 from relays import Relays
 
@@ -33,7 +32,8 @@ from exdbsql.cluster.host import runtime
 runtime.ReplicaConfig = partial(runtime.ReplicaConfig, compact_entries={LOG_ENTRIES})
 restore = Core.restore
 Core.restore = lambda *arguments: (restore(*arguments), print("installed a snapshot", flush=True))
-{released.CLI}
+from exdbsql.shell.cli import main
+main()
 """
 """A node with its own zone files and a short log, which reports its snapshots."""
 OWN_TABLES = {"desk": "LOCAL", "scan": "DISTRIBUTED"}
@@ -55,11 +55,10 @@ MIGRATION = [
 class ZonedCluster(LocalCluster):
     """Each node has its own rules for `ZONE`. They rotate with `updates`."""
 
-    commit, updates = None, 0
+    updates = 0
 
     def command(self, node):
-        python = released.python(SERVE, self.commit) if self.commit else [sys.executable, "-c", SERVE]
-        return [*python, *super().command(node)[1:], "--until-eof"]
+        return [sys.executable, "-c", SERVE, *super().command(node)[1:], "--until-eof"]
 
     def start(self, node):
         zones, rules = self.folder / f"zones{node}", RULES[(node + self.updates) % 3]
@@ -180,14 +179,13 @@ class Run:
         return found
 
 
-def problems_of(folder, seed, more_faults=0, commit=None):
+def problems_of(folder, seed, more_faults=0):
     ports, rng = free_ports(9), random.Random(seed)
     write_cluster(folder, InitPlan(3, ports[0], ports[3], is_disk=True), "")
     for node in NODES:
         path = folder / f"node{node}.toml"
         path.write_text(path.read_text().replace("[cluster]\n", f'[cluster]\nlisten = "127.0.0.1:{ports[6 + node]}"\n'))
     cluster = ZonedCluster(folder, popen=forked.Popen)
-    cluster.commit = commit
     with Relays({ports[3 + node]: ports[6 + node] for node in NODES}) as relays, cluster:
         run = Run(cluster, relays)
         run.execute(0, SCHEMA + "CREATE TYPE class AS ENUM ('economy', 'first')")
@@ -222,13 +220,6 @@ def test_each_fault_once(tmp_path):
 @pytest.mark.timeout(1800)
 def test_many_faults(tmp_path):
     assert problems_of(tmp_path, int(os.environ.get("HISTORY_SEED", "2")), more_faults=30) == []
-
-
-@pytest.mark.soak
-@pytest.mark.timeout(400)
-def test_the_release_of_level_2_fails(tmp_path):
-    found = "\n".join(problems_of(tmp_path, seed=1, commit=released.LEVEL_2_COMMIT))
-    assert "passenger (0, " in found and "desk has" in found
 
 
 @pytest.mark.parametrize(

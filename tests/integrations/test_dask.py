@@ -217,6 +217,7 @@ def test_a_conflict_that_is_resolved_during_the_read_gives_no_duplicate(nodes, u
 def test_a_read_agrees_with_gathering_everything(nodes, url, seed):
     generator = random.Random(seed)
     nodes[0].execute("CREATE DISTRIBUTED TABLE t (a text, b integer, v integer, PRIMARY KEY (a, b))")
+    nodes[0].execute("ALTER TABLE t SET (strict_conflicts = false)")  # A read takes equal rows for one.
     outcomes = set()
     for _ in range(12):
         for _ in range(generator.randrange(1, 12)):

@@ -1,4 +1,4 @@
-"""The SQLAlchemy dialect works on an upgraded member of a mixed cluster, and refuses a server of the first release."""
+"""The SQLAlchemy dialect works on both kinds of member during a rolling upgrade."""
 
 from datetime import date
 from decimal import Decimal
@@ -7,22 +7,16 @@ import pytest
 import released
 import sqlalchemy as sa
 
+from exdbsql.common.client_defaults import postgresql_defaults
 
-@pytest.fixture(scope="module")
-def cluster(tmp_path_factory):
-    with released.running(tmp_path_factory.mktemp("mixed"), "", upgraded={1, 2}) as nodes:
+
+@pytest.fixture
+def cluster(tmp_path):
+    with released.running(tmp_path, "", commit=released.LATEST_COMMIT) as nodes:
         yield nodes
 
 
-def test_server_of_the_first_release(tmp_path):
-    with (
-        released.running(tmp_path, "", commit=released.COMMIT) as cluster,
-        pytest.raises(sa.exc.NotSupportedError, match="needs a newer version of the server"),
-    ):
-        sa.create_engine(f"exdbsql://{cluster.address(0)}").connect()
-
-
-def test_upgraded_member(cluster):
+def test_before_and_after_the_upgrade_of_a_member(cluster):
     engine = sa.create_engine(f"exdbsql://{cluster.address(2)}", poolclass=sa.NullPool)
     table = sa.Table(
         "item",
@@ -37,7 +31,10 @@ def test_upgraded_member(cluster):
         table.metadata.create_all(connection)
         assert connection.scalars(table.insert().returning(table.c.id), [row, row]).all() == [1, 2]
         assert connection.execute(table.select().where(table.c.id == 2)).mappings().all() == [{"id": 2} | row]
+        for name, value in postgresql_defaults(hub_only=False).items():
+            assert connection.scalar(sa.select(sa.func.current_setting(name))) == value
     assert sa.Table(table.name, sa.MetaData(), autoload_with=engine).c.keys() == table.c.keys()
+    cluster.upgrade(2)
     with engine.begin() as connection:
         connection.exec_driver_sql("SET synchronous_commit = all")
         connection.execute(table.update().values(price=table.c.price + 1))

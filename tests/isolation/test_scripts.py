@@ -129,12 +129,6 @@ class ModelNode:
     def require_quorum(self) -> None:
         pass
 
-    def supports_level(self, level: int) -> bool:
-        return True
-
-    def require_level(self, level: int, feature: str) -> None:
-        pass
-
     def wait_ready(self, timeout: float | None = None, wait: object = None) -> None:
         pass
 

@@ -28,8 +28,8 @@ def parse():
         choices=[*servers.PLACES, "releases", *VOTERS],
         default="node",
         help="node (default) or disk: a served durable node with a memory limit, and storage = auto or disk; "
-        "cluster: three such nodes with memory, disk and auto; releases: a release, whose folder this version "
-        "must then serve (20 seeds cover all combinations); sites or hub: DISTRIBUTED tables on three sites and one or "
+        "cluster: three such nodes with memory, disk and auto; releases: the latest release, whose folder this version "
+        "must then serve (4 seeds cover all combinations); sites or hub: DISTRIBUTED tables on three sites and one or "
         "three voters, which need no PostgreSQL",
     )
     add("--commit", help="run the code of this commit instead of the working tree")

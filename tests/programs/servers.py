@@ -129,7 +129,10 @@ class Nodes(LocalCluster):
         return [sys.executable, "-P", tiny_batches.__file__, *command[1:]]
 
     def is_ready(self, node):
-        return super().is_ready(node) if len(self.nodes) > 1 else self.connect(node).close() is None
+        if len(self.nodes) > 1:
+            return super().is_ready(node)
+        self.connect(node).close()
+        return True
 
     def check(self):
         """Fail if a node has logged an error or has stopped."""

@@ -1,9 +1,8 @@
-"""A current node runs generated programs, and a member of the latest release keeps the same rows.
+"""A node of the latest release runs generated programs, and an upgraded member keeps the same rows.
 
-Below the newest feature level, results may differ from PostgreSQL's. It only tells the generator the definitions.
+The release's results may differ from PostgreSQL's, which only tells the generator the definitions.
 """
 
-import re
 from contextlib import closing
 
 import pytest
@@ -15,11 +14,6 @@ from .sessions import Session
 from .upgrades import TABLES
 
 REPLICATED = f"{TABLES} AND relpersistence = 'p'"
-NEWER = re.compile(
-    r"pg_logical_emit_message|\[-?\d+:-?\d+\]=|\[(0|-\d+)(:-?\d+)?\] :?=|^INSERT INTO \S+ \([^)]*\[-\d+:-\d+\]"
-    r"|\ntext search configuration \w+ requires"
-)
-"""What the release refuses, in a statement or its error. Nothing else may need a later feature level."""
 
 
 def contents(cluster, node):
@@ -30,10 +24,10 @@ def contents(cluster, node):
 @pytest.mark.soak
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("seed", range(1, 5))
-def test_the_release_applies_and_recovers_a_program(postgresql, tmp_path, seed):
+def test_an_upgraded_node_applies_and_recovers_a_program_of_the_release(postgresql, tmp_path, seed):
     postgresql.empty()
     with (
-        released.running(tmp_path, "", is_disk=True, upgraded={0}) as cluster,
+        released.running(tmp_path, "", is_disk=True, upgraded={1}) as cluster,
         closing(Session(cluster.url(0))) as session,
         closing(Session(postgresql.url(0))) as reference,
     ):
@@ -44,9 +38,6 @@ def test_the_release_applies_and_recovers_a_program(postgresql, tmp_path, seed):
             if step.startswith("\\"):
                 continue
             outcome = session.run(step)
-            told = f"{step}\n{outcome.message}"
-            assert outcome.sqlstate != "XX000", told
-            assert "feature level" not in outcome.message or NEWER.search(told), told
             if not outcome.sqlstate:
                 reference.run(step)
             else:
@@ -56,9 +47,7 @@ def test_the_release_applies_and_recovers_a_program(postgresql, tmp_path, seed):
                 assert contents(cluster, 1) == expected, step
                 rows += sum(map(len, expected.values()))
         expected = contents(cluster, 0)
-        cluster.kill(0)
-        cluster.upgraded = frozenset()
-        cluster.start(0)
-        cluster.wait_ready(0)
-        assert contents(cluster, 0) == contents(cluster, 1) == expected
-        assert rows and not any(LOGGED_ERROR.search(cluster.log(node, 100_000)) for node in cluster.nodes)
+        for node in (0, 1):
+            cluster.change_version(node)
+            assert contents(cluster, node) == expected
+        assert rows and not any(LOGGED_ERROR.search(cluster.log(node, 100_000)) for node in (1, 2))

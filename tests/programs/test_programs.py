@@ -38,9 +38,9 @@ def test_definitions_keep_their_meaning(postgresql, monkeypatch):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("first", [0, pytest.param(6, marks=pytest.mark.soak), 2, 8, 14])
+@pytest.mark.parametrize("first", [0, 3, soak(1), soak(2)])
 def test_the_folder_of_a_release_opens(postgresql, first):
-    """A program can leave no rows. The next seed with the same writer then follows."""
+    """Each first seed has another writer. After a program that leaves no rows, the next of its writer follows."""
     upgrade = Upgrade(postgresql)
     for seed in range(first, 4 * len(WRITERS), len(WRITERS)):
         _, failure = upgrade.generate(seed, 150)

@@ -1,4 +1,4 @@
-"""A release writes a folder with a program, and this version must serve the same rows from it.
+"""The latest release writes a folder with a program, and this version must serve the same rows from it.
 
 The release is its own reference, because its results may have been wrong. PostgreSQL follows the statements that the
 release accepts, only to tell the generator the definitions. The first step says how the release runs and ends.
@@ -20,19 +20,7 @@ from .generator import Generator
 from .servers import ROLES, Nodes
 from .sessions import DATA, Failure, Session
 
-RELEASES = (
-    released.COMMIT,
-    released.LEVEL_1_COMMIT,
-    released.LEVEL_2_COMMIT,
-    released.LEVEL_3_COMMIT,
-    released.LEVEL_4_COMMIT,
-    released.LEVEL_5_COMMIT,
-)
-WRITERS = [
-    f"\\release {commit} {mode} {end}"
-    for mode, end in (("embedded", "killed"), ("served", "closed"), ("served", "killed"), ("embedded", "closed"))
-    for commit in RELEASES
-]
+WRITERS = [f"\\release {mode} {end}" for end in ("killed", "closed") for mode in ("embedded", "served")]
 CONFIGURATION = """[database]
 name = "exdb"
 schema = "schema.sql"
@@ -45,16 +33,16 @@ TABLES = "SELECT oid::regclass::text FROM pg_class WHERE oid >= 16384 AND relkin
 
 
 class Writer:
-    """A release that has the folder of `nodes` open."""
+    """The release, which has the folder of `nodes` open."""
 
-    def __init__(self, nodes, commit, mode):
+    def __init__(self, nodes, mode):
         self._nodes, target = nodes, str(nodes.folder / "state0")
         if mode == "served":
-            nodes.use(commit)
+            nodes.use(released.LATEST_COMMIT)
             nodes.start(0)
             nodes.wait_ready(0)
             target = f"exdb://{nodes.address(0)}/"
-        command = [*released.python(Path(release_client.__file__).read_text(), commit), target]
+        command = [*released.python(Path(release_client.__file__).read_text()), target]
         self._client = forked.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 
     def run(self, statement):
@@ -87,7 +75,7 @@ class Upgrade:
         """Nothing outlives a program."""
 
     def _run(self, heading, steps, counts):
-        _, commit, mode, end = heading.split()
+        _, mode, end = heading.split()
         done = [heading]
         self._postgresql.empty()
         with ExitStack() as stack:
@@ -96,7 +84,7 @@ class Upgrade:
             path = nodes.folder / "node0.toml"
             current = path.read_text()
             path.write_text(CONFIGURATION.format(nodes.address(0)))
-            writer = stack.enter_context(closing(Writer(nodes, commit, mode)))
+            writer = stack.enter_context(closing(Writer(nodes, mode)))
             for role in ROLES:
                 writer.run(f"CREATE ROLE {role}")
             for step in steps:

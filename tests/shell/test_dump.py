@@ -97,6 +97,7 @@ def state(folder):
         return dictionary.to_sql(), rows, values.fetchall(), access.objects, access.defaults, access.view_options
 
 
+@pytest.mark.slow
 def test_everything_reloads(tmp_path):
     (tmp_path / "script.sql").write_text(ROLES + SCRIPT, encoding="utf-8")
     run(tmp_path, "shell", "./source", "-f", "script.sql")

@@ -59,4 +59,4 @@ def has_no_groups(table, dictionary, node):
 def test_a_bug_is_found(monkeypatch, world, bug, says):
     monkeypatch.setattr(*bug)
     with pytest.raises(Violation, match=says):
-        [world(seed).run() for seed in (204, *range(20))]
+        [world(seed).run() for seed in (92, 204, *range(20))]

@@ -5,6 +5,7 @@ import pytest
 from exdbsim.chain import Chain
 from exdbsim.chain_counters import ChainCounters
 from exdbsim.chain_deletes import ChainDeletes
+from exdbsim.chain_lagging import ChainLagging
 from exdbsim.checks import Violation
 from exdbsim.runs import counts_of
 from exdbsql.engine.distributed import counter_merge, dependents, row_merge
@@ -24,7 +25,7 @@ from exdbsql.engine.mvcc.dots.pn_counters import Total
         pytest.param(range(14, 300), marks=pytest.mark.soak),
     ],
 )
-@pytest.mark.parametrize("mode", ["chain", "chain-deletes", "chain-counters"])
+@pytest.mark.parametrize("mode", ["chain", "chain-deletes", "chain-counters", "chain-lagging"])
 def test_confined_sites_converge(mode, seeds):
     assert counts_of(mode, seeds).keys() >= {"sold", "commits"}
 
@@ -46,6 +47,13 @@ def test_a_broken_rule_is_found(monkeypatch, bug):
     monkeypatch.setattr(*bug)
     with pytest.raises(Violation):
         [Chain(seed).run() for seed in range(30)]
+
+
+@pytest.mark.slow
+def test_a_judge_that_ignores_its_lag_is_found(monkeypatch):
+    monkeypatch.setattr(row_merge.RowMerge, "_voter_lags", lambda self, ours: False)
+    with pytest.raises(Violation, match="lagged"):
+        [ChainLagging(seed).run() for seed in range(60)]
 
 
 def trusting_relays(self, winning_deletes=Submission._winning_deletes):

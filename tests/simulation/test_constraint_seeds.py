@@ -1,4 +1,4 @@
-"""NOT VALID constraints and "ddl1" entries, under crashes and partitions (R1)."""
+"""NOT VALID constraints, also as the text of feature level 1, under crashes and partitions (R1)."""
 
 from collections import Counter
 
@@ -8,7 +8,6 @@ from exdbsim.engine_machine import OPENING, SCHEMA, EngineMachine
 from exdbsim.runs import first_failure, run_seed
 from exdbsql.engine.txn.integrity.foreign_keys import NO_LINKS
 from exdbsql.schema.ddl.parser import parse_ddl
-from logged_ddl import text_entry
 
 
 class Orphans(EngineMachine):
@@ -27,7 +26,7 @@ class Orphans(EngineMachine):
     ddl_share = 0
 
     def command(self, rng):
-        return text_entry(rng.choice(self.ddl)) if rng.random() < 0.15 else super().command(rng)
+        return self.ddl_command(rng.choice(self.ddl), rng) if rng.random() < 0.15 else super().command(rng)
 
     def _works(self):
         return self._write, self._define
@@ -66,20 +65,25 @@ class Orphans(EngineMachine):
         return result
 
 
+class OlderOrphans(Orphans):
+    first_level = 1
+
+
+@pytest.mark.parametrize("machine", [Orphans, OlderOrphans])
 @pytest.mark.parametrize("seeds", [range(4), pytest.param(range(4, 20), marks=pytest.mark.soak)], ids=["few", "many"])
-def test_verdicts_are_equal_and_constraints_hold(seeds):
+def test_verdicts_are_equal_and_constraints_hold(seeds, machine):
     for seed in seeds:
-        run_seed(seed, machine=Orphans, disks=seed % 2 == 1)
+        run_seed(seed, machine=machine, disks=seed % 2 == 1)
 
 
 @pytest.mark.parametrize(
-    ("rule", "result", "says"),
+    ("rule", "result", "machine", "says"),
     [
-        ("engine.txn.certifying.certification.reference_violation", None, "a new orphan"),
-        ("engine.ddl.ddl_commits.links_to_recheck", NO_LINKS, "a new orphan"),
-        ("engine.compat.text_changes.validate_rows", None, "validated key"),
+        ("engine.txn.certifying.certification.reference_violation", None, Orphans, "a new orphan"),
+        ("engine.ddl.ddl_commits.links_to_recheck", NO_LINKS, Orphans, "a new orphan"),
+        ("engine.upgrade.text_changes.validate_rows", None, OlderOrphans, "validated key"),
     ],
 )
-def test_a_broken_rule_is_found(monkeypatch, rule, result, says):
+def test_a_broken_rule_is_found(monkeypatch, rule, result, machine, says):
     monkeypatch.setattr(f"exdbsql.{rule}", lambda *arguments: result)
-    assert first_failure(range(30), lambda replica: None, Orphans, says=says) is not None
+    assert first_failure(range(30), lambda replica: None, machine, says=says) is not None

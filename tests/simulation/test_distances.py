@@ -166,9 +166,9 @@ def test_equally_far_readers_hold_their_leases_during_commits(round_trips_ms, re
     assert not gaps_while_reading(far_cluster(round_trips_ms, disks=disks), readers, writers=[0, 1, 2])
 
 
-def test_short_leases_have_gaps_between_far_nodes():
+def test_short_leases_have_gaps_between_far_nodes(monkeypatch):
+    monkeypatch.setattr("exdbsql.cluster.core.leases.LONGEST_LEASES", 1)
     world = far_cluster([300] * 3)
-    world.allows_long = False
     assert gaps_while_reading(world, [0, 1], 500).keys() == {0, 1}
     assert not world.sent[LongLeaderCheck, 1] and not any(node.marker.backs_long_leases for node in world.nodes)
 

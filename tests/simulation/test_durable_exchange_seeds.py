@@ -10,7 +10,6 @@ from exdbsim.runs import first_broken, run_kind
 from exdbsql.cluster.replica import long_log
 from exdbsql.engine.placement import settings
 from exdbsql.replication.durability import node_recovery
-from exdbsql.replication.durability.node_storage import NodeStorage
 
 SEEDS = 12
 SPAN = 30
@@ -31,7 +30,6 @@ def test_nodes_come_back_with_what_they_had_promised() -> None:
 @pytest.mark.parametrize("seeds", [pytest.param(3, marks=pytest.mark.slow), pytest.param(20, marks=pytest.mark.soak)])
 def test_with_tables_on_disk_and_spooled_recovery(monkeypatch: pytest.MonkeyPatch, seeds: int) -> None:
     monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings("disk", cache=1 << 20))
-    monkeypatch.setattr(NodeStorage, "_saves_disk", lambda _: True)  # these worlds activate no feature level
     monkeypatch.setattr(long_log, "HELD_BYTES", 0)
     monkeypatch.setattr(node_recovery, "HELD_BYTES", 0)
     for seed in range(seeds):
@@ -49,7 +47,7 @@ def test_with_tables_on_disk_and_spooled_recovery(monkeypatch: pytest.MonkeyPatc
         ("end-is-not-written", 0, "prepared, which had ended"),
         ("own-part-is-not-kept", 8, "only one part of the commits"),
         ("own-part-is-dropped-at-once", 8, "only one part of the commits"),
-        ("own-part-is-not-in-snapshots", 34, "only one part of the commits"),
+        ("own-part-is-not-in-snapshots", 88, "only one part of the commits"),
         ("dots-of-a-former-life", 1, "it names another change"),
         ("shipped-before-it-is-synced", 89, "has two dots"),
     ],

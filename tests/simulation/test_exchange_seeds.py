@@ -5,6 +5,7 @@ Every operation is atomic (R11), and no change is lost or taken for another (R10
 
 import pytest
 
+from exdbsim.exchange_machine import ExchangeMachine
 from exdbsim.exchange_world import ExchangeWorld
 from exdbsim.runs import first_broken
 from exdbsql.engine.distributed.row_merge import RowMerge
@@ -58,7 +59,6 @@ def test_a_broken_rule_is_found(broken: str, first: int, says: str) -> None:
     ("broken", "first", "says"),
     [
         ("dots-of-a-former-life", 0, "it names another change"),
-        ("dots-of-rows-given-up", 104, "it names another change"),
         ("settled-with-a-dot-that-is-used", 0, "it names another change"),
         ("vector-of-what-was-dropped", 0, "covers"),
         ("vector-without-its-last-row", 0, "covers"),
@@ -75,6 +75,13 @@ def test_a_dot_that_is_used_twice_or_lost_is_found(broken: str, first: int, says
     failure = first_broken(range(first, first + SPAN), broken, says)
     assert failure is not None
     assert str(failure).endswith(f" exchange {broken}"), "it says how to replay it"
+
+
+def test_a_node_that_gives_up_rows_needs_new_dots(monkeypatch) -> None:
+    """A log below feature level 3 has no layouts, so a node that has missed a rename gives up the rows of that table."""
+    monkeypatch.setattr(ExchangeMachine, "first_level", 0)
+    seeds = range(121, 121 + SPAN)
+    run(next(seed for seed in seeds if first_broken([seed], "dots-of-rows-given-up", "it names another change")))
 
 
 @pytest.mark.parametrize(

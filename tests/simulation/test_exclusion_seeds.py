@@ -8,7 +8,6 @@ from exdbsim.checks import Violation
 from exdbsim.engine_machine import SCHEMA, EngineMachine
 from exdbsim.lock_world import KEYS, SESSIONS, LockWorld, Session, SimulatedHost
 from exdbsim.runs import first_failure, run_seed
-from exdbsql.cluster.features import LOCK_EPOCHS
 from exdbsql.cluster.locks.overlap import ALL, OverlappingKeys
 from exdbsql.engine.txn.writes.references import set_constraints
 from exdbsql.schema.ddl.parser import parse_ddl
@@ -23,13 +22,6 @@ class Bookings(EngineMachine):
 
     schema = f"{SCHEMA} CREATE TABLE booking (id int PRIMARY KEY, room int, during int4range, {ONCE} DEFERRABLE);"
     ddl_share = 0
-
-    def __init__(self, *arguments):
-        super().__init__(*arguments)
-        self.use_level(2)
-
-    def use_level(self, level):
-        super().use_level(2)
 
     def _works(self):
         return (self._book,)
@@ -101,7 +93,7 @@ class BookingSession(Session):
         points = rng.choices(KEYS, k=rng.randrange(4)) + [self.key]
         texts = [f"[{point - rng.random():.2f},{point + rng.random():.2f}]" for point in points]
         self.plan = [((1, parse_type("numrange").coerce(text)), EXCLUSIVE) for text in texts]
-        if self.world.hosts[self.node.id].has_epochs() and rng.random() < 0.3:
+        if rng.random() < 0.3:
             self.plan.insert(rng.randrange(len(texts)), (ALL, EXCLUSIVE))
 
     def excludes(self, key, mode):
@@ -116,18 +108,6 @@ class BookingWorld(LockWorld):
         self.sessions += [BookingSession(self, node, number) for number in range(SESSIONS)]
 
 
-class EscalatingWorld(BookingWorld):
-    """These locks escalate only at a feature level that has lock epochs."""
-
-    def start_sessions(self):
-        if self.is_strict:
-            self.alive()[0].replica.submit_feature_level(LOCK_EPOCHS)
-            assert self.run_until(
-                self.now + 10_000, lambda: all(self.hosts[one.id].has_epochs() for one in self.alive())
-            )
-        super().start_sessions()
-
-
 @pytest.mark.parametrize(
     "seeds",
     [pytest.param(range(3), marks=pytest.mark.slow), pytest.param(range(3, 60), marks=pytest.mark.soak)],
@@ -138,10 +118,10 @@ def test_no_node_has_a_double_booking(seeds):
         run_seed(seed, machine=(Bookings, Migrations, PlainBookings)[seed % 3], disks=seed % 4 > 1)
 
 
-@pytest.mark.parametrize("seeds", [range(1), pytest.param(range(1, 100), marks=pytest.mark.soak)], ids=["few", "many"])
+@pytest.mark.parametrize("seeds", [range(2), pytest.param(range(2, 100), marks=pytest.mark.soak)], ids=["few", "many"])
 def test_overlapping_ranges_have_one_holder(seeds):
     for seed in seeds:
-        (BookingWorld if seed % 2 else EscalatingWorld)(seed).run()
+        BookingWorld(seed).run()
 
 
 @pytest.mark.parametrize(

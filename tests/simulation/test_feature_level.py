@@ -7,7 +7,7 @@ from exdbsim.engine_machine import EngineMachine
 from exdbsim.runs import first_failure, run_seed
 from exdbsim.world import World
 from exdbsql.cluster.core.phases import IN_CLUSTER
-from exdbsql.cluster.features import LEVEL_5_FORMS, SUPPORTED_LEVEL
+from exdbsql.cluster.features import SUPPORTED_LEVEL
 from exdbsql.cluster.replica.agreements import Agreements
 
 
@@ -26,20 +26,20 @@ class Activations(World):
         positions.setdefault(level, core.applied)
         if any(other > level and core.applied >= position for other, position in positions.items()):
             raise Violation(f"node {node.id} has lost the feature level")
-        if isinstance(node.machine, EngineMachine) and node.machine.engine.features.has_level_5() != (
-            level >= LEVEL_5_FORMS
-        ):
+        if isinstance(node.machine, EngineMachine) and node.machine.replication.log.level != level:
             raise Violation(f"the engine of node {node.id} has another feature level")
         if level < SUPPORTED_LEVEL:
             node.replica.submit_feature_level(level + 1)
             self.turn(node)
 
 
-class WithoutDdl(EngineMachine):
-    ddl_share = 0
+class Upgraded(EngineMachine):
+    """Its log has DDL in the form of each level."""
+
+    first_level, ddl_share = 0, 0.2
 
 
-@pytest.mark.parametrize(("seeds", "options"), [(8, {}), (2, {"machine": WithoutDdl})], ids=["consensus", "engine"])
+@pytest.mark.parametrize(("seeds", "options"), [(8, {}), (4, {"machine": Upgraded})], ids=["consensus", "engine"])
 def test_an_activated_level_stays_active(seeds, options):
     worlds = [run_seed(seed, kind=Activations, disks=seed % 2 == 1, **options) for seed in range(seeds)]
     assert any(SUPPORTED_LEVEL in levels for world in worlds for levels in world.active_from.values())

@@ -3,9 +3,8 @@
 import pytest
 
 from exdbsim.checks import Violation
-from exdbsim.confined_star import ConfinedStar
 from exdbsim.flapping import Flapping, FlappingNetwork
-from exdbsim.runs import counts_of, run_seed
+from exdbsim.runs import counts_of
 from exdbsql.cluster.exchange.idle_runs import IdleRuns
 from exdbsql.cluster.transport import resumption
 from exdbsql.cluster.transport.resumption import Assembler, Index
@@ -53,15 +52,3 @@ def test_a_broken_rule_is_found(monkeypatch, bug, says):
     monkeypatch.setattr(*bug)
     with pytest.raises(Violation, match=says):
         [Flapping(seed).run() for seed in range(12)]
-
-
-class QuietStar(ConfinedStar):
-    def equip(self, node):
-        super().equip(node)
-        for peer in self.nodes:
-            node.replica.core.sites.note_level(peer.id, knows_quiet=True)
-
-
-@pytest.mark.parametrize("seeds", [range(2), pytest.param(range(2, 60), marks=pytest.mark.soak)])
-def test_confined_sites_converge_with_rare_heartbeats(seeds):
-    assert all(run_seed(seed, kind=QuietStar).counts["invented"] for seed in seeds)

@@ -6,9 +6,9 @@ from exdbsim.engine_machine import SCHEMA, EngineMachine
 from exdbsim.runs import first_failure, run_seed
 from exdbsim.world import World
 from exdbsql.cluster.core.phases import IN_CLUSTER
-from exdbsql.engine.compat.index_rules import _BY_LEVEL as RULES
 from exdbsql.engine.txn.certifying.certification import CertificationHistory
 from exdbsql.engine.txn.certifying.write_set import WriteSet
+from exdbsql.engine.upgrade.index_rules import _BY_LEVEL as RULES
 from exdbsql.replication.commit_ids import NAME_BYTES
 from exdbsql.schema.errors import ConflictError
 from logged_ddl import text_entry
@@ -18,12 +18,18 @@ SPELLINGS = ("İ", "i", "İ".lower())
 """The first equals the second under the current rules, and the third under the old ones."""
 
 
+@pytest.fixture(autouse=True)
+def entries_without_keys(monkeypatch):
+    """The releases that wrote these levels sent no index keys."""
+    monkeypatch.setattr("exdbsql.engine.txn.certifying.index_keys.CostlyKeys.for_entry", lambda *_: None)
+
+
 class Emails(EngineMachine):
     """Compares each verdict with a scan of all rows. At level 1, the index also comes and goes."""
 
     schema = f"{SCHEMA} CREATE TABLE person (id int PRIMARY KEY, email text); {INDEX};"
     index, spellings, level = INDEX, SPELLINGS, 1
-    ddl_share = 0
+    first_level = ddl_share = 0
     replica = None
 
     def command(self, rng):
@@ -102,10 +108,10 @@ def test_verdicts_follow_the_rules_of_the_active_level(machine, seeds):
 @pytest.mark.parametrize(
     ("rule", "broken"),
     [
-        ("engine.compat.index_rules._BY_LEVEL", {0: RULES[1], 1: RULES[1]}),
-        ("engine.compat.index_rules._BY_LEVEL", {0: RULES[0], 1: RULES[0]}),
-        ("engine.compat.index_rules._different", lambda index, old: index),
-        ("engine.compat.index_rules.same", lambda *values: True),
+        ("engine.upgrade.index_rules._BY_LEVEL", {0: RULES[1], 1: RULES[1]}),
+        ("engine.upgrade.index_rules._BY_LEVEL", {0: RULES[0], 1: RULES[0]}),
+        ("engine.upgrade.index_rules._different", lambda index, old: index),
+        ("engine.upgrade.index_rules.same", lambda *values: True),
         ("engine.replication.snapshot_import._install_history", lambda *arguments: None),
         ("engine.mvcc.tables.table.StoredTable.retired_indexes", lambda store: ()),
         ("engine.replication.snapshot_import.CertificationHistory", HistoryWithoutRules),
@@ -119,5 +125,5 @@ def test_a_broken_rule_is_found(monkeypatch, rule, broken):
 @pytest.mark.slow
 @pytest.mark.parametrize("levels", [(0,), (0, 1, 2)])
 def test_the_rules_of_level_2_at_another_level_are_found(monkeypatch, levels):
-    monkeypatch.setattr("exdbsql.engine.compat.index_rules._BY_LEVEL", {at: RULES[min(at, 1)] for at in levels})
+    monkeypatch.setattr("exdbsql.engine.upgrade.index_rules._BY_LEVEL", {at: RULES[min(at, 1)] for at in levels})
     assert first_failure(range(60), lambda replica: None, Patterns, kind=LateActivation, says="verdict") is not None

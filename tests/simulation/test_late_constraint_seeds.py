@@ -14,7 +14,6 @@ from exdbsim.runs import first_failure, run_seed
 from exdbsql.engine.ddl.violations import scan_rows
 from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.placement.settings import StorageSettings
-from exdbsql.replication.large.large_rows import ROW_PIECES
 from exdbsql.schema.errors import Error, IntegrityError
 from exdbsql.schema.model.objects.table import Table
 from logged_ddl import execute_ddl
@@ -50,14 +49,10 @@ class LateMachine(EngineMachine):
 
     def __init__(self, node_id):
         super().__init__(node_id)
-        self.use_level(0)
         self.engine.placement.settings = StorageSettings(self.storage)
         self.engine.placement.allows_disk = lambda table: self.storage == "disk"
         self.engine.placement.place([self.engine.table("d")])
         self._model = {}
-
-    def use_level(self, level):
-        super().use_level(ROW_PIECES)
 
     def command(self, rng):
         if rng.random() < 0.1:

@@ -28,7 +28,7 @@ def test_many_seeds(first):
     ("target", "method", "result", "symptom"),
     [
         (LockServer, "_note_applied", None, "lost a conflict"),
-        (LockTable, "are_free", True, "both hold|lost a conflict"),
+        (LockTable, "_holders", [], "both hold|lost a conflict"),
         (LockClient, "_held_locks", (), "both hold|lost a conflict"),
         (LockServer, "overdue", (), "wait for ever|locks remain"),
         (LockTable, "_resolve_cycles", None, "wait for ever"),
@@ -36,7 +36,7 @@ def test_many_seeds(first):
     ],
     ids=[
         "stale grant",
-        "unchecked grant or commit",
+        "unchecked grant",
         "no reclaim",
         "dead node keeps locks",
         "no deadlock detection",
@@ -47,10 +47,6 @@ def test_a_broken_rule_is_detected(monkeypatch, target, method, result, symptom)
     monkeypatch.setattr(target, method, lambda *_: result)
     with pytest.raises(Violation, match=symptom):
         [LockWorld(seed).run() for seed in range(100)]
-
-
-def grants_before_an_unlocked_commit(self, node_id, requests, proposal):
-    self._log.append(node_id, proposal, self.table.are_free(requests))
 
 
 def releases_whatever_the_outcome(self):
@@ -74,7 +70,6 @@ def forgets_the_rest_after_a_wait(self, rest, notify, outcome):
 @pytest.mark.parametrize(
     ("target", "method", "broken"),
     [
-        (LockServer, "_commit_if_free", grants_before_an_unlocked_commit),
         (LockServer, "release_committed", releases_whatever_the_outcome),
         (LockClient, "_reclaim", reclaims_without_its_commits),
         (LockTable, "_go_on", forgets_the_rest_after_a_wait),
@@ -118,12 +113,8 @@ def test_a_broken_rule_of_escalation_is_detected(monkeypatch, method, broken, sy
         [EscalationWorld(seed).run() for seed in range(100)]
 
 
-def test_an_advisory_lock_that_is_reclaimed_too_late_is_detected(monkeypatch):
-    def never_late(self, node_id, held, reclaim=LockServer._reclaim):
-        self._absent[node_id] = 0
-        reclaim(self, node_id, held)
-
-    monkeypatch.setattr(LockServer, "_reclaim", never_late)
+def test_an_advisory_lock_that_is_revoked_without_an_entry_is_detected(monkeypatch):
+    monkeypatch.setattr("exdbsql.cluster.replica.replica.Replica.append_revocation", lambda *_: None)
     monkeypatch.setattr("exdbsql.cluster.locks.server.RECONNECT_S", 0)
     monkeypatch.setattr("exdbsql.cluster.locks.server.LINGER_S", 0.001)  # it outlasts the faults of these seeds
     with pytest.raises(Violation, match="did not notice"):

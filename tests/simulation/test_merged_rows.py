@@ -9,6 +9,8 @@ from exdbsim.replica_network import ReplicaNetwork
 from exdbsql.engine.distributed import pieces
 from exdbsql.schema.errors import ConflictError
 
+LENIENT = "SET exdbsql.default_strict_conflicts = off"
+
 
 @pytest.fixture(params=[2, 1000], ids=["large", "small"])
 def world(request, tmp_path, monkeypatch):
@@ -17,6 +19,7 @@ def world(request, tmp_path, monkeypatch):
     with closing(ReplicaNetwork(made, tmp_path, 3, is_star=True)) as made.network:
         made.nodes = made.network.nodes
         for node in made.nodes:
+            node.con.execute(LENIENT)
             node.con.execute("CREATE DISTRIBUTED TABLE t (id int, site int, version int, PRIMARY KEY (id, site))")
             node.con.execute("INSERT INTO t SELECT generate_series(1, 30), 1, 0")
         assert not conflicts(made, 1, 2)
@@ -92,6 +95,7 @@ def test_a_version_that_returns_after_a_restore_is_reported_over_an_evicted_row(
     with closing(ReplicaNetwork(world, tmp_path, 3, is_star=False)) as world.network:
         hub, site, other = world.nodes = world.network.nodes
         for node in world.nodes:
+            node.con.execute(LENIENT)
             node.con.execute("CREATE DISTRIBUTED TABLE t (id int PRIMARY KEY, site int, version int)")
         world.restore(site)
         world.upsert(site, key=1, site=1, version=7)

@@ -21,7 +21,6 @@ class Moves(EngineMachine):
         return (self._move,)
 
     def _move(self, transaction, rng):
-        self.engine.features.sends_keys = True
         for _ in range(rng.randint(1, 3)):
             mark = transaction.savepoint()
             one = f"id = {rng.randrange(40)} WHERE name = {rng.randrange(4)}"
@@ -50,7 +49,7 @@ class BulkMoves(Moves):
     refusals = (ConflictError,)
 
     def _move(self, transaction, rng):
-        self.engine.features.has_level_4, transaction.is_bulk = lambda: True, rng.random() < 0.5
+        transaction.is_bulk = rng.random() < 0.5
         super()._move(transaction, rng)
 
 

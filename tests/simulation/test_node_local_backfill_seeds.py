@@ -21,7 +21,6 @@ from exdbsql.engine.bulk.preparation import prepare_on_origin
 from exdbsql.engine.bulk.publication import large_commit
 from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.txn.large.spilling import spill_table
-from exdbsql.replication.large.large_rows import ROW_PIECES
 from exdbsql.replication.state_machine import transaction_command
 from exdbsql.schema.errors import ConflictError
 from logged_ddl import execute_ddl
@@ -42,15 +41,11 @@ class BackfillMachine(EngineMachine):
 
     def __init__(self, node_id):
         super().__init__(node_id)
-        self.use_level(0)
         self.engine.placement.settings = StorageSettings(self.storage)
         self.engine.placement.allows_disk = lambda table: self.storage == "disk"
         self.engine.placement.place(map(self.engine.table, KINDS))
         self._model, self._dots = {name: {} for name in KINDS}, {}
         self._backfill, self._proposed = iter(()), {}
-
-    def use_level(self, level):
-        super().use_level(ROW_PIECES)
 
     def command(self, rng):
         name, kind = rng.choice([*KINDS]), rng.random()

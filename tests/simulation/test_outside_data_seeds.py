@@ -7,7 +7,6 @@ import pytest
 
 from exdbsim.engine_machine import SCHEMA, EngineMachine
 from exdbsim.runs import first_failure, run_seed
-from exdbsql.cluster.features import ENTRY_INDEX_KEYS
 from exdbsql.engine.txn.integrity import constraints
 from exdbsql.schema.values import time_zones
 from exdbsql.schema.versioning import outside_data
@@ -49,10 +48,6 @@ class Shifts(EngineMachine):
     def __init__(self, node_id):
         self.hours = next(self.lives) % 2
         super().__init__(node_id)
-        self.use_level(0)
-
-    def use_level(self, level):
-        super().use_level(ENTRY_INDEX_KEYS)
 
     def command(self, rng):
         Zone.hours = self.hours

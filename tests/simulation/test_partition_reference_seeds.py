@@ -4,7 +4,6 @@ import pytest
 
 from exdbsim.engine_machine import SCHEMA, EngineMachine
 from exdbsim.runs import first_failure, run_seed
-from exdbsql.cluster.features import LEVEL_3_DDL
 from logged_ddl import execute_ddl
 
 
@@ -17,13 +16,6 @@ class ReferencingMachine(EngineMachine):
         "CREATE TABLE child0 PARTITION OF child FOR VALUES IN (0); CREATE TABLE child1 PARTITION OF child DEFAULT;"
     )
     ddl_share = 0
-
-    def __init__(self, *arguments):
-        super().__init__(*arguments)
-        self.use_level(0)
-
-    def use_level(self, level):
-        super().use_level(LEVEL_3_DDL)
 
     def _works(self):
         return self._insert, self._insert, self._insert, self._move, self._detach_or_attach

@@ -21,7 +21,6 @@ from exdbsql.engine.bulk.prevalidation import Prevalidation
 from exdbsql.engine.ddl.resolution import resolve
 from exdbsql.engine.txn.integrity.removals import Removal
 from exdbsql.replication.large import preparations
-from exdbsql.replication.large.large_rows import ROW_PIECES
 from exdbsql.replication.large.preparations import staged_plan_of
 from exdbsql.schema.errors import Error
 from logged_ddl import execute_ddl
@@ -60,7 +59,6 @@ ORPHANING = "INSERT INTO d VALUES (9)", "DELETE FROM p WHERE id = 2"
 
 class SteppingMachine(StagingMachine):
     schema = StagingMachine.schema + TABLES
-    level = ROW_PIECES
     interrupted = 0
     steps_per_entry = 5, 20, 100
 

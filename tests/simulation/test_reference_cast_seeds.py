@@ -6,6 +6,7 @@ from exdbsim.engine_machine import SCHEMA, EngineMachine
 from exdbsim.runs import first_failure, run_seed
 from exdbsim.world import World
 from exdbsql.cluster.core.phases import IN_CLUSTER
+from exdbsql.engine.log.features import EntryRules
 
 
 class Codes(EngineMachine):
@@ -14,7 +15,7 @@ class Codes(EngineMachine):
         "CREATE TABLE child (id int PRIMARY KEY, code char(2) REFERENCES parent DEFERRABLE INITIALLY DEFERRED);"
         "CREATE INDEX ON child (code);"
     )
-    ddl_share = 0
+    first_level = ddl_share = 0
 
     def _works(self):
         return self._insert, self._insert, self._delete
@@ -62,12 +63,12 @@ def test_every_child_keeps_its_parent(seeds):
 @pytest.mark.parametrize(
     ("rule", "result"),
     [
-        ("replication.replicator.Replication._has_level", True),
-        ("replication.replicator.Replication._has_level", False),
+        ("engine.upgrade.levels.EntryRules", EntryRules(casts_references=True)),
+        ("engine.upgrade.levels.EntryRules", EntryRules(casts_references=False)),
         ("engine.txn.integrity.foreign_keys.Reference._cast_children", []),
         ("engine.txn.integrity.foreign_key_checks._keeps_padding", False),
     ],
 )
 def test_a_broken_rule_is_found(monkeypatch, rule, result):
-    monkeypatch.setattr(f"exdbsql.{rule}", lambda *arguments: result)
+    monkeypatch.setattr(f"exdbsql.{rule}", lambda *arguments, **options: result)
     assert first_failure(range(30), lambda replica: None, Codes, kind=LateActivation, says="has no parent") is not None

@@ -162,13 +162,3 @@ def test_a_snapshot_postpones_a_transfer_of_leadership_for_speed(is_repair):
     del world.deliver
     world.run_until(world.now + 3000)
     assert not has_long_work(runtime)
-
-
-@pytest.mark.parametrize(("period", "stops"), [(1, True), (1000, False)])
-def test_a_blocked_node_stops_if_its_leader_cannot_repair(period, stops):
-    world, leader, follower, _ = settled(0)
-    core = follower.replica.core
-    world.damage(follower, period)
-    core.health.on_connection_change(leader.id, reports_health=False)
-    world.write(leader, 10)
-    assert (Refused in world.events) == stops and len(leader.machine.applied) == 10

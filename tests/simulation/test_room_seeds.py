@@ -71,7 +71,7 @@ BUGS = {
         answering(lambda engine, ids, right: right or has_table_on_disk(engine, ids)),
         "despite ['on disk']",
     ),
-    "error is yes": (asking(reading=bool), "despite ['older']"),
+    "error is yes": (asking(reading=bool), "despite ['failing']"),
     "all say no": (answering(lambda *_: False), "all members have room"),
     "lost is ignored": (overlooking("lost"), "despite ['lost']"),
     "confined is ignored": (overlooking("confined"), "despite ['confined']"),

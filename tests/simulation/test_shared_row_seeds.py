@@ -11,7 +11,6 @@ import pytest
 
 from exdbsim.engine_machine import SCHEMA, EngineMachine
 from exdbsim.runs import first_failure, run_seed
-from exdbsql.cluster.features import LEVEL_4_DDL, LEVEL_5_FORMS
 from exdbsql.engine.ddl import ddl_commits
 from exdbsql.engine.ddl.truncation import replace_by_empty
 from exdbsql.engine.txn import commits
@@ -30,16 +29,8 @@ class Gates(EngineMachine):
     opening = (*EngineMachine.opening, f"INSERT INTO gate SELECT n, 0 FROM generate_series(1, {GATES}) n")
     ddl_share = 0
     isolations = ("repeatable read",)
-    level = LEVEL_5_FORMS
     changes = ("_turn", "_turn_all", "_truncate", "_redefine")
     takes_locks = has_ddl = True
-
-    def __init__(self, *arguments):
-        super().__init__(*arguments)
-        self.use_level(0)
-
-    def use_level(self, level):
-        super().use_level(self.level)
 
     def _works(self):
         return *[self._witness] * len(self.changes), *[getattr(self, name) for name in self.changes]
@@ -81,14 +72,13 @@ class Gates(EngineMachine):
 
 
 class OlderGates(Gates):
-    """Nodes of level 4 know neither the flag of locked reads nor the key `REDEFINED`."""
+    """At level 4, a redefinition counts as a rewrite, so the history never has the key `REDEFINED`."""
 
-    level = LEVEL_4_DDL
+    first_level = 4
 
     def _look(self):
         super()._look()
         assert certification.REDEFINED not in self.engine.table("gate").touched
-        assert not any(reads.are_locked for one in self._prepared for reads in one.write_set.read_set)
 
 
 class QuietGates(Gates):

@@ -10,7 +10,6 @@ import pytest
 
 from exdbsim.engine_machine import EngineMachine
 from exdbsim.runs import first_failure, run_seed
-from exdbsql.cluster.features import SYSTEM_ROWS
 from exdbsql.engine.history.recorder import History
 from exdbsql.engine.replication import snapshot_import
 from exdbsql.engine.txn.system import commands
@@ -24,11 +23,7 @@ pytestmark = pytest.mark.slow
 class SlotMachine(EngineMachine):
     def __init__(self, *arguments):
         super().__init__(*arguments)
-        self.use_level(0)
         self.seen = []
-
-    def use_level(self, level):
-        super().use_level(SYSTEM_ROWS)
 
     def command(self, rng):
         self.seen = self.seen[-4:] + all_slots(self.engine)

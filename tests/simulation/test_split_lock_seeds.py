@@ -28,8 +28,6 @@ def sessions(tmp_path, monkeypatch):
     monkeypatch.setattr(statement_locks, "most_keys", lambda engine: MOST_KEYS)
     monkeypatch.setattr(exdbsql, "open_database", partial(exdbsql.open_database, db_segment_size=1 << 30))
     with nodes(tmp_path, (1, 1), "CREATE TABLE t (id int PRIMARY KEY, n int)") as cluster:
-        for database in cluster.databases.values():
-            database.replication.prefer_level(4)
         made = [cluster.connect(0), cluster.connect(1)]
         for one in made:
             one.execute("SET row_locks = wait")

@@ -13,7 +13,6 @@ from exdbsim.engine_machine import SCHEMA, EngineMachine
 from exdbsim.runs import first_failure, run_seed
 from exdbsim.world import World
 from exdbsql.cluster.core.phases import NORMAL
-from exdbsql.cluster.features import STAGED_COMMITS
 from exdbsql.engine.builds.builder import Builds, OnlineBuilder
 from exdbsql.engine.bulk.preparation import prepare_on_origin
 from exdbsql.engine.ddl.resolution import resolve
@@ -40,14 +39,6 @@ class SummaryMachine(EngineMachine):
         "CREATE TABLE pet (id int PRIMARY KEY, owner int REFERENCES person);"
     )
     ddl_share = 0
-    level = STAGED_COMMITS
-
-    def __init__(self, node_id):
-        super().__init__(node_id)
-        self.use_level(0)
-
-    def use_level(self, level):
-        super().use_level(self.level)
 
     def _works(self):
         return self._transfer, self._transfer, self._claim, self._go_off_duty, self._name, self._name, self._load
@@ -172,7 +163,6 @@ class PreparingMachine(StagingMachine):
         "CREATE INDEX ON pet (owner); CREATE INDEX ON person (name); CREATE TABLE tag (id int PRIMARY KEY, n int UNIQUE);"
     )
 
-    level = large_rows.ROW_PIECES
     preparation_count = 0
 
     def _transfer(self, transaction, rng):
@@ -259,10 +249,6 @@ class RepeatingMachine(StagingMachine):
     def _repeat(self, transaction):
         self._aborted.append(transaction)
         self.repeated += 1
-
-
-class PiecesMachine(StagingMachine):
-    level = large_rows.ROW_PIECES
 
 
 class RivalWorld(World):
@@ -433,7 +419,7 @@ def tiny_pieces(monkeypatch):
 @pytest.mark.parametrize("seeds", SEEDS[1:])
 def test_parts_and_snapshots_in_pieces(seeds):
     worlds = (
-        run_seed(seed, machine=PiecesMachine, ranks=(1, 1, 1), disks=seed % 2 == 1, kind=RivalWorld) for seed in seeds
+        run_seed(seed, machine=StagingMachine, ranks=(1, 1, 1), disks=seed % 2 == 1, kind=RivalWorld) for seed in seeds
     )
     assert sum(node.machine.staged_commits for world in worlds for node in world.nodes if node.up)
 
@@ -442,7 +428,7 @@ def test_parts_and_snapshots_in_pieces(seeds):
 @pytest.mark.usefixtures("tiny_pieces")
 def test_a_reader_that_skips_pieces_is_found(monkeypatch):
     monkeypatch.setattr(staged_rows, "Joiner", lambda: SimpleNamespace(add=lambda piece: None))
-    assert first_failure(range(10), lambda replica: None, PiecesMachine, ranks=(1, 1, 1), kind=RivalWorld) is not None
+    assert first_failure(range(10), lambda replica: None, StagingMachine, ranks=(1, 1, 1), kind=RivalWorld) is not None
 
 
 @pytest.mark.soak

@@ -9,11 +9,11 @@ from exdbsim.staged_exchanges import KILLS, ROUND
 
 @pytest.mark.parametrize("kind", ["staged", "staged-durable"])
 def test_exchanges_in_steps_are_atomic(kind):
-    assert sum(run_kind(seed, kind).ended[True] for seed in (37, 2 * ROUND - 2)) > 0
+    assert sum(run_kind(seed, kind).ended[True] for seed in (1, 37, 2 * ROUND - 2)) > 0
 
 
 def test_an_outdated_scan_is_found():
-    assert first_broken([37, 2 * ROUND - 2], "scans-stay-cached", "outdated scan", "staged") is not None
+    assert first_broken([1, 37, 2 * ROUND - 2], "scans-stay-cached", "outdated scan", "staged") is not None
 
 
 @pytest.mark.slow
@@ -104,7 +104,7 @@ def test_a_bug_on_disk_is_found(bug, first, says):
 @pytest.mark.parametrize(
     ("kind", "seeds"),
     [
-        ("cancelled", [1, 2]),
+        ("cancelled", [0, 1]),
         pytest.param("cancelled-durable", [1, 2, 5], marks=pytest.mark.slow),
         pytest.param("cancelled", range(ROUND), marks=pytest.mark.soak),
         pytest.param("cancelled-durable", range(ROUND), marks=pytest.mark.soak),

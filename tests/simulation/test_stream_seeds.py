@@ -3,15 +3,16 @@
 1. All nodes have the same stream position at a log index, although node 1 records no history.
 2. The others give each commit the same changes in the same order, and its weight has room for them.
 3. A subscriber's unique index holds after each change, and the transient rows arrive.
+4. A node's own commits have room also between entries below feature level 5, which have none in the cluster's stream.
 """
 
 import io
+from unittest.mock import patch
 from zlib import crc32
 
 import pytest
 
 from exdbsim.runs import first_failure, run_seed
-from exdbsql.cluster.features import LEVEL_5_FORMS
 from exdbsql.engine import database
 from exdbsql.engine.history.recorder import History
 from exdbsql.engine.history.records import read_commits
@@ -30,7 +31,6 @@ SLOT = Slot("s", b"", "pgoutput", "", "1", 0, "", False, 0, False)
 
 
 class StreamMachine(StagingMachine):
-    level = LEVEL_5_FORMS
     sent = transient = None
 
     def __init__(self, node_id):
@@ -73,7 +73,7 @@ class StreamMachine(StagingMachine):
         for item in self._items:
             for commit in read_commits(io.BytesIO(b"".join(item.frames or ()))):
                 changes = self._changes(commit, words)
-                end, blocks = commit.position.in_stream(commit.weights, of_node=False), commit.own_weights.cluster + 1
+                end, blocks = commit.position.in_stream(commit.weights, of_node=False), commit.own_weights[0] + 1
                 assert start + blocks <= end == self.engine.history.applied(), "two commits overlap"
                 assert len(changes) + 5 < 256 * blocks, "the changes have no room"
                 assert self.sent.setdefault((index, command), changes) == changes, "the nodes send other changes"
@@ -104,12 +104,53 @@ class StreamMachine(StagingMachine):
         return crc32(b"%d" % self.engine.history.applied(), super().digest())
 
 
+class UpgradingMachine(StagingMachine):
+    """The first entries are below feature level 5. Node 0 also makes commits of its own."""
+
+    last_older = 40
+    older_after_own = None
+
+    def __init__(self, node_id):
+        super().__init__(node_id)
+        self._items, history = [], self.engine.history
+        history.is_recording, history.writer.put = True, self._items.append
+        self._end = 0
+
+    def apply(self, index, origin, command):
+        features = self.engine.features
+        features.rules = features.rules._replace(weighs_commits=index > self.last_older)
+        result = super().apply(index, origin, command)
+        if self.node_id == 0 and index % 3 == 0:
+            transaction = self.engine.begin()
+            self._run(transaction, "DELETE FROM scratch")
+            self._run(transaction, f"INSERT INTO scratch SELECT {index} * 1000 + generate_series(1, 300)")
+            transaction.commit()
+        for item in self._items:
+            for commit in read_commits(io.BytesIO(b"".join(item.frames or ()))):
+                self._check(commit)
+            if item.close:
+                item.close()
+        self._items.clear()
+        return result
+
+    def _check(self, commit):
+        (of_cluster, of_node), end = commit.own_weights, commit.position.in_stream(commit.weights, of_node=True)
+        assert self._end + (of_node or 0) < end, "two commits of the node overlap"
+        self._end = end
+        if not commit.is_entry:
+            assert (of_node or 0) >= 1, "the node's changes have no room"
+        elif commit.position.entry <= self.last_older:
+            assert of_cluster is None, "the nodes number an older entry's changes differently"
+            self.older_after_own.append(commit.weights.node)
+
+
 @pytest.fixture(autouse=True)
 def without_files(monkeypatch):
     for method in "review", "_work", "_replace_ended_run":
         monkeypatch.setattr(History, method, lambda _: None)
     monkeypatch.setattr(StreamMachine, "sent", {})
     monkeypatch.setattr(StreamMachine, "transient", [])
+    monkeypatch.setattr(UpgradingMachine, "older_after_own", [])
 
 
 @pytest.mark.timeout(900)
@@ -118,6 +159,25 @@ def test_seeds(seeds):
     for seed in seeds:
         run_seed(seed, machine=StreamMachine, ranks=(1, 1, 1), disks=seed % 2 == 1, kind=RivalWorld)
     assert StreamMachine.transient
+
+
+@pytest.mark.parametrize("seed", range(2))
+def test_seeds_with_older_entries(seed):
+    run_seed(seed, machine=UpgradingMachine, ranks=(1, 1, 1), kind=RivalWorld)
+    assert any(UpgradingMachine.older_after_own)
+
+
+@pytest.mark.parametrize(("weighs", "says"), [(False, "no room"), (True, "differently")])
+def test_one_rule_for_own_commits_and_older_entries_is_found(monkeypatch, weighs, says):
+    def by_one_rule(history, mark, head, size, weighed=History._weighed):
+        features = history._database.features
+        if not (weighs or features.rules.weighs_commits):
+            return mark
+        with patch.object(features, "rules", features.rules._replace(weighs_commits=True)):
+            return weighed(history, mark, head, size)
+
+    monkeypatch.setattr(History, "_weighed", by_one_rule)
+    assert first_failure(range(2), lambda _: None, UpgradingMachine, (1, 1, 1), says, kind=RivalWorld) is not None
 
 
 BUGS = {

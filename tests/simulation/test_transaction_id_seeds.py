@@ -9,7 +9,6 @@ import pytest
 
 from exdbsim.engine_machine import SCHEMA, EngineMachine
 from exdbsim.runs import first_failure, run_seed
-from exdbsql.cluster.features import SYSTEM_ROWS
 from exdbsql.engine.txn.certifying.certification import CertificationHistory
 from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.engine.txn.system import commands, update_counts
@@ -24,11 +23,7 @@ class IdMachine(EngineMachine):
 
     def __init__(self, *arguments):
         super().__init__(*arguments)
-        self.use_level(0)
         self.outcomes = {}
-
-    def use_level(self, level):
-        super().use_level(SYSTEM_ROWS)
 
     def command(self, rng):
         kind, running = rng.random(), sorted(current_ids(self.engine).running)

@@ -12,7 +12,6 @@ import pytest
 
 from exdbsim.engine_machine import SCHEMA, EngineMachine
 from exdbsim.runs import first_failure, run_seed
-from exdbsql.cluster.features import LEVEL_3_DDL
 from exdbsql.database import reclaimer
 from exdbsql.engine.ddl.truncation import replace_by_empty
 from exdbsql.engine.replication.replicated_state import export_replicated
@@ -28,13 +27,6 @@ class TruncatingMachine(EngineMachine):
         "CREATE TABLE child (id int PRIMARY KEY, parent int REFERENCES parent); CREATE INDEX ON child (parent);"
     )
     ddl_share = 0
-
-    def __init__(self, *arguments):
-        super().__init__(*arguments)
-        self.use_level(0)
-
-    def use_level(self, level):
-        super().use_level(LEVEL_3_DDL)
 
     def _works(self):
         return self._insert, self._insert, self._witness, self._witness, self._truncate, self._truncate, self._alter

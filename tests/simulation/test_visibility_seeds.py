@@ -7,6 +7,7 @@ from exdbsim.runs import counts_of
 from exdbsim.visibility import Visibility
 from exdbsql.engine.distributed import due_changes, eviction, shipments
 from exdbsql.engine.distributed.returned_parents import ReturnedParents
+from exdbsql.engine.distributed.row_merge import RowMerge
 from exdbsql.engine.distributed.sites.deliveries import Delivery
 
 
@@ -41,5 +42,7 @@ def lists_nothing_twice(database, table, skipped, keys_of=shipments.keys_of):
 )
 def test_a_bug_is_found(monkeypatch, bug, says):
     monkeypatch.setattr(*bug)
+    if bug[1] == "note_unseen":  # The voter would notice most of these conflicts too.
+        monkeypatch.setattr(RowMerge, "_may_hide", lambda *_: False)
     with pytest.raises(Violation, match=says):
         [Visibility(seed).run() for seed in range(200)]

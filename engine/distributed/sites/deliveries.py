@@ -94,7 +94,7 @@ class Delivery:
     ) -> None:
         self._database, self._memory, self._dots, self._site_id = database, memory, dots, site_id
         self.store, self.right, self.target, self._filter = store, right, target, row_filter
-        self._sends_unseen = may_replace and not store.definition.has_row_states and database.features.has_level_5()
+        self._sends_unseen = may_replace and not store.definition.has_row_states
         self.own = own = dots.knowledge
         self._node, self._basis = node_of(database.origin), (dots.epoch, text)
         self._is_by_key = right.is_by_key and row_filter.matches_key is not None
@@ -104,7 +104,7 @@ class Delivery:
         last = last if last is not None and covers_all(last.vector, dots.floor) else None
         found = memory.find(site_id, store.definition.id, last)
         self._base = base = found if found is not None and found.basis == self._basis else None
-        needs_memory = not (self._is_by_key and right.is_constant) and database.features.has_level_5()
+        needs_memory = not (self._is_by_key and right.is_constant)
         self._former = base.keys if base is not None and needs_memory else None
         self._changes: dict[int, bool | None] | None = {} if needs_memory else None
         self._has_news, self._has_bookmark, self._has_room = base is None, True, True

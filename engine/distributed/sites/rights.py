@@ -144,9 +144,9 @@ class SiteRights:
                     return True
         return False
 
-    def may_clear_totals(self, store: StoredTable) -> bool:
-        """Whether the hub lets this node clear the counter totals of other nodes, as `Submission` decides there."""
-        site = self.admission(node_of(self._database.origin))
+    def may_clear_totals(self, store: StoredTable, node_id: int) -> bool:
+        """Whether the hub lets a node clear the counter totals of other nodes, as `Submission` decides there."""
+        site = self.admission(node_id)
         return (
             not site
             or site.relays

@@ -9,6 +9,9 @@
 5. A subquery may scan a table, so it runs without the commit lock, unless the hub's row has changed meanwhile.
 6. Under "newest_column", USING tests the hub's row, and WITH CHECK and the constraints the merged one. A role with
    UPDATE on some columns may change only their values and times.
+7. Without DELETE, a new row must not clear the counter totals of other nodes. Under "newest_column", it is an UPDATE.
+8. A change of this very node that it lacks was lost, as in a restore. The site could forge it, so it is only listed.
+   The changes of other nodes may merely be late.
 
 The hub also tests what a trusted sender has already tested: the types of values, the keys, and the constraints on
 single rows.
@@ -31,10 +34,12 @@ from exdbsql.engine.distributed.resolution import Version, row_of_key
 from exdbsql.engine.distributed.sites.rights import Right, SiteRights, is_row_error
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots.column_times import ColumnTimes, check_times
+from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
 from exdbsql.engine.mvcc.dots.origins import node_of
-from exdbsql.engine.mvcc.dots.pn_counters import PnCounter
+from exdbsql.engine.mvcc.dots.pn_counters import PnCounter, is_plain
 from exdbsql.engine.mvcc.dots.row_states import differ
 from exdbsql.engine.mvcc.dots.version_vectors import Dots, covers_all
+from exdbsql.engine.mvcc.tables.commit_dots import row_states_of
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.partitions.bounds import admits
 from exdbsql.engine.txn.integrity.constraints import key_text, partition_violation, pending_conflict
@@ -93,7 +98,9 @@ class Submission:
         dots: Dots,
     ) -> None:
         self._rights, self._site, self._pending, self._store, self._dots = rights, site, pending, store, dots
-        self._dictionary = database.dictionary
+        self._dictionary, self._node = database.dictionary, node_of(database.origin)
+        self._states = row_states_of(store, database.dictionary, database.origin)
+        self._replacing: set[Key] = set()  # the keys of the present piece that break rule 7
         others = (counter for origin, counter in dots.vector.items() if node_of(origin) != site.node_id)
         now, highest = database.clock_us(), max(others, default=0)
         self._latest, self._present = latest_plausible(now, highest), max(now, highest, FIRST_TIMESTAMP)
@@ -137,6 +144,33 @@ class Submission:
                 changes = columns_of(self._with_own_totals(changes))
         return replace(piece, vector=self._claimed, changes=changes)
 
+    def lost_changes(self, piece: TableShipment, log: ConflictLog) -> Sequence[Change]:
+        """Return the changes of rule 8 that are not listed yet, after `screened`. `log` is that of the exchange."""
+        assert self._claimed is not None
+        known, site = self._dots.knowledge, self._site.node_id
+        claimed = {one: at for one, at in self._claimed.bound.items() if node_of(one) == self._node}
+        if self._site.relays or self._pending.rejections.is_retry or DotSet.up_to(claimed) <= known.received:
+            return ()
+        log.ignored[site] = claimed
+        new = DotSet.up_to(claimed) - known.received - DotSet.up_to(self._dots.conflicts.ignored.get(site, {}))
+        changes = columns_of(piece.changes)
+        changes = changes.only([one[1] is not EXCLUDED and one[2:] in new for one in changes])
+        return changes and replace(changes, keys=_checked_keys(self._store, changes.keys, changes.rows))
+
+    @property
+    def voter_lags(self) -> bool:
+        """Whether the site may have changes of other nodes that this voter lacks.
+
+        It may while the voter has gaps: the versions that a quarantined change replaces count as received.
+        """
+        return bool(self._dots.knowledge.gaps) or self.is_site_ahead
+
+    @property
+    def is_site_ahead(self) -> bool:
+        """Whether the site has heard of changes of other nodes that this voter has not."""
+        assert self._claimed is not None
+        return lacks_changes(self._dots.knowledge, self._claimed, self._site.node_id)
+
     def _accepted(self, claimed: Knowledge) -> Knowledge:
         site, bound = self._site.node_id, claimed.bound
         limits = {one: self._latest for one, at in bound.items() if at > self._latest and self._is_own(one)}
@@ -176,9 +210,9 @@ class Submission:
     def _check_times(self, changes: ChangeColumns) -> None:
         """No stamp may be later than its dot, or the hub's next change of that column would lose against it."""
         check_times(self._store.definition, changes.provenances)
-        least, has_counters = self._latest if self._site.relays else FIRST_TIMESTAMP, self._store.definition.counters
+        least = self._latest if self._site.relays else FIRST_TIMESTAMP
         for dot in changes.dots() if changes.provenances else ():
-            if len(dot) == 3 and type(dot[2]) is bytes and (not has_counters or PnCounter.of(dot).times):
+            if len(dot) == 3 and type(dot[2]) is bytes and (is_plain(dot) or PnCounter.of(dot).times):
                 times = ColumnTimes.of(dot)
                 if dot[1] < times.newest[0] > least or times.reinserted > times.base[0]:
                     raise ProtocolError(f"received a column time that is later than its change in {self._store.name}")
@@ -249,10 +283,16 @@ class Submission:
                     late.add(key)
                     continue
                 inserted[key] = row
-                if dot and key in without_edit:  # This voter has yet to get the new row of a deleted key.
+                if (
+                    dot and key in without_edit and not is_plain(dot)
+                ):  # This voter has yet to get the new row of a deleted key.
                     errors[key] = voter_lags_error(self._store, key)
             elif old is not None and row is not None:
-                if preview is not None and dot:
+                if key in self._replacing:
+                    refusal = self._rights.of(self._site, self._store, "DELETE").refusal()
+                    errors.setdefault(key, voter_lags_error(self._store, key) if self.voter_lags else refusal)
+                if preview is not None and dot and self._states:
+                    dot = self._states.adopted(dot, old)
                     made = preview(key, Version(old, dot), Version(row, sent))
                     if made.row and self._store.definition.counters:
                         totals = PnCounter.of(dot), PnCounter.of(sent)  # They join even if the sent row loses.
@@ -293,13 +333,27 @@ class Submission:
 
     def _with_own_totals(self, changes: Sequence[Change]) -> list[Change]:
         """A change from the future is refused, and keeps its own totals for a retry."""
-        may_delete = self._rights.of(self._site, self._store, "DELETE").is_granted
-        return [
-            one[:4]
-            if one[1] is EXCLUDED
-            else with_own_totals(self._store, one, self._is_own, max(self._latest, one[3]), may_delete=may_delete)
-            for one in changes
-        ]
+        may_delete, states = self._rights.of(self._site, self._store, "DELETE").is_granted, self._states
+        made: list[Change] = []
+        assert states is not None
+        self._replacing.clear()
+        for one in changes:
+            if one[1] is EXCLUDED:
+                made.append(one[:4])
+                continue
+            verified = partial(with_own_totals, self._store, states, one, self._is_own, max(self._latest, one[3]))
+            made.append(kept := verified(may_delete=may_delete))
+            if not may_delete and self._is_new_edit(kept) and (whole := verified(may_delete=True)) != kept:
+                self._replacing.add(one[0])
+                made[-1] = whole  # ACCEPT then clears the totals too.
+        return made
+
+    def _is_new_edit(self, change: Change) -> bool:
+        """Whether a change may be an insert after the site's own delete, for rule 7."""
+        if self._store.definition.merges_columns or not (change[1] and self._store.newest(change[0])):
+            return False
+        sent = PnCounter.of(change[2:])
+        return self._is_own(sent.edit[1][0]) and not PnCounter.of(self._dots.get(change[0])).has_seen_edit(sent)
 
     def _judges_tombstones(self) -> bool:
         """Whether a key decides about the delete of a row that the hub lacks. Otherwise `SiteRights.forbids` does later."""
@@ -310,7 +364,6 @@ class Submission:
         """A tombstone wins against an update, if the role could not insert the row again.
 
         A site that has seen the delete may have a newer row from another voter, so this voter must first catch up.
-        It has not while it has gaps: the versions that a quarantined change replaces count as received.
         A retry cannot tell, because the quarantine does not keep the site's vector.
         """
         right = partial(self._rights.of, self._site, self._store)
@@ -321,9 +374,7 @@ class Submission:
         ):
             return lambda _: False
         assert self._claimed is not None
-        foreign = {one: last for one, last in self._claimed.bound.items() if node_of(one) != self._site.node_id}
-        known = self._dots.knowledge
-        unsure = NO_DOTS if not known.gaps and covers_all(known, foreign) else self._claimed.offered
+        unsure = self._claimed.offered if self.voter_lags else NO_DOTS
         return lambda dot: dot not in unsure
 
     def _postpone(self, right: Right, rows: dict[Key, Row]) -> None:
@@ -435,6 +486,11 @@ def _violations(
 
 def _refused(right: Right, view: Transaction, rows: dict[Key, Row]) -> dict[Key, Error]:
     return {key: right.refusal() for key in compress(rows, map(not_, right.allows(view, list(rows.values()))))}
+
+
+def lacks_changes(voter: Knowledge, site: Knowledge, site_id: int) -> bool:
+    """Whether a site has heard of later changes of other nodes than a voter has. Those of hidden rows count too."""
+    return not covers_all(voter.bound, {one: at for one, at in site.bound.items() if node_of(one) != site_id})
 
 
 def voter_lags_error(store: StoredTable, key: Key) -> Error:

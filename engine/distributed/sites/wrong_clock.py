@@ -14,7 +14,6 @@ Commits and crashes between the steps do no harm: until step 4, new changes get 
 
 from collections.abc import Callable, Mapping
 from dataclasses import replace
-from functools import partial
 from hashlib import blake2b
 from itertools import chain, islice
 from typing import TYPE_CHECKING
@@ -24,7 +23,7 @@ from exdbsql.engine.log.redo import take_in
 from exdbsql.engine.mvcc.dots.column_times import ColumnTimes
 from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
 from exdbsql.engine.mvcc.dots.origins import node_of, origin_of
-from exdbsql.engine.mvcc.dots.pn_counters import PnCounter
+from exdbsql.engine.mvcc.dots.pn_counters import PnCounter, is_plain
 from exdbsql.engine.mvcc.dots.version_vectors import Dots
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.distribution.dot_set import Dot, DotSet
@@ -73,8 +72,7 @@ def retract_some(database: EngineState, store: StoredTable, dots: Dots, hub: Kno
         return False
     changes = chain.from_iterable(dots.batches_unknown_to(dots.vector | wrong))
     if some := list(islice(changes, piece_rows())):
-        renumbered = partial(_renumbered, has_counters=bool(store.definition.counters))
-        made = [(key, renumbered(dot, origin, at, latest)) for at, (key, dot) in enumerate(some, first)]
+        made = [(key, _renumbered(dot, origin, at, latest)) for at, (key, dot) in enumerate(some, first)]
         database.publish([(store, {})], database.head[1], [(store, made)])
     else:
         known, bound, nothing = dots.knowledge, dots.vector | kept, ConflictLog()
@@ -90,7 +88,7 @@ def _last_kept(dots: Dots, origin: int, least: int, latest: int) -> int:
     return max((at for _, block in blocks for at in block if at <= latest), default=least)
 
 
-def _renumbered(dot: Dot, origin: int, counter: int, latest: int, *, has_counters: bool) -> Dot:
+def _renumbered(dot: Dot, origin: int, counter: int, latest: int) -> Dot:
     """Totals and columns get the new time too. Runs keep their names, so a voter replaces its earlier copies."""
     if len(dot) == 2:
         return origin, counter
@@ -105,7 +103,7 @@ def _renumbered(dot: Dot, origin: int, counter: int, latest: int, *, has_counter
         times = ColumnTimes(stamp, counter - 1 if times.reinserted > latest else times.reinserted)
     times = times._replace(changed={one: stamp if at[0] > latest else at for one, at in times.changed.items()})
     times = times.remembering(one for one in ColumnTimes.of(dot).replaced if one[0] <= latest)
-    if not has_counters:
+    if is_plain(dot):
         return times.in_dot((origin, counter))
     former = PnCounter.of(dot)
     totals = {

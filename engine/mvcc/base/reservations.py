@@ -8,7 +8,7 @@ referenced rows are in maps on disk.
 """
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
-from itertools import chain, islice, repeat
+from itertools import batched, chain, repeat
 from typing import Any
 
 from exdbsql.engine.disk.key_space import BATCH_KEYS, Spaces
@@ -134,7 +134,7 @@ class Reservations:
         """Follow the rows to other keys. Spilled keys need `follow`."""
         for holder, one in self.spilled.items():
             moved, one.relied = map(new_key, one.relied.values()), SpilledMap(one.spaces)
-            while batch := list(islice(moved, BATCH_KEYS)):
+            for batch in batched(moved, BATCH_KEYS, strict=False):
                 self.rely_on_all(holder, batch)
         self.keys = {new_key(key): holder for key, holder in self.keys.items()}
         self.relied = {new_key(key): holders for key, holders in self.relied.items()}

@@ -11,7 +11,7 @@ from struct import Struct
 from typing import Final, NamedTuple
 
 from exdbsql.engine.mvcc.dots.origins import WRITER_BITS
-from exdbsql.engine.mvcc.dots.pn_counters import Counters, PnCounter
+from exdbsql.engine.mvcc.dots.pn_counters import TIMES_TAG, Counters, PnCounter, is_plain
 from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.model.objects.table import Table
@@ -26,8 +26,6 @@ MAX_REPLACED: Final = 4
 
 _REPLACED: Final = KEPT - 1
 """Takes the place of a column ID in the encoding of `ColumnTimes.replaced`."""
-_TAG: Final = 1
-"""The first byte. That of a packed PN-counter is above 127."""
 _HEAD: Final = Struct(">BQQQ")
 _COLUMN: Final = Struct(">IQQ")
 _UNCHANGED: Final[Mapping[int, Stamp]] = {}
@@ -55,7 +53,7 @@ class ColumnTimes(NamedTuple):
         """Return the times of a stored dot, or of a received one that has been checked."""
         if len(dot) == 2 or type(packed := dot[2]) is not bytes:
             return _times(((dot[1], dot[0]), 0, _UNCHANGED, ()))
-        if packed[0] != _TAG:
+        if packed[0] != TIMES_TAG:
             pn_counter = PnCounter.of(dot)
             if not (packed := pn_counter.times):
                 return ColumnTimes((pn_counter.edit[0], pn_counter.edit[1][0]))
@@ -64,7 +62,7 @@ class ColumnTimes(NamedTuple):
     def to_bytes(self) -> bytes:
         """Encode the times. The result is longer than a provenance."""
         (time, origin), reinserted, changed, replaced = self
-        packed = _HEAD.pack(_TAG, time, origin, reinserted)
+        packed = _HEAD.pack(TIMES_TAG, time, origin, reinserted)
         for one in sorted(changed):
             time, origin = changed[one]
             packed += _COLUMN.pack(one, time, origin)
@@ -149,7 +147,7 @@ def check_times(table: Table, third_fields: Iterable[object]) -> None:
     fields = [one for one in third_fields if type(one) is bytes]
     if fields and table.counters:
         received = Counters(table).received
-        fields = [times for one in fields if (times := received((0, 0, one)).times)]
+        fields = [times for one in fields if (times := one if is_plain((0, 0, one)) else received((0, 0, one)).times)]
     for size, tag in {(len(one), one[:1]) for one in fields}:
-        if size < _HEAD.size or tag[0] != _TAG or (size - _HEAD.size) % _COLUMN.size:
+        if size < _HEAD.size or tag[0] != TIMES_TAG or (size - _HEAD.size) % _COLUMN.size:
             raise ProtocolError(f"received counter totals or malformed column times for table {table.name}")

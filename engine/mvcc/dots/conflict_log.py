@@ -3,9 +3,11 @@
 import zlib
 from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain
 from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.mvcc.base.versions import Row
+from exdbsql.engine.mvcc.dots.delete_notes import DeleteNotes
 from exdbsql.engine.mvcc.dots.dot_aliases import DotAliases
 from exdbsql.engine.mvcc.dots.quarantine import Quarantine
 from exdbsql.schema.distribution.dot_set import DotSet, Edges
@@ -32,7 +34,10 @@ MERGE: Final = "merge"
 """The rule of concurrent changes that gave equal rows."""
 AMOUNT: Final = "amount"
 """The rule of changes of counters that do not count, because of a delete or discard that this node already had."""
-_WITHOUT_LOSER: Final = MERGE, AMOUNT
+IGNORED: Final = "ignored"
+"""The rule of a version that this node has made and lost, and does not take back from a confined site."""
+_SECONDARY: Final = MERGE, AMOUNT, IGNORED
+"""These rules have a queue of their own, so that they do not displace the losers of conflicts."""
 
 
 class ResolvedConflict(NamedTuple):
@@ -102,13 +107,15 @@ class _Displaced:
 
 
 class ConflictLog:
-    """Losing rows and merges, each in a queue of their own. `total` counts the losing rows, also the dropped ones.
+    """Losing rows and merges, each in a queue of their own. `total` counts all but amounts, also the dropped ones.
 
     The `aliases` of the winning rows and the `quarantine` are stored with it. So are the `spared` dots of a confined
     site (distributed/eviction.py), by origin. The log of a commit has those of the origins that it changes.
+    The notes of the table's `deletes` are here too.
+    `ignored` has, by site, a vector that covers its entries with that rule. A restart forgets it.
     """
 
-    __slots__ = ("_displaced", "_losers", "_merges", "aliases", "quarantine", "spared", "total")
+    __slots__ = ("_displaced", "_losers", "_merges", "aliases", "deletes", "ignored", "quarantine", "spared", "total")
 
     def __init__(
         self,
@@ -118,13 +125,16 @@ class ConflictLog:
         quarantine: Sequence[Any] = b"",
         displaced: Sequence[bytes] = (),
         spared: Iterable[tuple[int, Sequence[int]]] = (),
+        deletes: Sequence[Any] = (),
     ) -> None:
+        self.deletes = DeleteNotes(*deletes)
         self.aliases, self.quarantine = DotAliases(aliases), Quarantine(quarantine)
         self.total, self._displaced = total, _Displaced(displaced)
         self.spared: dict[int, Edges] = {origin: tuple(edges) for origin, edges in spared}
+        self.ignored: dict[int, dict[int, int]] = {}
         self._losers, self._merges = _Queue(), _Queue()
         for entry in entries:
-            (self._merges if _unpacked(entry).rule in _WITHOUT_LOSER else self._losers).append(entry)
+            (self._merges if _unpacked(entry).rule in _SECONDARY else self._losers).append(entry)
 
     def _entries(self) -> list[bytes]:
         """The merges come first, so that a reader with a single queue drops them first."""
@@ -140,18 +150,16 @@ class ConflictLog:
         if len(entry) > MAX_ENTRY_BYTES:
             losing, winning = _shortened(conflict.losing_row), _shortened(conflict.winning_row)
             entry = pack(tuple(conflict._replace(losing_row=losing, winning_row=winning, json_columns=())))
-        if conflict.rule in _WITHOUT_LOSER:
-            self._merges.append(entry)
-        else:
-            self._losers.append(entry, self._displaced if keeps_displaced else None)
-            self.total += 1
+        queue = self._merges if conflict.rule in _SECONDARY else self._losers
+        queue.append(entry, self._displaced if keeps_displaced else None)
+        self.total += conflict.rule != AMOUNT
 
     def losers(self) -> Iterator[list[ResolvedConflict]]:
-        """Yield the losers of a pending exchange in batches, with the displaced ones."""
-        for block in self._displaced.blocks():
-            yield list(map(_unpacked, unpack(zlib.decompress(block))))
-        if self._losers.entries:
-            yield list(map(_unpacked, self._losers.entries))
+        """Yield the entries of a pending exchange that `total` counts, in batches, with the displaced ones."""
+        displaced = (unpack(zlib.decompress(block)) for block in self._displaced.blocks())
+        for entries in chain(displaced, (self._merges.entries, self._losers.entries)):
+            if batch := [one for one in map(_unpacked, entries) if one.rule != AMOUNT]:
+                yield batch
 
     def spared_dots(self) -> DotSet:
         """Return `spared` as a set."""
@@ -168,18 +176,21 @@ class ConflictLog:
     def extend(self, other: ConflictLog, knowledge: Knowledge) -> None:
         """Add the entries of another log, unless they are here already. Recovery can repeat the commit of an exchange."""
         self.quarantine = self.quarantine.after(other.quarantine, knowledge)
+        self.deletes.extend(other.deletes)
+        self.ignored |= other.ignored
         if other.spared:
             self.spared = {origin: edges for origin, edges in (self.spared | other.spared).items() if edges}
-        self._merges.extend(other._merges)
-        if self._losers.extend(other._losers):
+        if self._merges.extend(other._merges) | self._losers.extend(other._losers):
             self.total += other.total
 
     def to_wire(self, *, is_staged: bool = False) -> list[Any]:
         """Return the constructor's arguments, as the last fields of a record. An empty log has none."""
         entries, aliases = self._entries(), self.aliases.to_wire()
-        if (displaced := self._displaced.blocks()) or self.quarantine or self.spared:
+        displaced, deletes = self._displaced.blocks(), self.deletes.to_wire()
+        if displaced or self.quarantine or self.spared or deletes:
             quarantine = self.quarantine.to_wire(is_staged=is_staged)
-            later = [displaced, list(self.spared.items())] if displaced or self.spared else []
+            later = [displaced, list(self.spared.items())] if displaced or self.spared or deletes else []
+            later += [deletes] if deletes else []
             return [self.total, entries, *(aliases or [b""]), quarantine, *later]
         return [self.total, entries, *aliases] if self.total or entries or aliases else []
 

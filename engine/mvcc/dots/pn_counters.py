@@ -7,6 +7,9 @@ changes that one origin has made while it kept the row. The dot of the first cha
 2. A node continues a run only while it keeps the row. A row that returns may carry an outdated total.
 3. A delete clears the totals that it has seen. A counter is the sum of its totals, less their cleared amounts.
 4. An *edit* is an insert, a delete, or a change of another column. A PN-counter names the edit that made the row.
+5. NULL counts as 0. A hidden counter, the *mark*, is positive if it was written. The column is NULL while its sum is 0.
+6. ALTER TABLE leaves the dots *plain*, without totals. The value of such a version is the counter's *base*, a total
+   whose version is the column's stamp. Every node derives the same base (:mod:`.row_states`), so it counts once.
 """
 
 import re
@@ -27,10 +30,20 @@ from exdbsql.schema.types.codec import is_identical
 
 type Run = tuple[int, int]
 type Amounts = tuple[str, ...]
-"""One number for each counter column. They are text, because a total can exceed the type of its column."""
+"""One number for each counter, and then for each mark. They are text, because a total can exceed its column's type."""
 
 NO_RUN: Final = 0, 0
+BASE_ORIGIN: Final = (1 << 63) - 1
+"""With the position of a counter in the parameter, it names the run of a base. No user's change has this origin."""
+TIMES_TAG: Final = 1
+"""The first byte of packed column times. That of a packed PN-counter is above 127."""
+_TIMES_PREFIX: Final = bytes([TIMES_TAG])
 _AMOUNT: Final = re.compile(r"-?[0-9]{1,140000}(\.[0-9]{1,20000})?")
+
+
+def is_plain(dot: Dot) -> bool:
+    """Whether a dot has no PN-counter."""
+    return len(dot) == 2 or type(dot[2]) is not bytes or dot[2][:1] == _TIMES_PREFIX
 
 
 class Total(NamedTuple):
@@ -84,10 +97,10 @@ class PnCounter(NamedTuple):
 
     @staticmethod
     def of(dot: Dot | None) -> PnCounter:
-        """Return the PN-counter of a stored dot. Only a dot that replaces a damaged one has none."""
-        if dot is None or len(dot) == 2:
+        """Return the PN-counter of a stored dot. That of a plain one is empty."""
+        if dot is None or is_plain(dot):
             return PnCounter({})
-        totals, *rest = msgpack.unpackb(dot[2], use_list=False)
+        totals, *rest = msgpack.unpackb(dot[-1], use_list=False)
         return PnCounter({run: Total(*total) for run, total in totals}, *rest)
 
     def to_bytes(self) -> bytes:
@@ -114,17 +127,41 @@ class Counters:
 
     def __init__(self, table: Table) -> None:
         self._table = table
-        self._positions = list(map(table.column_index, table.counters))
-        self.zeros: Amounts = ("0",) * len(table.counters)
+        self.positions = list(map(table.column_index, table.counters))
+        nullable = [at for at in self.positions if not table.columns[at].not_null]
+        self._marks = {at: number for number, at in enumerate(nullable, len(self.positions))}
+        self.zeros: Amounts = ("0",) * (len(self.positions) + len(nullable))
+
+    def amounts_of(self, row: Row) -> Amounts:
+        """Return the amounts that add up to the counters of a row."""
+        return _minus(self.zeros, self._decreases(PnCounter({}), row))
+
+    def _decreases(self, pn_counter: PnCounter, row: Row) -> list[str | Decimal]:
+        """Return what a change to `row` subtracts. A mark changes only if it must, or concurrent ones could flip it."""
+        found: list[str | Decimal] = list(self.zeros)
+        for number, at in enumerate(self.positions):
+            if _is_finite(value := row[at]):
+                found[number] = EXACT.subtract(pn_counter.value(number), 0 if value is None else value)
+                if at in self._marks and ((mark := pn_counter.value(self._marks[at])) > 0) != (value is None):
+                    found[self._marks[at]] = EXACT.subtract(mark, int(value is None))
+        return found
+
+    def bases(self, amounts: Amounts, versions: Iterable[int]) -> dict[Run, Total]:
+        """Return the totals of rule 6. Each counter has its own, because the columns of a row merge singly."""
+        totals = {}
+        for number, (at, version) in enumerate(zip(self.positions, versions, strict=True)):
+            own = tuple(one if place in (number, self._marks.get(at)) else "0" for place, one in enumerate(amounts))
+            totals[BASE_ORIGIN, number] = Total(version, own, 0, 0, self.zeros)
+        return totals
 
     def without_values(self, row: Row | None) -> Row | None:
         """Return the part of a row that only edits change."""
-        return row and tuple(None if at in self._positions and _is_finite(one) else one for at, one in enumerate(row))
+        return row and tuple(None if at in self.positions and _is_finite(one) else one for at, one in enumerate(row))
 
     def like(self, row: Row, other: Row) -> Row:
         """Return a row with the counters of another, where both are finite."""
         values = list(row)
-        for at in self._positions:
+        for at in self.positions:
             if _is_finite(row[at]) and _is_finite(other[at]):
                 values[at] = other[at]
         return tuple(values)
@@ -142,10 +179,7 @@ class Counters:
             else (origin, counter)
         )
         total = pn_counter.totals.get(run, Total(0, self.zeros, 0, 0, self.zeros))
-        decreases = (
-            EXACT.subtract(pn_counter.value(number), row[at]) if row and _is_finite(row[at]) else "0"
-            for number, at in enumerate(self._positions)
-        )
+        decreases = self._decreases(pn_counter, row) if row else self.zeros
         totals = {**pn_counter.totals, run: Total(counter, _minus(total.amounts, decreases), *total[2:])}
         edit, times = ((counter, run), b"") if is_edit else (pn_counter.edit, pn_counter.times)
         made = PnCounter(totals, edit, pn_counter.rulings, run, times)
@@ -154,24 +188,27 @@ class Counters:
     def with_values(self, row: Row, pn_counter: PnCounter) -> Row:
         """Return a row with the counters of a PN-counter. Raises DataError 22003."""
         values = list(row)
-        for number, at in enumerate(self._positions if pn_counter.totals else ()):
+        for number, at in enumerate(self.positions if pn_counter.totals else ()):
             if _is_finite(row[at]):
                 column, value = self._table.columns[at], pn_counter.value(number)
                 if (limits := column.type.integer_range) and not limits[0] <= value <= limits[1]:
                     message = f'counter "{column.name}" of table {self._table.name} is out of range for {column.type}'
                     raise DataError(message, sqlstate=NUMERIC_VALUE_OUT_OF_RANGE)
-                values[at] = column.type.coerce(int(value) if limits else row[at] if row[at] == value else value)
+                if not value and at in self._marks and pn_counter.value(self._marks[at]) > 0:
+                    values[at] = None
+                else:
+                    values[at] = column.type.coerce(int(value) if limits else row[at] if row[at] == value else value)
         return tuple(values)
 
     def dropped(self, row: Row, former: PnCounter, pn_counter: PnCounter) -> Row | None:
         """Return `row` with the amounts that were cleared between two PN-counters of one edit, if there are any."""
         values = list(row)
-        for number, at in enumerate(self._positions if former.edit == pn_counter.edit else ()):
+        for number, at in enumerate(self.positions if former.edit == pn_counter.edit else ()):
             after, before = (
                 _sum(total.cleared[number] for total in one.totals.values()) for one in (pn_counter, former)
             )
             values[at] = EXACT.subtract(after, before)
-        return tuple(values) if any(values[at] for at in self._positions) else None
+        return tuple(values) if any(values[at] for at in self.positions) else None
 
     def received(self, dot: Dot) -> PnCounter:
         """Return the PN-counter of a dot from another node. Raises ProtocolError."""
@@ -188,6 +225,7 @@ class Counters:
                     type(one) is tuple for one in (pn_counter.edit, pn_counter.edit[1], *pn_counter.totals, *amounts)
                 )
                 and all(len(one) == len(self.zeros) and all(map(_AMOUNT.fullmatch, one)) for one in amounts)
+                and all(first < len(self.positions) for origin, first in pn_counter.totals if origin == BASE_ORIGIN)
                 and pn_counter.has_seen_edit(pn_counter)
                 and type(pn_counter.times) is bytes
             ):

@@ -54,8 +54,8 @@ class Quarantine:
     by origin. Only differences are modified.
 
     Attributes:
-        is_packed: whether it is stored as blocks. Otherwise it is stored as pairs of a dot and an entry
-            without its last two fields, or None for a removal.
+        is_packed: whether it is stored as blocks, which every change causes. Until then it keeps the form that 0.4.0
+            reads: pairs of a dot and an entry without its last two fields, or None for a removal.
     """
 
     def __init__(self, wire: Any = b"") -> None:

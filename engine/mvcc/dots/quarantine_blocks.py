@@ -110,6 +110,10 @@ class EntryBlock(NamedTuple):
         """Return the counters of the entries."""
         return list(compress(self._counters(), self.present))
 
+    def checksums(self) -> list[int]:
+        """Return the `key_checksum` of each entry."""
+        return list(compress(self._hashes(), self.present))
+
     def counters_in(self, dots: DotSet) -> list[int]:
         """Return the counters of the entries whose dots are in a set."""
         origin = self.group.origin

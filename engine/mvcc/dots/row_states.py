@@ -5,15 +5,21 @@ Such a dot carries a *row state*: the totals of the counters (:mod:`.pn_counters
 
 An *edit mask* tells that. Bit 0 stands for an insert or a delete, and bit n for the n-th column. A change of a counter
 sets no bit.
+
+A dot from before the table had counters is *adopted* when it is used: it gets the bases of its row. No node
+rewrites its dots for the ALTER TABLE, and a version that was written just before it needs no special care.
 """
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from functools import lru_cache, partial
-from typing import Any, Final
+from io import BytesIO
+from typing import Any, Final, NamedTuple
+
+import msgpack
 
 from exdbsql.engine.mvcc.base.versions import Row
-from exdbsql.engine.mvcc.dots.column_times import ColumnTimes
-from exdbsql.engine.mvcc.dots.pn_counters import Counters, PnCounter
+from exdbsql.engine.mvcc.dots.column_times import ColumnTimes, Stamp
+from exdbsql.engine.mvcc.dots.pn_counters import Amounts, Counters, PnCounter, Total, is_plain
 from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.types.codec import is_identical
@@ -24,6 +30,13 @@ type Groups = Sequence[frozenset[int]]
 _WHOLE_ROW: Final = 1
 _PLAIN: Final = frozenset({int, str, bytes, bool})
 """Equal values of these types are stored alike."""
+
+
+class Edit(NamedTuple):
+    """What a new state needs of the former row. `amounts` are its counters, if its dot may have to be adopted."""
+
+    mask: int
+    amounts: Amounts | None = None
 
 
 def differ(left: Any, right: Any) -> bool:
@@ -44,17 +57,33 @@ def _edit_mask(former: Row | None, row: Row | None) -> int:
     return mask
 
 
-def edit_masks(table: Table) -> Callable[[Row | None, Row | None], int]:
-    """Return the function from a former row and a new one to their edit mask."""
-    if not table.counters:
-        return _edit_mask
-    without_values = Counters(table).without_values
-    return lambda former, row: _edit_mask(without_values(former), without_values(row))
+class Edits:
+    """Finds, packs and unpacks the edits of a table."""
 
+    def __init__(self, table: Table) -> None:
+        self._counters = Counters(table) if table.counters else None
+        self._has_amounts = 2 << len(table.columns)  # This bit follows those of the mask.
+        self._width = (len(table.columns) + 1) // 8 + 1
 
-def mask_bytes(table: Table) -> int:
-    """The size of a packed edit mask."""
-    return len(table.columns) // 8 + 1
+    def of(self, dot: Dot | None, former: Row | None, row: Row | None) -> Edit:
+        """Return the edit of a change. `dot` is that of the former row, if it is known."""
+        if (counters := self._counters) is None:
+            return Edit(_edit_mask(former, row))
+        mask = _edit_mask(counters.without_values(former), counters.without_values(row))
+        return Edit(mask, counters.amounts_of(former) if former and (dot is None or is_plain(dot)) else None)
+
+    def packed(self, edit: Edit) -> bytes:
+        """Encode an edit."""
+        if edit.amounts is None:
+            return edit.mask.to_bytes(self._width)
+        return (edit.mask | self._has_amounts).to_bytes(self._width) + bytes(msgpack.packb(edit.amounts))
+
+    def unpacked(self, packed: bytes) -> Iterator[Edit]:
+        """Yield the edits of concatenated results of `packed`."""
+        reader = msgpack.Unpacker(BytesIO(packed), use_list=False)
+        while head := reader.read_bytes(self._width):
+            mask = int.from_bytes(head)
+            yield Edit(mask ^ self._has_amounts, reader.unpack()) if mask & self._has_amounts else Edit(mask)
 
 
 def _stamped_by(column_ids: Sequence[int], groups: Groups, mask: int) -> set[int]:
@@ -67,19 +96,43 @@ class RowStates:
     def __init__(self, table: Table, column_ids: Iterable[int], groups: Groups | None) -> None:
         self.table, self.column_ids, self.groups = table, tuple(column_ids), groups
         self.counters = Counters(table) if table.counters else None
-        self.edit_mask = edit_masks(table)
+        self.edits = Edits(table)
         self._stamped_by = lru_cache(maxsize=64)(partial(_stamped_by, self.column_ids, groups or ()))
 
+    def adopted(self, dot: Dot, row: Row | None) -> Dot:
+        """Return the dot of a version with a PN-counter, if the table has counters."""
+        if (counters := self.counters) is None or not is_plain(dot):
+            return dot
+        return self._with_bases(counters, dot, counters.amounts_of(row) if row else counters.zeros)
+
+    def _with_bases(self, counters: Counters, dot: Dot, amounts: Amounts) -> Dot:
+        """The insert or delete counts as the edit, because all versions of a row agree on it."""
+        times = ColumnTimes.of(dot)
+        totals = counters.bases(amounts, (time for time, _ in self.counter_stamps(times)))
+        version, origin = times.base
+        totals[origin, version] = Total(version, counters.zeros, 0, 0, counters.zeros)
+        return dot[0], dot[1], PnCounter(totals, (version, (origin, version)), times=times.to_bytes()).to_bytes()
+
+    def counter_stamps(self, times: ColumnTimes) -> list[Stamp]:
+        """Return the stamps of the counters, in the order of the parameter."""
+        positions = self.counters.positions if self.counters else ()
+        return [times.changed.get(self.column_ids[at], times.base) for at in positions]
+
     def next_dot(
-        self, origin: int, counter: int, former: Dot | None, row: Row | None, mask: int, provenance: int
+        self, origin: int, counter: int, former: Dot | None, row: Row | None, edit: Edit, provenance: int
     ) -> Dot:
         """Return the dot of a local change. It may be called again after that dot was stored.
 
         `provenance` is that of its `DotRun`. It is odd if the node may have evicted a row with this key.
         """
+        counters, mask = self.counters, edit.mask
+        if counters is not None and former is not None and is_plain(former):
+            if edit.amounts is None:  # Without a former row, the change replaces the base.
+                counters = None
+            else:
+                former = self._with_bases(counters, former, edit.amounts)
         if self.groups is None:
-            assert self.counters is not None
-            return self.counters.next_dot(origin, counter, former, row, bool(mask))
+            return counters.next_dot(origin, counter, former, row, bool(mask)) if counters else (origin, counter)
         if former is not None and former[1] == counter and former[0] == origin:
             return former
         stamp = counter, origin
@@ -98,7 +151,7 @@ class RowStates:
             times = ColumnTimes(base, reinserted, changed)
             if replaced:
                 times = times.remembering(replaced)
-        if self.counters is None:
+        if counters is None:
             return times.in_dot((origin, counter))
-        made = PnCounter.of(self.counters.next_dot(origin, counter, former, row, times.newest == stamp))
+        made = PnCounter.of(counters.next_dot(origin, counter, former, row, times.newest == stamp))
         return origin, counter, made._replace(times=times.to_bytes()).to_bytes()

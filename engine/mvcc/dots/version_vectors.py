@@ -7,6 +7,7 @@ changes are present. Counters need not be consecutive (:mod:`exdbsql.schema.dist
 
 A node that has evicted rows cannot tell whether an inserted key is new. The dot of such an insert has a third field, a
 new *provenance*, which later changes of the row inherit. A receiver thus tells them from changes of the evicted row.
+A confined site does the same for the rows that policies may have hidden from it.
 Nor can that node tell whether a received version descends from an evicted one. A change of it begins a *branch*: a
 provenance that encodes the received dot. Branches are even numbers, and the provenances of inserts are odd.
 In a table that merges parts of rows, the third field has the row's state instead (:mod:`.row_states`).
@@ -36,7 +37,7 @@ from exdbsql.engine.mvcc.dots.dot_blocks import Block, dots_in
 from exdbsql.engine.mvcc.dots.dot_storage import DotStorage
 from exdbsql.engine.mvcc.dots.memory_dots import MemoryDots
 from exdbsql.engine.mvcc.dots.origins import is_written_on, node_of
-from exdbsql.engine.mvcc.dots.row_states import RowStates, mask_bytes
+from exdbsql.engine.mvcc.dots.row_states import RowStates
 from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.distribution.knowledge import Knowledge, merged
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
@@ -113,7 +114,7 @@ class DotRun:
 
     The deletion of a key without a dot leaves its number unused, because that row came and went within the transaction.
     The insert of such a key gets `provenance`, if that is odd. With 0, no change begins a branch either.
-    In a table with row `states`, `edits` has the packed edit mask of each write.
+    In a table with row `states`, `edits` has the packed `Edit` of each write.
     """
 
     origin: int
@@ -223,16 +224,16 @@ class Dots:
             yield from made
             return
         numbered, states = enumerate(made.writes.items()), made.states
-        width = mask_bytes(states.table) if states else 0
+        edits = states.edits.unpacked(made.edits) if states else iter(())
         while batch := list(islice(numbered, _STEP_KEYS)):
             for (at, (key, row)), former in zip(batch, self.get_many([one[1][0] for one in batch]), strict=True):
+                edit = next(edits, None)
                 if row is None and not former:
                     continue
-                if states is None:
+                if states is None or edit is None:
                     yield key, next_dot(made.origin, made.first + at, former, made.provenance)
                 else:
-                    mask = int.from_bytes(made.edits[at * width : (at + 1) * width])
-                    yield key, states.next_dot(made.origin, made.first + at, former, row, mask, made.provenance)
+                    yield key, states.next_dot(made.origin, made.first + at, former, row, edit, made.provenance)
 
     def rebuild(self, made: KeyDots | DotRun) -> None:
         """As `record`, where an earlier `record` of the same dots was interrupted."""

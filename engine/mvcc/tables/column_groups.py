@@ -4,8 +4,8 @@ Columns that share a constraint form a *group*, and a change of one stamps them 
 from one version, which has met the constraint. The merge itself ignores groups, because nodes learn of a constraint at
 different times.
 
-The columns of the primary key join no group, because they never change. A generated column gets no stamp: a merge
-computes it again, and its inputs take its place in a group.
+The columns of the primary key join no group, because they never change. Nor do counters, whose sums are checked.
+A generated column gets no stamp: a merge computes it again, and its inputs take its place in a group.
 
 A confined site stamps no further column that its role may not update. Its old value would otherwise beat the hub's.
 """
@@ -25,8 +25,9 @@ from exdbsql.schema.model.text.expressions import referenced_columns
 def column_groups(table: Table, dictionary: Dictionary, node: int) -> Groups:
     """Return the group of each column on a node."""
     groups = [frozenset(() if one.generated else (at,)) for at, one in enumerate(table.columns)]
+    ungrouped = {*table.key_positions, *table.column_positions(table.counters)}
     for shared in _constrained(table, dictionary):
-        inputs = set(chain.from_iterable(_inputs(table, at) for at in shared)).difference(table.key_positions)
+        inputs = set(chain.from_iterable(_inputs(table, at) for at in shared)) - ungrouped
         united = frozenset().union(*(groups[at] for at in inputs))
         for at in united:
             groups[at] = united

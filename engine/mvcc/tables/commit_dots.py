@@ -1,12 +1,12 @@
 """Gives dots (:mod:`.dots.version_vectors`) to the rows of a commit."""
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots import version_vectors
 from exdbsql.engine.mvcc.dots.origins import node_of
-from exdbsql.engine.mvcc.dots.row_states import RowStates, edit_masks, mask_bytes
+from exdbsql.engine.mvcc.dots.row_states import Edits, RowStates
 from exdbsql.engine.mvcc.dots.version_vectors import DotRun, KeyDots, commit_provenance
 from exdbsql.engine.mvcc.tables.column_groups import column_groups
 from exdbsql.engine.mvcc.tables.overlay import LargeWrites
@@ -25,7 +25,6 @@ def new_dots(
     changes: Iterable[tuple[StoredTable, Mapping[Key, Row | None]]],
     dictionary: Dictionary,
     time_us: int,
-    has_provenances: Callable[[], bool],
     predecessors: Mapping[StoredTable, StoredTable] | None = None,
 ) -> list[TableDots]:
     """Dots for changes made here to DISTRIBUTED tables at this time; ask before the changes are applied.
@@ -40,7 +39,8 @@ def new_dots(
         uses_clock = store.definition.on_conflict.uses_clock
         counter = next_counter(dots.vector.get(origin, 0), dots.highest, time_us if uses_clock else None) - 1
         provenance = 0
-        if dots._knowledge.evicted and has_provenances():
+        is_site = node_of(origin) in dictionary.access.admissions
+        if dots._knowledge.evicted or (is_site and not store.definition.has_row_states):
             provenance = commit_provenance(origin, counter, store.key_of is not None)
         if not isinstance(writes, dict):  # they have spilled
             made.append((store, dot_run(store, dictionary, origin, counter + 1, writes, provenance)))
@@ -54,9 +54,8 @@ def new_dots(
             if states is None:
                 dot = version_vectors.next_dot(origin, counter, former, provenance)
             else:
-                dot = states.next_dot(
-                    origin, counter, former, row, states.edit_mask(store.newest(key), row), provenance
-                )
+                edit = states.edits.of(former, store.newest(key), row)
+                dot = states.next_dot(origin, counter, former, row, edit, provenance)
             keyed.append((key, dot))
         made.append((store, keyed))
     return made
@@ -100,8 +99,8 @@ def dot_run(
 
 def edits_of(store: StoredTable, writes: Mapping[Key, Row | None]) -> bytes:
     """Return `DotRun.edits` for writes that are not applied yet."""
-    mask, width = edit_masks(store.definition), mask_bytes(store.definition)
-    return b"".join([mask(store.newest(key), row).to_bytes(width) for key, row in writes.items()])
+    edits = Edits(store.definition)
+    return b"".join([edits.packed(edits.of(None, store.newest(key), row)) for key, row in writes.items()])
 
 
 def row_states_of(store: StoredTable, dictionary: Dictionary, origin: int) -> RowStates | None:

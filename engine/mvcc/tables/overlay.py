@@ -32,6 +32,8 @@ class LargeWrites(BatchedMapping[Row | None], MutableMapping[Key, Row | None]):
 
     skips: dict[object, Any]
     """Stands for `Overlay.skips`."""
+    deletions: int
+    """The number of deleted keys."""
 
     @abstractmethod
     def held(self, keys: Collection[Key]) -> dict[Key, Row | None]:

@@ -5,11 +5,11 @@ from typing import Final
 
 from exdbsql.engine.query.bind_statement import bound_parts
 from exdbsql.engine.query.binder.changes.triggers import view_as_table
-from exdbsql.engine.query.binder.definitions import selected
+from exdbsql.engine.query.binder.definitions import ROW_REL, new_expression, selected
 from exdbsql.engine.query.binder.printing.shown_names import has_rivals, with_shown_calls, with_shown_objects
 from exdbsql.engine.query.binder.queries.policies import policy_condition, policy_row
 from exdbsql.engine.query.binder.queries.query import QueryBinder
-from exdbsql.engine.query.binder.queries.view_rules import view_row_type
+from exdbsql.engine.query.binder.queries.view_rules import checked_plan, view_row_type
 from exdbsql.engine.query.binder.routines.routine_calls import typed_call
 from exdbsql.engine.query.binder.row_types import routine_type
 from exdbsql.engine.query.binder.scalars.records import value_for
@@ -30,7 +30,7 @@ from exdbsql.schema.model.objects.access import BUILT_IN
 from exdbsql.schema.model.objects.domains import VALUE, as_table
 from exdbsql.schema.model.objects.routines import Routine
 from exdbsql.schema.model.objects.row_types import row_type
-from exdbsql.schema.model.objects.table import Table
+from exdbsql.schema.model.objects.table import Table, View
 from exdbsql.schema.model.text.references import replaced
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import ParsedStatement, parse_statement
@@ -67,6 +67,17 @@ def bind_text(stored: StoredText, dictionary: Dictionary, log: NameLog) -> list[
         _bind_statement(stored, parsed, context)
         log.built_ins.update(one.key for one in context.requirements if one.key.kind == BUILT_IN)
     return statements
+
+
+def bound_form(stored: StoredText, dictionary: Dictionary) -> object:
+    """Bind a text under the active rules. Return a query's plan, the expression of a table or domain, or else None."""
+    if stored.place == "query":
+        return in_utc(checked_plan, dictionary, View(stored.owner.name, stored.text))
+    if stored.place in ("check", "domain check", "generated", "index", "default", "domain default"):
+        place = "DEFAULT" if stored.place.endswith("default") else "CHECK"
+        return new_expression(stored.text, dictionary, row_of(stored, dictionary), ROW_REL, place)[2]
+    in_utc(bind_text, stored, dictionary, NameLog())
+    return None
 
 
 def _bind_statement(stored: StoredText, parsed: ParsedStatement, context: StatementContext) -> None:

@@ -39,17 +39,24 @@ class BoundDefinition:
     Attributes:
         text: the stored text after a prefix of length `offset`.
         nodes: those of all its statements, parents first.
+        error: why it binds under no rules, or None.
+        current_error: why it does not bind under the current rules, or None.
     """
 
     def __init__(self, stored: StoredText, dictionary: Dictionary, author: Author | None = None) -> None:
         self.stored, self.dictionary = stored, dictionary
         self.text, self.offset = prefix_of(stored) + stored.text, len(prefix_of(stored))
         self.error: Error | None = None
+        self.current_error: Error | None = None
         logs: list[NameLog] = []  # One for the current rules, and one for each fallback.
 
         def bind() -> list[ParsedStatement]:
             logs.append(NameLog(author))
-            return bind_text(stored, dictionary, logs[-1])
+            try:
+                return bind_text(stored, dictionary, logs[-1])
+            except Error as error:
+                self.current_error = self.current_error or error
+                raise
 
         try:
             statements, self.log = bind_stored(bind) if author else in_utc(bind_stored, bind), logs[-1]

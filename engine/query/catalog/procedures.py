@@ -11,7 +11,7 @@ from exdbsql.engine.query.catalog.types import type_name
 from exdbsql.engine.query.functions.registry import Entries, RoutineKind, Signature, extension_at
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ProgrammingError
-from exdbsql.schema.lexer.identifiers import quote_name, quote_text, split_identifiers
+from exdbsql.schema.lexer.identifiers import quote_name, quote_setting
 from exdbsql.schema.lexer.stored_names import TEMPORARY_SCHEMA, bare_name
 from exdbsql.schema.model.entries.oids import built_in_type_oid
 from exdbsql.schema.model.names.routine_lookup import called_functions, support_calls
@@ -21,7 +21,6 @@ from exdbsql.schema.model.objects.routines import Argument, Routine, Volatility
 from exdbsql.schema.syntax.stored_forms import as_new
 
 _VOLATILITIES: Final[dict[str, Volatility]] = {"i": "immutable", "s": "stable", "v": "volatile"}
-_NAME_LISTS: Final = ("search_path", "temp_tablespaces")
 
 
 class Procedure(NamedTuple):
@@ -213,7 +212,7 @@ class Procedures:
             raise ProgrammingError(f'"{one.name}" is an aggregate function', sqlstate=sqlstate.WRONG_OBJECT_TYPE)
         routine, result = one.routine, self.result_sql(one)
         clauses = [result and f"RETURNS {result}", f"LANGUAGE {routine.language}", " ".join(_options(one))]
-        clauses += [f"SET {quote_name(name)} TO {_setting_sql(name, value)}" for name, value in one.settings]
+        clauses += [f"SET {quote_name(name)} TO {quote_setting(name, value)}" for name, value in one.settings]
         tag = f"${routine.kind}"
         while tag in routine.body:
             tag += "x"
@@ -236,7 +235,3 @@ def _options(one: Procedure) -> Iterator[str]:
         f"ROWS {routine.rows:g}": routine.rows not in (0, 1000),
     }
     return (text for text, applies in options.items() if applies)
-
-
-def _setting_sql(name: str, value: str) -> str:
-    return ", ".join(map(quote_text, split_identifiers(value, ",") if name in _NAME_LISTS else (value,)))

@@ -18,7 +18,6 @@ from exdbsql.engine.query.definitions.index_routines import may_read_zones
 from exdbsql.engine.query.ir.call_costs import is_costly
 from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.engine.query.ir.plan import walk
-from exdbsql.engine.query.ir.volatility import called_routines
 from exdbsql.engine.query.ir.zone_dependence import depends_on_zone, has_style_reader
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.collation_keys import column_key
@@ -30,7 +29,6 @@ from exdbsql.schema.model.objects.table import ORDERED_METHODS, IndexColumn, Ind
 from exdbsql.schema.model.table_rules import index_expressions
 from exdbsql.schema.types.number_types import with_any_digits
 from exdbsql.schema.types.sql_types import TEXT, SqlType
-from exdbsql.schema.values.array_bounds import with_restriction
 from exdbsql.schema.values.date_style import DEFAULT, ISO_ONLY
 
 
@@ -55,8 +53,6 @@ def index_function(table: Table, definition: IndexDef, dictionary: Dictionary) -
         value_of = partial(DEFAULT.run, value_of)
     if _may_read_numbers(bound):
         value_of = partial(with_any_digits, value_of)
-    if any(called_routines(bound)):  # A row has the same key in every session.
-        value_of = partial(with_restriction, None, value_of)
     parts = tuple(part for _, part in made)
     if is_costly(bound):
         return IndexFunction(value_of, parts, True, may_read_zones(table, definition, dictionary))

@@ -14,22 +14,16 @@ from exdbsql.schema.memory.size_limits import check_elements
 from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.value_size import checked_array
 from exdbsql.schema.values.array import Array, check_bounds
-from exdbsql.schema.values.array_bounds import keeps_former_result, require_allowed
 
 OMITTED: Final = 2**31
 """Stands for the omitted bound of a slice. No integer has this value."""
-
-_PADDED: Final = "the elements before the assigned ones are NULL"
-_ONE_NULL: Final = Array([None])
 
 
 def assigned_element(array: Array | None, value: Any, *indexes: Any) -> Array:
     """The result of ``a[i][j] = value``."""
     _require_subscripts(indexes)
     if not array:
-        if len(indexes) > 1 or indexes[0] <= 1 or not keeps_former_result(_PADDED):
-            return _single(value, indexes)
-        array = _ONE_NULL
+        return _single(value, indexes)
     if len(indexes) != len(array.dimensions):
         raise subscript_error("wrong number of array subscripts")
     if len(indexes) > 1:
@@ -40,23 +34,16 @@ def assigned_element(array: Array | None, value: Any, *indexes: Any) -> Array:
 
 
 def _single(value: Any, indexes: Sequence[int]) -> Array:
-    require_allowed(*indexes)
     return checked_array((_single(value, indexes[1:]) if indexes[1:] else value,), indexes[0])
 
 
-def assigned_slice(array: Array | None, values: Array | None, *bounds: Any) -> Array | None:
+def assigned_slice(array: Array | None, values: Array | None, *bounds: Any) -> Array:
     """The result of ``a[i:j][k:l] = values``. `bounds` has two for each subscript."""
-    if values is None and keeps_former_result():
-        return array
     _require_subscripts(bounds)
     if values is None:
         return array or Array()
-    if -1 in bounds and keeps_former_result("a slice bound of -1 counts as omitted"):
-        bounds = tuple(OMITTED if bound == -1 else bound for bound in bounds)
-    if not array:
-        pads = len(bounds) == 2 and bounds[0] > 1 and bounds[1] != OMITTED and keeps_former_result(_PADDED)
-        if not (array := _ONE_NULL if pads else _nulls(bounds, values)):
-            return array
+    if not array and not (array := _nulls(bounds, values)):
+        return array
     spans = _spans(array, bounds)
     _require_source(values, prod(map(len, spans)))
     if len(spans) > 1:
@@ -74,7 +61,6 @@ def splice(elements: list[Any], lower: int, start: int, values: Sequence[Any]) -
         check_elements(length := before + len(elements) + after)
         check_bounds(lower - before, length)
         if before:
-            require_allowed(start)
             elements[:0], lower, at = [None] * before, start, 0
         elements += [None] * after
     elements[at : at + len(values)] = values

@@ -24,7 +24,6 @@ from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.text_types import value_to_text
 from exdbsql.schema.types.value_size import checked_array, serialized_size
 from exdbsql.schema.values.array import Array
-from exdbsql.schema.values.array_bounds import require_allowed
 from exdbsql.schema.values.array_text import format_bounds
 from exdbsql.schema.values.bytes_text import format_bytes
 
@@ -244,7 +243,6 @@ def array_fill(value: Any, lengths: Array | None, bounds: Array | None = _DEFAUL
             raise subscript_error(message, detail=detail)
         if any(n is None for n in bounds):
             raise DataError("dimension values cannot be null", sqlstate="22004")
-        require_allowed(*bounds)
     if any(n is None for n in lengths):
         raise DataError("dimension values cannot be null", sqlstate="22004")
     made: Any = value

@@ -13,6 +13,7 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model.objects.access import ObjectKey
 from exdbsql.schema.model.row_security import require_unrestricted
+from exdbsql.schema.model.withheld_tables import require_rows
 from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.codec import pack
 
@@ -28,6 +29,7 @@ def table_digest(transaction: Transaction, name: str) -> str:
     store = transaction.table(name)
     transaction.access_to(name).require_use(transaction.given_values.current_user, ObjectKey("table", name), "SELECT")
     require_unrestricted(transaction.dictionary, name, transaction.given_values.current_user, "table_digest")
+    require_rows(transaction.dictionary, [store.definition])
     if store.definition.partition_key is not None:
         raise NotSupportedError("table_digest of a partitioned table is not supported", hint="Compare its partitions.")
     transaction.check_tables([name])

@@ -136,7 +136,7 @@ class QueryLocks:
                 sample = batch[::_SAMPLE_STEP]
                 most = min(_MOST_ROWS, 1 + BATCH_BYTES * len(sample) // memory_size(sample))
             if count >= most and self._txn.takes_locks and not self._is_large:
-                self._is_large = count > room_for(self._txn, batch) and self._txn._database.features.has_level_4()
+                self._is_large = count > room_for(self._txn, batch)
             if self._txn.given_values.locker is not None:
                 batch = self._locked(batch)
             count += len(batch)

@@ -11,9 +11,13 @@ Fate = Literal["kept", "converted", "discarded", "waiting", "dropped"]
 
 
 class DoubtfulRows(NamedTuple):
-    """The rows of `store` in their original form, or the `writes` of a commit to it. `columns` are the dropped ones."""
+    """The rows of `store` in their original form, or the `writes` of a commit to it. `columns` are the dropped ones.
+
+    With `is_unexpected`, the DDL has assumed an empty table. No node keeps the rows, so the shipped ones matter too.
+    """
 
     store: StoredTable
     fate: Fate
     writes: Mapping[Key, Row | None] | None = None
     columns: tuple[int, ...] = ()
+    is_unexpected: bool = False

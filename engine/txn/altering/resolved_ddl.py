@@ -77,6 +77,8 @@ class ResolvedDdl:
         is_seed: it commits only as the first command of a log.
         build_key: the key of the builds that nodes may have made for it (R15), and the token of its parts.
         parts: for each table, how many leading chunks of computed values were logged ahead. Empty if none were.
+        is_filtered: it is a confined site's copy, whose new REPLICATED tables are withheld (R21).
+        replaced: the ids of the tables that it replaces because they were empty (level 6).
     """
 
     delta: Delta
@@ -86,6 +88,8 @@ class ResolvedDdl:
     is_seed: bool = False
     build_key: bytes = b""
     parts: tuple[int, ...] = ()
+    is_filtered: bool = False
+    replaced: tuple[int, ...] = ()
 
     def to_bytes(self) -> bytes:
         """Encode it for a log."""
@@ -100,6 +104,7 @@ class ResolvedDdl:
                 self.is_seed,
                 self.build_key,
                 self.parts,
+                *([self.is_filtered, *self.replaced] if self.is_filtered or self.replaced else []),
             ]
         )
 
@@ -107,7 +112,7 @@ class ResolvedDdl:
     def from_bytes(data: bytes) -> ResolvedDdl:
         """Decode the result of `to_bytes`. Invalid data raises ProtocolError."""
         try:
-            delta, tables, sequences, position, is_seed, build_key, parts = unpack_tuples(data)
+            delta, tables, sequences, position, is_seed, build_key, parts, *rest = unpack_tuples(data)
             return ResolvedDdl(
                 delta_from_wire(unpack(delta)),
                 tuple(map(TableChange.from_wire, tables)),
@@ -116,6 +121,8 @@ class ResolvedDdl:
                 bool(is_seed),
                 b"" + build_key,
                 tuple(map(int, parts)),
+                any(rest[:1]),
+                tuple(map(int, rest[1:])),
             )
         except (TypeError, ValueError, OverflowError) as problem:
             raise ProtocolError(f"invalid definitions: {problem}") from problem

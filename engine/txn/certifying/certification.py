@@ -294,6 +294,8 @@ class CertificationHistory:
 
 def certify(database: CertifiedTables, position: int, write_set: WriteSet, *, has_ddl: bool = False) -> Error | None:
     """Certify `write_set` after all earlier entries. Return None to commit, or the error that aborts it."""
+    if write_set.is_certified:
+        return None
     if write_set.snapshot_position >= position:
         return ProtocolError(f"a transaction at log position {position} read position {write_set.snapshot_position}")
     if write_set.snapshot_position < position - WINDOW:

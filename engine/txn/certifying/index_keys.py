@@ -20,7 +20,6 @@ from exdbsql.schema.errors import Error
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.threads.decimal_context import in_own_context
 from exdbsql.schema.types.codec import pack, unpack_tuples
-from exdbsql.schema.values.array_bounds import without_bounds
 from exdbsql.schema.versioning import outside_data
 
 Values = dict[str, dict[Key, Any]]
@@ -125,7 +124,7 @@ class CostlyKeys:
         return self
 
     @in_own_context
-    def for_entry(self, store: StoredTable, writes: Writes, has_level_5: bool) -> IndexKeys:
+    def for_entry(self, store: StoredTable, writes: Writes) -> IndexKeys:
         """Return what other nodes need. The caller sets its position."""
         self.add(store, writes)
         keys = IndexKeys(0)
@@ -139,16 +138,7 @@ class CostlyKeys:
                 keys.old[index.name] = _by_key(known, {key: store.newest(key) for key in writes})
             elif index.is_constraint:
                 keys.claimed[index.name] = {key: index.value_of(row) for key, row in writes.items() if row is not None}
-        return keys if has_level_5 or not store.costly_indexes else _for_level_4(keys)
-
-
-def _for_level_4(keys: IndexKeys) -> IndexKeys:
-    """If a routine has given an array a lower bound, send only the claims, without it. Each node computes the keys."""
-    claimed, new, old = (
-        {name: {key: without_bounds(value) for key, value in by_key.items()} for name, by_key in values.items()}
-        for values in (keys.claimed, keys.new, keys.old)
-    )
-    return keys if (claimed, new, old) == (keys.claimed, keys.new, keys.old) else IndexKeys(0, claimed)
+        return keys
 
 
 def _by_key(known: Known, rows: Writes) -> dict[Key, Any]:

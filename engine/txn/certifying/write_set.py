@@ -77,9 +77,10 @@ class WriteSet:
     """The changes, snapshot position, serialized read set and waivers of one transaction.
 
     From feature level 4, `stamp` has its time and role for the history of commits. Certification ignores it.
+    A write set `is_certified` if another node has done that. It is then only a confined site's part of a commit (R21).
     """
 
-    __slots__ = ("read_set", "snapshot_position", "stamp", "tables", "waivers")
+    __slots__ = ("is_certified", "read_set", "snapshot_position", "stamp", "tables", "waivers")
 
     def __init__(
         self,
@@ -89,7 +90,7 @@ class WriteSet:
         waivers: Waivers = NO_WAIVERS,
         stamp: tuple[int, str] | None = None,
     ) -> None:
-        self.stamp = stamp
+        self.stamp, self.is_certified = stamp, False
         self.snapshot_position = snapshot_position
         self.tables = tables
         self.read_set = read_set

@@ -88,7 +88,7 @@ def must_spill(database: EngineState, table: Table, size: int) -> bool:
         return True
     if size <= placement.spill_bytes:
         return False
-    if size > _GRACE * placement.spill_bytes or not database.features.has_level_4():  # No commit spills below that.
+    if size > _GRACE * placement.spill_bytes:
         return True
     replaceable = 0 if store is None else bytes_in_memory(store)
     return placement.wants_disk(table, size - replaceable)

@@ -28,6 +28,7 @@ from exdbsql.engine.mvcc.staged_batch import apply_spilled
 from exdbsql.engine.mvcc.subjects import subject_of
 from exdbsql.engine.mvcc.tables.catalog import Definitions, table_of
 from exdbsql.engine.mvcc.tables.commit_dots import LoggedRuns, TableDots, as_logged, new_dots
+from exdbsql.engine.mvcc.tables.commit_outlines import record_outline
 from exdbsql.engine.mvcc.tables.overlay import Overlay
 from exdbsql.engine.mvcc.tables.row_counts import RowCountsByDatabase
 from exdbsql.engine.mvcc.tables.row_ids import RowIds
@@ -140,7 +141,7 @@ class EngineState:
             {one.id: new_table(one, 1, sized=memory_limit is not None) for one in SYSTEM_TABLES.values()}
         )
         self.name = ""
-        self.links = ForeignKeyGraph(uses_casts=lambda: self.features.has_level_4())
+        self.links = ForeignKeyGraph(uses_casts=lambda: self.features.rules.casts_references)
         self.code = SchemaCode({}, NO_LINKS)
         self.sequences = SequenceValues()
         self.sequence_log: SequenceLog | None = None
@@ -291,6 +292,8 @@ class EngineState:
                     if is_entry and position in self.logged_runs:
                         dots = as_logged(dots, self.logged_runs.pop(position))
                     break
+        if dots and not merges and self.features.has_level_6():
+            record_outline(changes, dots)
         recorded = None
         if self.history.is_recording:
             role = "" if committer is None else committer.given_values.session_user
@@ -371,7 +374,7 @@ class EngineState:
             while late.runs and late.runs[0] is first:
                 self.record_late_dots()
         dictionary = self.dictionary if made is None else made
-        return new_dots(self.origin, changes, dictionary, time_us, self.features.has_level_4, predecessors)
+        return new_dots(self.origin, changes, dictionary, time_us, predecessors)
 
     def await_saved_drops(self, names: set[str], between: Callable[[], object] = lambda: None) -> None:
         """Wait until these `unsaved_drops` are saved. Raises DiskError if the node has stopped instead."""
@@ -413,6 +416,8 @@ class Hooks:
         on_discarded: called with storage and dropped tables that no new snapshot can read. It must not block.
         on_doubtful_rows: called with definitions and node-local rows, before DDL or a snapshot may discard these.
         on_late_constraint: called with the id of a table whose rows may break a new constraint. It must not block.
+        on_access_changed: called after roles, privileges, stored settings or homes have changed, or the node has joined.
+            The commit lock may be held, so it must neither block nor raise.
         after_schema_change: called under the commit lock, with the definitions that were replaced.
     """
 
@@ -420,6 +425,7 @@ class Hooks:
         "after_schema_change",
         "has_other_writers",
         "members_have_room",
+        "on_access_changed",
         "on_database_removed",
         "on_discarded",
         "on_doubtful_rows",
@@ -427,6 +433,7 @@ class Hooks:
     )
 
     def __init__(self) -> None:
+        self.on_access_changed: Callable[[], None] = lambda: None
         self.on_database_removed: Callable[[str], None] = lambda name: None
         self.on_discarded: Callable[[Footprint, Iterable[StoredTable]], None] = lambda storage, tables: None
         self.on_doubtful_rows: Callable[[Dictionary, list[DoubtfulRows]], None] = lambda definitions, rows: None

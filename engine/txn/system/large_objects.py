@@ -18,6 +18,7 @@ from exdbsql.schema.errors import IntegrityError, NotSupportedError, Operational
 from exdbsql.schema.isolation.lock_modes import FOR_UPDATE
 from exdbsql.schema.model.objects.large_objects import MAX_BYTES, PAGE_BYTES, LargeObject, missing_object
 from exdbsql.schema.model.objects.system_tables import LARGE_OBJECT_PAGES, LARGE_OBJECTS
+from exdbsql.schema.model.withheld_tables import require_rows
 from exdbsql.schema.threads.preemption import give_way, preempted
 
 _NEW_OIDS: Final = range(2**14, 2**31)
@@ -36,6 +37,7 @@ class LargeObjects:
     """The objects of one database, by default the session's. The caller checks privileges."""
 
     def __init__(self, txn: Transaction, database: int | None = None) -> None:
+        require_rows(txn.dictionary, [LARGE_OBJECTS])
         self.database = (
             txn.dictionary.oid_of.database_key(txn.given_values.path.database) if database is None else database
         )

@@ -92,7 +92,7 @@ def note_deletions(txn: Transaction, overlay: Overlay, writes: Mapping[Key, Row 
     """Add the transient rows that some writes are about to delete."""
     store, table = overlay.store, overlay.store.definition
     own = overlay.previous([key for key, row in writes.items() if row is None])
-    if not (own and is_publishable(table) and txn._database.features.has_level_5()):
+    if not (own and is_publishable(table)):
         return
     if not is_streamed(txn, split_name(table.name)[0], of_node=_is_of_node(txn, table)):
         return

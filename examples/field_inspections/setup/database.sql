@@ -1,10 +1,7 @@
 -- Run this as exdb on the hub, before the first migration.
 
 CREATE ROLE office LOGIN;
-CREATE DATABASE inspections OWNER office;
-ALTER DATABASE inspections SET exdbsql.default_table_kind = distributed;
-ALTER DATABASE inspections SET exdbsql.default_on_conflict = newest_column;
-ALTER DATABASE inspections SET exdbsql.default_on_error = quarantine;
+CREATE DISTRIBUTED DATABASE inspections OWNER office;
 
 -- Each depot is a role, of which its site's role is a member.
 CREATE ROLE north ROLE site_3;

@@ -26,7 +26,7 @@ class Network(DeployedCluster):
         self.links: dict[int, list[Relay]] = {site: [] for site in SITES}
         options = [f"--sites={','.join(DEPOTS.values())}", f"--schedules={PROJECT / 'setup' / 'schedules.toml'}"]
         ports = [f"--sql-port={self.sql_ports[0]}", f"--cluster-port={self.peer_ports[0]}"]
-        init = [EXDBSQL, "init", str(folder), "--nodes=3", "--confined", *options, *ports]
+        init = [EXDBSQL, "init", str(folder), "--nodes=3", *options, *ports]
         subprocess.run(init, check=True, stdout=subprocess.DEVNULL)
 
     def __enter__(self) -> Self:

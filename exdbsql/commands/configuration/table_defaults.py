@@ -6,11 +6,10 @@ depend on the settings.
 
 from dataclasses import replace
 
-from exdbsql.commands.configuration.setting_definitions import SETTINGS
 from exdbsql.commands.configuration.settings import Settings
 from exdbsql.schema.ddl.storage import parse_table_parameter
 from exdbsql.schema.model.objects.table import Table, TableKind
-from exdbsql.schema.model.objects.table_settings import DEFAULT_SETTINGS
+from exdbsql.schema.model.objects.table_settings import DEFAULT_SETTINGS, OMITTED_VALUES
 from exdbsql.schema.model.statements.ddl_statements import CreateTable
 
 
@@ -28,4 +27,4 @@ def with_table_defaults(statement: CreateTable, settings: Settings) -> CreateTab
 def changed_defaults(table: Table, settings: Settings) -> list[str]:
     """What a statement must declare to create an equal table under these settings, even if it has the usual value."""
     names = DEFAULT_SETTINGS if table.kind is TableKind.DISTRIBUTED else ("kind",)
-    return [one for one in names if settings.get(DEFAULT_SETTINGS[one]) != SETTINGS[DEFAULT_SETTINGS[one]].default]
+    return [one for one in names if settings.get(DEFAULT_SETTINGS[one]) != OMITTED_VALUES[one]]

@@ -44,7 +44,7 @@ def encoding_hint(data: bytes) -> str:
         return "The file is a workbook or an archive. Export it as CSV, or unpack it."
     if b"\0" in data:
         return _UTF16
-    return "The file has another encoding. Name it with the option ENCODING, for example ENCODING 'WIN1252'."
+    return "The file has another encoding. Name it with an option, such as ENCODING 'WIN1252' for Excel's files."
 
 
 def record_hint(record: str, line: int, sample: str, names: Sequence[str], options: CopyOptions) -> str | None:

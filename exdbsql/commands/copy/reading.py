@@ -3,12 +3,11 @@
 Plain blocks are converted column by column. Other blocks are converted field by field. As in PostgreSQL, the context of
 an error names the line and the column.
 
-`Decoder` decodes the stream of COPY FROM. A byte order mark at its start selects the encoding and is not data.
+A byte order mark at the start of the input selects the encoding and is not data.
 """
 
 from __future__ import annotations
 
-import codecs
 import re
 from array import array
 from collections.abc import Iterable, Sequence
@@ -22,7 +21,7 @@ from exdbsql.commands.copy.text_format import invalid_bytes, split_text, unescap
 from exdbsql.commands.syntax.copy_options import CopyOptions
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import DataError, Error, ProgrammingError
-from exdbsql.schema.files.encodings import BYTE_ORDER_MARK, LONGEST_MARK, marked_encoding
+from exdbsql.schema.files.encodings import BYTE_ORDER_MARK, Decoder
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.sql_types import SqlType
@@ -52,7 +51,7 @@ class RowReader:
         self._kinds = kinds
         self._options = options
         self._decoder = Decoder(options.encoding)
-        self._sample = ""
+        self._has_text, self._sample = False, ""
         self._records = Records(options)
         self._readers = [column_reader(kind) for kind in kinds]
         self._quick_csv = quick_reader(options) if options.is_csv else None
@@ -71,7 +70,7 @@ class RowReader:
         if self._has_ended:
             return
         try:
-            text = self._decoder.decode(data, last)
+            text = self._text(data, last)
         except UnicodeError as error:
             raise self._undecodable(error) from None
         self._sample += text[: advice.SAMPLE_SIZE - len(self._sample)]
@@ -85,6 +84,13 @@ class RowReader:
                     self._take(rest)
         except Error as error:
             raise self._placed(error, self._line + 1) from None
+
+    def _text(self, data: bytes | str, last: bool) -> str:
+        text = self._decoder.decode(b"", True) + data if isinstance(data, str) else self._decoder.decode(data, last)
+        if text and not self._has_text:
+            self._has_text = True
+            return text.removeprefix(BYTE_ORDER_MARK)  # The caller may have decoded a file with its mark.
+        return text
 
     def _undecodable(self, problem: UnicodeError) -> Error:
         if not isinstance(problem, UnicodeDecodeError):  # UTF-16 without a byte order mark
@@ -301,39 +307,3 @@ def type_mismatch(names: Sequence[str]) -> ProgrammingError:
         f"the columns {', '.join(names)} were changed by another transaction while the COPY was running",
         sqlstate=states.OBJECT_NOT_IN_PREREQUISITE_STATE,
     )
-
-
-class Decoder:
-    """Turns pieces that are cut anywhere into text.
-
-    Attributes:
-        encoding: Python's name of the encoding in use.
-    """
-
-    def __init__(self, encoding: str) -> None:
-        self.encoding = encoding
-        self._decoder = codecs.getincrementaldecoder(encoding)()
-        self._start: bytes | None = b"" if encoding == "utf-8" else None
-        self._has_text = False
-
-    def decode(self, data: bytes | str, last: bool) -> str:
-        """The text that is complete so far; UnicodeError for bytes that the encoding does not have."""
-        if isinstance(data, str):
-            text = self._decode_bytes(b"", True) + data if self._start is not None else data
-        else:
-            text = self._decode_bytes(data, last)
-        if text and not self._has_text:
-            self._has_text = True
-            return text.removeprefix(BYTE_ORDER_MARK)
-        return text
-
-    def _decode_bytes(self, data: bytes, last: bool) -> str:
-        if self._start is not None:
-            data = self._start + data
-            if len(data) < LONGEST_MARK and not last and data[:1] in b"\0\xfe\xff":
-                self._start = data
-                return ""
-            self._start = None
-            self.encoding = marked_encoding(data) or self.encoding
-            self._decoder = codecs.getincrementaldecoder(self.encoding)()
-        return self._decoder.decode(data, last)

@@ -6,9 +6,11 @@ import os
 import secrets
 import stat
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from pathlib import Path
 from typing import BinaryIO
+
+from exdbsql.schema.files.disk_sync import atomic_write
 
 
 @contextmanager
@@ -27,19 +29,11 @@ def replacing(path: Path) -> Iterator[BinaryIO]:
             yield file
         return
     fresh = path.with_name(f".{secrets.token_hex(8)}.copy")
-    try:
-        with open(
-            os.open(fresh, os.O_CREAT | os.O_EXCL | os.O_WRONLY | getattr(os, "O_BINARY", 0), 0o666), "wb"
-        ) as file:
-            if present is not None:
-                path.open("r+b").close()  # raises for a file that may not be written
-                os.fchmod(file.fileno(), stat.S_IMODE(present.st_mode))
-            yield file
-        fresh.replace(path)
-    except BaseException:
-        with suppress(FileNotFoundError):
-            fresh.unlink()
-        raise
+    with atomic_write(path, fresh, mode=0o666, exclusive=True, durable=False) as file:
+        if present is not None:
+            path.open("r+b").close()  # raises for a file that may not be written
+            os.fchmod(file.fileno(), stat.S_IMODE(present.st_mode))
+        yield file
 
 
 def _status(path: Path) -> os.stat_result | None:

@@ -14,13 +14,11 @@ from exdbsql.commands.configuration.table_defaults import with_table_defaults
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.commands.syntax.control import CreateTableAs
-from exdbsql.engine.ddl.padded_columns import stores_padding
 from exdbsql.engine.mvcc.base.row_sizes import rows_size_function
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.query.binder.scalars.field_domains import value_test
 from exdbsql.engine.query.codegen.function import in_numeric_context
-from exdbsql.engine.query.functions.conversions import unpadded_rows
-from exdbsql.engine.query.functions.output_forms import has_output_form, with_names_of_oids
+from exdbsql.engine.query.functions.output_forms import has_output_form
 from exdbsql.engine.query.prepared import ResultColumn
 from exdbsql.engine.query.semantics.parameter_types import NeedsTypedPlan
 from exdbsql.engine.txn.large.pending_rows import PendingRows, sized_batches
@@ -37,9 +35,8 @@ from exdbsql.schema.model.objects.table import Column, Table
 from exdbsql.schema.model.statements.ddl_statements import CreateTable
 from exdbsql.schema.sqlstate import SYNTAX_ERROR
 from exdbsql.schema.threads.preemption import yielding
-from exdbsql.schema.types.collations import collate_sql, is_collation
+from exdbsql.schema.types.collations import collate_sql
 from exdbsql.schema.types.pseudo_types import is_pseudo
-from exdbsql.schema.types.sql_types import BPCHAR, TEXT, SqlType, array_of
 from exdbsql.schema.types.type_names import stored_type_sql
 
 
@@ -61,10 +58,7 @@ def create_table_as(session: CommandSession, transaction: Transaction, statement
     if statement.on_commit is None:
         schema = require_schema(transaction.below, schema_of(statement.name))
         transaction.below.access.require(session.settings.current_user, schema, "CREATE")
-    found = [one.type for one in query.statement.columns or ()]
-    kept = found if statement.on_commit is not None else [storable_type(session, one) for one in found]
-    stored = kept if stores_padding(session.engine) else list(map(_without_bpchar, kept))
-    types = list(map(partial(column_type_sql, session), query.statement.columns or (), stored))
+    types = [column_type_sql(session, one) for one in query.statement.columns or ()]
     parts = [f"{quote_name(name)} {text}" for name, text in zip(names, types, strict=True)]
     kind, ending = f"{statement.kind} " if statement.kind else "", ""
     if statement.on_commit is not None:
@@ -75,37 +69,34 @@ def create_table_as(session: CommandSession, transaction: Transaction, statement
     made = with_table_defaults(made, session.settings)
     pending = PendingRows(session.engine, made.table)
     if statement.with_data:
-        convert = None if kept == found else partial(_with_names, found, kept)
-        collect = partial(collect_rows, query, made.table, pending, convert=convert)
+        collect = partial(collect_rows, query, made.table, pending)
         session.run_nested(transaction, query, values, collect)
         for at, new in enumerate(made.table.columns):
             _require_domain(transaction, new, pending, at)
     transaction.execute_ddl(replace(made, role=session.settings.current_user))
     if pending:
         store = transaction.table(statement.name)
-        places = [at for at, kind in enumerate(kept) if stored[at] != kind]
         if pending.is_spilled:
             spill_table(transaction, store)
         for rows, _ in pending.batches():
-            insert_rows(transaction, store, unpadded_rows(rows, places))
+            insert_rows(transaction, store, rows)
         transaction.end_statement()
     return len(pending)
 
 
-def column_for(session: CommandSession, column: ResultColumn, stored: SqlType) -> Column:
-    """A new column for one of a query, with its domain and collation. `stored` is the type of its values."""
+def column_for(session: CommandSession, column: ResultColumn) -> Column:
+    """A new column for one of a query, with its domain and collation."""
+    stored = column.type
     domain, collation = column.domain, column.collation if (stored.element or stored).is_text else None
-    if not session.engine.features.has_level_4():
-        domain, collation = None, None if collation and is_collation(collation) else collation
     named = domain and (domain.element or domain)
     if domain and named and session.dictionary.types.get(named.name) == named and domain.base.name == stored.name:
         return Column(column.name, domain.base, domain=domain, collation=collation)
     return Column(column.name, stored, collation=collation)
 
 
-def column_type_sql(session: CommandSession, column: ResultColumn, stored: SqlType) -> str:
+def column_type_sql(session: CommandSession, column: ResultColumn) -> str:
     """The type and the COLLATE clause of `column_for`."""
-    made = column_for(session, column, stored)
+    made = column_for(session, column)
     return stored_type_sql(made.domain or made.type) + collate_sql(made.collation)
 
 
@@ -127,20 +118,6 @@ def _require_domain(transaction: Transaction, column: Column, rows: PendingRows,
     except IntegrityError as error:
         error.hint = f'Cast column "{column.name}" to {column.type} in the query.'
         raise
-
-
-def storable_type(session: CommandSession, kind: SqlType) -> SqlType:
-    """The type of a permanent column for a query's values. Below feature level 3, those of the catalogs become text."""
-    element, has_level_3 = kind.element or kind, session.engine.features.before_ddl
-    is_newer = element.is_oid_alias or (element.is_text and element.name in ('"char"', "aclitem"))
-    if is_newer and has_level_3 is not None and not has_level_3():
-        return array_of(TEXT) if kind.is_array else TEXT
-    return kind
-
-
-def _with_names(found: list[SqlType], kept: list[SqlType], row: Row) -> Row:
-    (named,) = with_names_of_oids([row], found)
-    return tuple(kind.coerce(value) for kind, value in zip(kept, named, strict=True))
 
 
 def _add_rows(pending: PendingRows, table: Table, rows: Iterable[Row]) -> None:
@@ -173,10 +150,3 @@ def _bound_query(session: CommandSession, statement: CreateTableAs) -> tuple[Pla
     except NeedsTypedPlan:
         query = query.typed_for(statement.parameters)
     return query, query.bind(statement.parameters)
-
-
-def _without_bpchar(kind: SqlType) -> SqlType:
-    """Values of bpchar without a length are stored as text, which supports all kinds of keys."""
-    if (kind.element or kind) != BPCHAR:
-        return kind
-    return array_of(TEXT) if kind.is_array else TEXT

@@ -44,7 +44,7 @@ def _source(session: CommandSession, name: str) -> Table:
     dictionary = session.dictionary
     if name in dictionary.views:
         columns = session.plan(f"SELECT * FROM {session.names.qualified(name)}").statement.columns or ()
-        made = (column_for(session, one, one.type) for one in columns)
+        made = (column_for(session, one) for one in columns)
         return Table(0, name, TableKind.REPLICATED, tuple(made))
     if (system := stored_system_relation(name)) is not None:
         if system.is_restricted:
@@ -83,7 +83,7 @@ def _create(
             if isinstance(made, CreateTable):
                 made = with_table_defaults(made, session.settings)
                 made = with_bound_definitions(made, Author(session.names), copied)
-            made = with_history(session.engine, replace(made, role=session.settings.current_user))
+            made = with_history(replace(made, role=session.settings.current_user))
             check_new_definition(session, transaction.dictionary, made)
             transaction.execute_ddl(made)
     except BaseException:

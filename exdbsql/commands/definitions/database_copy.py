@@ -32,6 +32,7 @@ from exdbsql.schema.model.objects.schema_objects import PARTS
 from exdbsql.schema.model.objects.table import Table, TableKind
 from exdbsql.schema.model.objects.text_search import SEARCH_TYPES
 from exdbsql.schema.model.text.expressions import referenced_columns
+from exdbsql.schema.model.withheld_tables import require_rows
 from exdbsql.schema.sqlstate import OBJECT_NOT_IN_PREREQUISITE_STATE
 from exdbsql.schema.types.sql_types import SqlType
 
@@ -76,6 +77,7 @@ def copy_contents(txn: Transaction, before: Dictionary, template: str, name: str
         for old, new in zip(_oids(before, part, original(key)), _oids(txn.below, part, key), strict=True)
     }
     for store in copies:
+        require_rows(before, [before.tables[original(store.name)]])
         _copy_rows(txn, txn.table(original(store.name)), store, oids)
     for store in filter(txn.links.outgoing.get, copies):
         for rows, _ in _batches(txn, store):

@@ -5,12 +5,13 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 
-from exdbsql.cluster.features import LEVEL_6_FORMS
 from exdbsql.commands.configuration.table_defaults import with_table_defaults
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.definitions.create_table_like import create_table_like
 from exdbsql.commands.definitions.database_copy import copy_contents, refuse_incomplete_copy
 from exdbsql.commands.definitions.domain_validation import validate_materialized_views
+from exdbsql.commands.definitions.empty_tables import retyping_empty_tables
+from exdbsql.commands.definitions.homes import with_homes
 from exdbsql.commands.definitions.large_objects import follow_ddl
 from exdbsql.commands.definitions.new_definitions import check_new_definition
 from exdbsql.commands.definitions.partition_bounds import with_constant_bound
@@ -31,13 +32,10 @@ from exdbsql.engine.ddl.temporary import for_temporary, split_by_sort
 from exdbsql.engine.ddl.transactional import with_history
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.changes.ownership import authorize_ddl
-from exdbsql.schema.changes.skipped_clauses import without_skipped_clauses
 from exdbsql.schema.errors import ConflictError, Error, NotSupportedError, OperationalError
 from exdbsql.schema.lexer.stored_names import bare_name, is_temporary_name
-from exdbsql.schema.model.objects.schema_objects import Collation
 from exdbsql.schema.model.objects.table import REPLICATED
 from exdbsql.schema.model.published import published_as
-from exdbsql.schema.model.statements.access_actions import GrantPrivileges
 from exdbsql.schema.model.statements.ddl_statements import (
     AccessChange,
     AlterDatabase,
@@ -45,8 +43,6 @@ from exdbsql.schema.model.statements.ddl_statements import (
     AlterPublication,
     AlterTable,
     CreateDatabase,
-    CreateExtension,
-    CreateObject,
     CreatePolicy,
     CreateTable,
     CreateTableLike,
@@ -55,7 +51,6 @@ from exdbsql.schema.model.statements.ddl_statements import (
     NamespaceStatement,
     SetSchema,
 )
-from exdbsql.schema.types.collations import extensions_of
 
 
 def execute_ddl(session: CommandSession, ddl: DdlText) -> None:
@@ -88,12 +83,11 @@ def execute_ddl(session: CommandSession, ddl: DdlText) -> None:
 
 
 def _template_of(session: CommandSession, statement: CreateDatabase) -> str | None:
-    """The stored name of the database to copy. Below feature level 6, the system templates are empty."""
+    """The stored name of the database to copy."""
     if statement.template == session.names.path.default_database:
         return ""
     name = statement.template or "template1"
-    is_empty = name in session.dictionary.aliases or not session.engine.features.has_level_6()
-    return None if is_empty and name in ("template0", "template1") else name
+    return None if name in session.dictionary.aliases and name in ("template0", "template1") else name
 
 
 def _execute(session: CommandSession, ddl: DdlText, trimming: list[AlterTable]) -> None:
@@ -101,7 +95,7 @@ def _execute(session: CommandSession, ddl: DdlText, trimming: list[AlterTable]) 
     if for_temporary(statement, session.permanent_dictionary) is not None:  # It needs no quorum and no log.
         if ddl.tag.startswith("CREATE"):
             session.require_create(temporary=True)
-        check_code(session, annotated := with_history(session.engine, statement), text)
+        check_code(session, annotated := with_history(statement), text)
         check_new_definition(session, session.dictionary, annotated)
         session.perform(partial(_execute_in_block, with_constant_bound(session, statement)), replicated=False)
         return
@@ -112,21 +106,15 @@ def _execute(session: CommandSession, ddl: DdlText, trimming: list[AlterTable]) 
             for step in (statement, *trimming):
                 authorize_ddl(session.dictionary, step)  # before any row is read, locked or logged
     session.database.require_quorum()
-    if isinstance(statement, CreateObject) and isinstance(statement.definition, Collation):
-        for tag in extensions_of(statement.definition.rule):
-            session.database.require_level(LEVEL_6_FORMS, f"a collation with the subtag {tag}")
-    if isinstance(statement, CreateDatabase) and statement.ctype == "C":
-        session.database.require_level(LEVEL_6_FORMS, "a database with LC_CTYPE 'C'")
-    if not session.engine.features.has_level_6() and _guards_built_ins(session, statement):
-        session.database.require_level(LEVEL_6_FORMS, "a privilege on a function that is built in or of an extension")
+    session.engine.features.check_ddl(session.permanent_dictionary, statement)  # before it waits for locks
     is_alone = session.block.autocommitting
     if session.block.is_implicit and session.settings.get("read_consistency") == "local":
         triggers = session.engine.dictionary.event_triggers
         session.database.catch_up()  # the statement must see the definitions that other nodes have committed
         if session.engine.dictionary.event_triggers != triggers:
             raise DefinitionsChanged
-    statement = with_constant_bound(session, _for_feature_level(session, statement))
-    statement = with_history(session.engine, statement)  # so that it can reuse the preview for its locks
+    statement = with_constant_bound(session, statement)
+    statement = with_history(statement)  # so that it can reuse the preview for its locks
     if session.coordination.waits:
         for one in (*trimming, statement):
             session.lock_tables(*_locks_of(session, one))
@@ -137,6 +125,7 @@ def _execute(session: CommandSession, ddl: DdlText, trimming: list[AlterTable]) 
     if isinstance(statement, CreateDatabase) and statement.template is not None and session.engine.in_cluster:
         refuse_incomplete_copy(session, statement.template, statement.name)
     work = partial(_execute_alone, session, statement) if is_alone else partial(_execute_in_block, statement)
+    work = partial(with_homes, session, partial(retyping_empty_tables, session, statement, work))
     session.perform(partial(_cancellably, session, work))
     if isinstance(statement, AlterPublication) and session.engine.in_cluster:
         _warn_of_node_local_tables(session, statement.name)
@@ -149,27 +138,6 @@ def _warn_of_node_local_tables(session: CommandSession, name: str) -> None:
         if table.kind is not REPLICATED and published_as(dictionary, dictionary.publications[name], table):
             subject = f'{table.kind.value} table "{bare_name(table.name)}"'
             session.notice(f"WARNING: changes of {subject} reach only slots with replication_slot_scope = node")
-
-
-def _guards_built_ins(session: CommandSession, statement: DdlStatement) -> bool:
-    is_grant = isinstance(statement, AccessChange) and isinstance(statement.action, GrantPrivileges)
-    if not (is_grant or isinstance(statement, CreateExtension)):
-        return False
-    return bool(session.permanent_dictionary.with_ddl(statement).guarded_built_ins)
-
-
-def _for_feature_level(session: CommandSession, statement: DdlStatement) -> DdlStatement:
-    """Earlier releases accept and ignore some clauses, so these must neither fail nor activate a level."""
-    if isinstance(statement, CreateDatabase) and not session.engine.features.has_level_5():
-        if ("is_template", True) in statement.flags:
-            session.notice("WARNING: IS_TEMPLATE of CREATE DATABASE has no effect below feature level 5")
-        return without_skipped_clauses(statement)
-    if session.engine.features.has_level_4() or session.dictionary.publications:
-        return statement
-    if (reduced := without_skipped_clauses(statement)) != statement:
-        clauses = 'REPLICA IDENTITY, the INCLUDE of a key, COLLATE "C" of a domain, and COMMENT ON SCHEMA public'
-        session.notice(f"WARNING: {clauses} have no effect below feature level 4")
-    return reduced
 
 
 def _cancellably(session: CommandSession, work: Callable[[Transaction], None], transaction: Transaction) -> None:
@@ -213,6 +181,7 @@ def _change_both_sorts(session: CommandSession, temporary: DdlStatement, permane
     statement = replace(permanent, role=session.settings.current_user)
     authorize_ddl(session.dictionary, statement)
     session.database.require_quorum()
+    session.engine.features.check_ddl(session.permanent_dictionary, statement)
     session.lock_tables(*_locks_of(session, statement))
 
     def change(transaction: Transaction) -> None:

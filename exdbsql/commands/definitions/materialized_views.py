@@ -5,7 +5,7 @@ from datetime import UTC
 from functools import partial
 
 from exdbsql.commands.context import CommandSession
-from exdbsql.commands.definitions.create_table_as import collect_rows, column_type_sql, storable_type
+from exdbsql.commands.definitions.create_table_as import collect_rows, column_type_sql
 from exdbsql.commands.definitions.new_definitions import check_new_definition
 from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.commands.syntax.materialized_view_syntax import Materialize
@@ -79,10 +79,8 @@ def _definition(session: CommandSession, statement: Materialize, query: str) -> 
     if len(statement.columns) > len(columns):
         raise ProgrammingError("too many column names were specified", sqlstate=sqlstate.SYNTAX_ERROR)
     names = [*statement.columns, *(column.name for column in columns[len(statement.columns) :])]
-    types = (storable_type(session, column.type) for column in columns)
     parts = ", ".join(
-        f"{quote_name(name)} {column_type_sql(session, column, kind)}"
-        for name, kind, column in zip(names, types, columns, strict=True)
+        f"{quote_name(name)} {column_type_sql(session, column)}" for name, column in zip(names, columns, strict=True)
     )
     view = f"CREATE VIEW {'.'.join(map(quote_name, statement.name))} AS {as_stored(query)}"
     (made,) = parse_ddl(resolved_ddl(view, session.names)[0], session.dictionary.all_types)

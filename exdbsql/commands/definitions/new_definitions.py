@@ -4,25 +4,40 @@ Only the origin of a statement runs these checks, so stored definitions and logg
 """
 
 from collections import Counter
+from dataclasses import replace
 from typing import Final
 
 from exdbsql.commands.context import CommandSession
 from exdbsql.engine.ddl.definition_changes import only_renames
+from exdbsql.engine.query.binder.definitions import bound_default
 from exdbsql.engine.query.binder.queries.view_rules import view_row_type
+from exdbsql.engine.query.bound.definition import BoundDefinition
 from exdbsql.engine.query.bound.refused_expressions import CHECKS_EXPRESSIONS, relative_word, unknown_sequence
 from exdbsql.engine.query.bound.retyping import require_old_literals
 from exdbsql.engine.query.definitions.lost_collations import lost_collation
 from exdbsql.engine.query.definitions.ordered_classes import class_error
 from exdbsql.engine.query.definitions.time_zones import refuse_zone_callers, refuse_zone_readers
+from exdbsql.engine.query.ir.expressions import Call
+from exdbsql.engine.query.ir.plan import walk
+from exdbsql.engine.query.ir.volatility import called_routines
+from exdbsql.engine.query.semantics.name_log import Author
 from exdbsql.schema import sqlstate
 from exdbsql.schema.bound.new_texts import with_new_texts
-from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError, invalid_table
+from exdbsql.schema.errors import (
+    DdlNotSupportedError,
+    Error,
+    NotSupportedError,
+    OperationalError,
+    ProgrammingError,
+    invalid_table,
+)
 from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entries.parts import changed_entries, parts_of
 from exdbsql.schema.model.entries.stored_texts import StoredText, texts_of
 from exdbsql.schema.model.names.named_routines import named_objects
-from exdbsql.schema.model.objects.table import ForeignKey, View
+from exdbsql.schema.model.names.search_path import STORED_PATH, Names
+from exdbsql.schema.model.objects.table import REPLICATED, ForeignKey, View
 from exdbsql.schema.model.partitioning.partition_tree import subtree_of
 from exdbsql.schema.model.statements import ddl_statements as ddl
 from exdbsql.schema.model.statements.ddl_actions import AddColumn, AddConstraint, SetType
@@ -34,12 +49,12 @@ _CALLING_PARTS: Final = ("tables", "indexes", "types")
 
 
 def check_new_definition(session: CommandSession, before: Dictionary, statement: ddl.DdlStatement) -> None:
-    """Raise 42P01, 42P16, 42P17, 42704, 42804, 42883 or 0A000. The execution reports all other errors of the statement."""
+    """Raise 42601, 42P01, 42P16, 42P17, 42704, 42804, 42883, 55000 or 0A000. The execution reports all other errors."""
     if not has_current_rules():
         return
     checks_expressions = session.settings.get(CHECKS_EXPRESSIONS) == "on"
+    with_new_texts(statement, before, _checked_text if checks_expressions else _current_text)
     if checks_expressions:
-        with_new_texts(statement, before, _checked_text)
         _check_callers(before, statement)
     if (owner := _owner(statement)) is None:
         return
@@ -55,12 +70,52 @@ def check_new_definition(session: CommandSession, before: Dictionary, statement:
     if isinstance(statement, ddl.AlterTable):
         _refuse_second_type(statement)
         require_old_literals(statement, before, made)
+        _refuse_read_defaults(statement, made)
+        if _adds_counters(before, made, owner) and owner in session.engine.dictionary.tables:
+            _require_all_members(session, owner)
     _refuse_disabled_keys(before, statement, owner)
     if checks_expressions:
         refuse_zone_readers(before, made, owner)
         _require_sequences(before, made, owner)
         if isinstance(statement, ddl.CreateIndex):
             _require_classes(statement, made)
+
+
+def _refuse_read_defaults(statement: ddl.AlterTable, made: Dictionary) -> None:
+    """Every node gets the value that a new node-local column has in older rows. It must not stem from withheld rows."""
+    table = made.tables.get(statement.name)
+    if not (made.access.admissions and table and table.kind is not REPLICATED):
+        return
+    for column in (action.column for action in statement.actions if isinstance(action, AddColumn)):
+        if column.generated is not None or column.identity is not None:
+            continue
+        # A later action may replace the default that gives the value.
+        default = bound_default(made, replace(table, columns=(*table.columns, column)), len(table.columns))
+        if any(called_routines(default)) or any(
+            type(one) is Call and one.name == "table_digest" for one in walk(default)
+        ):
+            raise DdlNotSupportedError(
+                f'the default of the new column "{column.name}" may read rows that are withheld from confined sites',
+                detail=f"All nodes would get its value for their rows of a {table.kind.value} table.",
+                hint="Add the column with a constant or without a default, and then SET DEFAULT.",
+            )
+
+
+def _adds_counters(before: Dictionary, made: Dictionary, table: str) -> bool:
+    old, new = before.tables.get(table), made.tables.get(table)
+    return bool(old and new and new.counters and not old.counters)
+
+
+def _require_all_members(session: CommandSession, table: str) -> None:
+    """An absent node would go on overwriting the column, and its changes would conflict instead of adding up."""
+    members = session.database.replication.node.members() if session.database.replication else ()
+    if absent := [str(one.node_id) for one in members if one.state != "active"]:
+        raise OperationalError(
+            f'cannot add counters to table "{bare_name(table)}" while these nodes are not connected: '
+            + ", ".join(absent),
+            sqlstate=sqlstate.OBJECT_NOT_IN_PREREQUISITE_STATE,
+            hint="Run it on a voter when SHOW NODES lists all members as active.",
+        )
 
 
 def _require_classes(statement: ddl.CreateIndex, made: Dictionary) -> None:
@@ -172,8 +227,20 @@ def _refuse_lost_collation(text: StoredText, known: Dictionary) -> None:
         )
 
 
+def _current_text(new: StoredText, known: Dictionary) -> str:
+    """The unchanged text. Raises if only a fallback binds it. The execution does that for tables, queries and routines."""
+    if new.place in ("policy", "domain default", "domain check") or (
+        new.place == "default" and isinstance(new.owner, View)
+    ):
+        bound = BoundDefinition(new, known, Author(Names(known, STORED_PATH)))
+        if (error := bound.current_error) and not bound.error:
+            error.position = error.statement = None  # They refer to the stored text.
+            raise error
+    return new.text
+
+
 def _checked_text(new: StoredText, known: Dictionary) -> str:
-    """The unchanged text. Raises if it has a `lost_collation` or a `relative_word`."""
+    """Like `_current_text`, and also raises if the text has a `lost_collation` or a `relative_word`."""
     _refuse_lost_collation(new, known)
     if word := relative_word(new, known):
         raise ProgrammingError(
@@ -181,4 +248,4 @@ def _checked_text(new: StoredText, known: Dictionary) -> str:
             sqlstate=sqlstate.INVALID_OBJECT_DEFINITION,
             hint="Write now() or current_date for the time of each use, and a date for a fixed value.",
         )
-    return new.text
+    return _current_text(new, known)

@@ -8,7 +8,6 @@ from contextlib import contextmanager
 from datetime import UTC, datetime
 from typing import Final
 
-from exdbsql.cluster.features import LEVEL_3_DDL
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.syntax.control import AccessText
 from exdbsql.engine.ddl.temporary import for_temporary, split_by_sort
@@ -16,20 +15,16 @@ from exdbsql.schema.changes.privilege_changes import change_access
 from exdbsql.schema.credentials.passwords import redact
 from exdbsql.schema.ddl.access import AccessParser
 from exdbsql.schema.ddl.resolution import ResolvingReader
-from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import Error, ProgrammingError
 from exdbsql.schema.lexer.stored_names import without_prefixes
 from exdbsql.schema.lexer.tokens import tokenize
 from exdbsql.schema.model.statements.access_actions import (
-    AccessAction,
-    AlterDefaults,
     GrantPrivileges,
-    GrantRoles,
     SetOwner,
 )
 from exdbsql.schema.model.statements.ddl_statements import AccessChange
 from exdbsql.schema.notices import Notice
 from exdbsql.schema.sqlstate import INVALID_CATALOG_NAME, SYNTAX_ERROR
-from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.values.input_clock import at_time
 
 STARTUP_DATABASE: Final = "schema"
@@ -69,12 +64,7 @@ def parse_access(session: CommandSession, statement: AccessText) -> AccessChange
         )
         change = at_time(datetime.now(UTC), parser.statement)  # for VALID UNTIL
         reader.expect_end()
-    if session.database.replication is not None and not (
-        session.engine.features.has_level_4() or _is_temporary(session, change)
-    ):
-        session.database.replication.read_mark()  # A node that is joining or lagging does not know the level yet.
-    # Earlier releases skip what needs level 4, so a script that has it must neither fail nor activate that level.
-    return replace(change, is_basic=not (session.engine.features.has_level_4() or _revokes(change.action)))
+    return change
 
 
 def _is_temporary(session: CommandSession, change: AccessChange) -> bool:
@@ -82,7 +72,7 @@ def _is_temporary(session: CommandSession, change: AccessChange) -> bool:
 
 
 def has_effect(session: CommandSession, change: AccessChange) -> bool:
-    """Check a statement and send its notices. One without effect is not logged, so it needs no feature level."""
+    """Check a statement and send its notices. One without effect is not logged."""
     action = change.action
     if isinstance(action, (GrantPrivileges, SetOwner)):
         for name in (action.name,) if isinstance(action, SetOwner) else action.names or ():
@@ -96,12 +86,6 @@ def has_effect(session: CommandSession, change: AccessChange) -> bool:
     before = session.dictionary if is_temporary or is_mixed else session.permanent_dictionary
     after, notices = change_access(before, change)
     report_change(session, notices)
-    if isinstance(action, GrantPrivileges) and action.kind == "language" and after is not before:
-        try:
-            session.database.require_level(LEVEL_3_DDL, "a privilege on a language")
-        except NotSupportedError:
-            _notice(session, "WARNING: privileges on languages need all nodes to be upgraded, skipping")
-            return False
     return after is not before or before.access != session.engine.dictionary.access
 
 
@@ -109,11 +93,6 @@ def report_change(session: CommandSession, notices: list[str]) -> None:
     """Send the notices of a statement."""
     for notice in dict.fromkeys(notices):
         _notice(session, notice)
-
-
-def _revokes(action: AccessAction) -> bool:
-    change = action.change if isinstance(action, AlterDefaults) else action
-    return isinstance(change, GrantPrivileges | GrantRoles) and change.revoke
 
 
 def _notice(session: CommandSession, text: str) -> None:

@@ -10,8 +10,6 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
-from exdbsql.cluster.features import LEVEL_5_FORMS
-from exdbsql.commands.configuration.server_settings import server_settings
 from exdbsql.commands.configuration.setting_definitions import find_setting
 from exdbsql.commands.configuration.settings import IDENTITY
 from exdbsql.commands.context import CommandSession
@@ -81,8 +79,6 @@ def _checked(session: CommandSession, change: SettingChange) -> SettingChange:
     settings = session.settings.copy()
     if not from_current:
         settings.set(name, value)
-    if (name in server_settings() or name == "lc_messages") and settings.get(name) != find_setting(name).default:
-        session.database.require_level(LEVEL_5_FORMS, f"this value of {name} in a routine")  # Older nodes refuse it.
     return SettingChange(name, settings.get(name)) if from_current else change
 
 

@@ -559,9 +559,9 @@ def read_refused(sql: str, error: ProgrammingError | NotSupportedError) -> Contr
     return read_catalog_update(sql) if isinstance(error, NotSupportedError) else None
 
 
-def _read_ddl(sql: str, dictionary: Dictionary, path: SearchPath) -> DdlText:
+def _read_ddl(text: str, dictionary: Dictionary, path: SearchPath) -> DdlText:
     names = Names(dictionary, path)
-    sql, statement = resolved_ddl(as_stored(sql), names)
+    sql, statement = resolved_ddl(as_stored(text), names)
     statements = parse_ddl(sql, dictionary.all_types) if statement is None else [statement]
     if len(statements) != 1:
         raise ProgrammingError(
@@ -572,5 +572,5 @@ def _read_ddl(sql: str, dictionary: Dictionary, path: SearchPath) -> DdlText:
         )
     (made,) = statements
     if isinstance(made, CreateRoutine) and made.routine.body_form == "string":
-        made = replace(made, routine=replace(made.routine, body=as_stored_body(made.routine.body, sql)))
+        made = replace(made, routine=replace(made.routine, body=as_stored_body(made.routine.body, text)))
     return DdlText(sql, with_bound_definitions(made, Author(names)))

@@ -11,7 +11,7 @@ from exdbsql.schema.types.utility_reader import UtilityReader
 
 @lazy_dataclass(frozen=True)
 class AlterCluster(Independent):
-    """ALTER CLUSTER; `discard` goes with ATTACH and JOIN, `node` and `rank` with changes of members or the leader."""
+    """ALTER CLUSTER; `discard` goes with ATTACH and JOIN, `node` and `rank` with changes of members, leader or home."""
 
     action: str
     discard: bool = False
@@ -20,6 +20,10 @@ class AlterCluster(Independent):
     cluster_id: int = 0
     admission: Admission | None = None
     nodes: tuple[int, ...] = ()
+    skips_absent_sites: bool = False
+    withholds_tables: bool = False
+    database: str = ""
+    force: bool = False
 
 
 def read_alter_cluster(reader: UtilityReader) -> AlterCluster:
@@ -28,8 +32,11 @@ def read_alter_cluster(reader: UtilityReader) -> AlterCluster:
     Raises:
         ProgrammingError: something else follows (42601).
     """
-    if action := reader.accept_phrase(("DETACH", "STOP", "UPGRADE", "FORCE RECOVERY")):
+    if action := reader.accept_phrase(("DETACH", "STOP", "FORCE RECOVERY")):
         return AlterCluster(action)
+    if reader.accept("upgrade"):
+        skips = reader.accept("skip", "absent", "sites")
+        return AlterCluster("UPGRADE", skips_absent_sites=skips, withholds_tables=reader.accept("withhold", "tables"))
     if reader.accept("attach"):
         return AlterCluster("ATTACH", reader.accept("discard", "local", "changes"))
     if reader.accept("join"):
@@ -50,9 +57,15 @@ def read_alter_cluster(reader: UtilityReader) -> AlterCluster:
     if reader.accept("prefer"):
         reader.expect("leader")
         return AlterCluster("PREFER LEADER", nodes=() if reader.accept("none") else _read_nodes(reader))
+    if reader.accept("move", "home"):
+        reader.expect("of")
+        database = reader.name("a database name")
+        reader.expect("to", "node")
+        node = reader.integer("a node id")
+        return AlterCluster("MOVE HOME", node=node, database=database, force=reader.accept("force"))
     raise reader.error(
         expected="DETACH, ATTACH [DISCARD LOCAL CHANGES], JOIN, STOP, ADMIT SITE, REMOVE NODE, NODE id RANK, "
-        "TRANSFER LEADERSHIP, PREFER LEADER, UPGRADE or FORCE RECOVERY"
+        "TRANSFER LEADERSHIP, PREFER LEADER, MOVE HOME, UPGRADE or FORCE RECOVERY"
     )
 
 

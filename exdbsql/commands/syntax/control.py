@@ -266,6 +266,9 @@ def _comment(reader: UtilityReader) -> Control | None:
     return CommentOnLargeObject(read_oid(reader), read_comment_text(reader))
 
 
+_MODES = "ISOLATION LEVEL, READ ONLY, READ WRITE or DEFERRABLE"
+
+
 def _modes(reader: UtilityReader) -> Modes:
     isolation: str | None = None
     read_only: bool | None = None
@@ -281,7 +284,7 @@ def _modes(reader: UtilityReader) -> Modes:
         elif reader.accept("not", "deferrable"):
             deferrable = False
         else:
-            raise reader.error(expected="ISOLATION LEVEL, READ ONLY, READ WRITE or DEFERRABLE")
+            raise reader.error(expected=_MODES)
         reader.accept(",")
     return Modes(isolation, read_only, deferrable)
 
@@ -336,16 +339,15 @@ def _release(reader: UtilityReader) -> Control:
 
 
 def _set(reader: UtilityReader) -> Control:
-    if reader.accept("constraints"):
+    if _keyword(reader, "constraints"):
         return _set_constraints(reader)
     if reader.accept("session", "characteristics", "as", "transaction"):
-        return SetModes(_modes(reader), for_session=True)
-    scope = reader.accept_one_of("session", "local")
-    local = scope == "local"
+        return _set_modes(reader, for_session=True)
+    local = _keyword(reader, "session", "local") == "local"
     if reader.accept("transaction", "snapshot"):
         return SetSnapshot(reader.string("the result of pg_export_snapshot() as a string constant"))
-    if reader.accept("transaction"):
-        return SetModes(_modes(reader), for_session=False)
+    if _keyword(reader, "transaction"):
+        return _set_modes(reader, for_session=False)
     if reader.accept("time", "zone"):
         return SetVariable("timezone", _time_zone(reader), local)
     if reader.accept("xml", "option"):
@@ -373,6 +375,12 @@ _SHORT_FORMS = {"names": "client_encoding", "schema": "search_path"}
 _LISTS = ("datestyle", "search_path")
 
 
+def _set_modes(reader: UtilityReader, *, for_session: bool) -> SetModes:
+    if reader.key == END:
+        raise reader.error(expected=_MODES)
+    return SetModes(_modes(reader), for_session=for_session)
+
+
 def _time_zone(reader: UtilityReader) -> str | None:
     if reader.accept("interval"):
         offset = INTERVAL.parse(_value(reader))
@@ -388,9 +396,12 @@ def _setting_name(reader: UtilityReader) -> str:
 def _role_clause(reader: UtilityReader) -> str:
     if reader.accept("session", "authorization") or reader.accept("authorization"):
         return "session_authorization"
-    if reader.peek() == ".":
-        return ""
-    return "role" if reader.accept("role") else ""
+    return _keyword(reader, "role") or ""
+
+
+def _keyword(reader: UtilityReader, *words: str) -> str | None:
+    """Consume one of the words, unless it begins the name of a custom setting, as in ``session.tenant``."""
+    return None if reader.peek() == "." else reader.accept_one_of(*words)
 
 
 def _reset(reader: UtilityReader) -> Control:

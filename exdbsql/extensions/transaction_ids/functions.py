@@ -7,6 +7,7 @@ from typing import Final
 from exdbsql.engine.query.functions.coordination_functions import ask_ids
 from exdbsql.engine.query.functions.registry import Module
 from exdbsql.engine.query.functions.signatures import Function
+from exdbsql.engine.txn.system.transaction_ids import FIRST_SITE_ID, refuse_site_id
 from exdbsql.extensions.transaction_ids.types import read_snapshot, snapshot_text
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, TEXT, XID, XID8, SqlType
 from exdbsql.schema.values.typed_value import CanonicalText
@@ -16,6 +17,8 @@ _of_session: Final = partial(Function.by, with_txn=True, volatility="stable")
 
 def _is_visible(transaction_id: int, snapshot: CanonicalText) -> bool:
     _, xmax, running = read_snapshot(snapshot.text)
+    if xmax < FIRST_SITE_ID:  # Otherwise the snapshot is none of ours.
+        refuse_site_id(transaction_id)
     return transaction_id % 2**64 < xmax and transaction_id not in running
 
 

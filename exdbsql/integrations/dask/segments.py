@@ -15,7 +15,6 @@ from exdbsql.schema.errors import (
     ConflictError,
     InterfaceError,
     NotClusterError,
-    NotSupportedError,
     OperationalError,
     ProgrammingError,
 )
@@ -88,7 +87,7 @@ def find_segments(url: str, table: str) -> Segments:
             raise OperationalError(
                 f"table {table} cannot be used on all nodes: {problem}",
                 sqlstate=states.CANNOT_CONNECT,
-                hint="Every member must be running, have a SQL port and be upgraded.",
+                hint="Every member must be running and have a SQL port.",
             )
         urls.setdefault(member, _with_host(url, address or ""))
     return Segments(table, description, columns, {member: urls[member] for member in description["members"]})
@@ -121,11 +120,6 @@ def _connect(url: str) -> Connection:
 def _describe(connection: Connection, table: str) -> tuple[int, dict[str, Any]]:
     with suppress(NotClusterError):
         connection.session.cluster.catch_up()  # all nodes must have the newest definitions and members
-    try:
-        ((text,),) = connection.execute("SELECT exdb_segment(?)", [table]).fetchall()
-    except (ProgrammingError, NotSupportedError) as error:
-        if "exdb_segment" not in error.message:
-            raise
-        raise NotSupportedError("this version of the server does not support Dask", hint="Upgrade it.") from error
+    ((text,),) = connection.execute("SELECT exdb_segment(?)", [table]).fetchall()
     description = json.loads(text)
     return description.pop("node"), description

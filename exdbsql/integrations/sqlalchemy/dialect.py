@@ -14,26 +14,26 @@ from pathlib import Path
 from typing import Any, Final
 from urllib.parse import quote, urlencode
 
-from sqlalchemy import URL, Table, exc, pool, types
+from sqlalchemy import URL, Engine, Table, event, exc, pool, types
 from sqlalchemy.dialects.postgresql.base import PGCompiler, PGDialect, PGExecutionContext
 from sqlalchemy.engine import ObjectKind, ObjectScope
 from sqlalchemy.sql.compiler import InsertmanyvaluesSentinelOpts
 from sqlalchemy.util import await_only
 
 import exdbsql
-from exdbsql import Connection, DatabaseError, NotSupportedError, ProgrammingError
+from exdbsql import Connection
 from exdbsql.common.client_defaults import postgresql_defaults
 from exdbsql.common.startup_options import parse_options
 from exdbsql.integrations.sqlalchemy.async_adapter import AsyncAdapter
 from exdbsql.integrations.sqlalchemy.column_types import COLUMN_TYPES, load_value
+from exdbsql.integrations.sqlalchemy.folders import Folders
 from exdbsql.integrations.sqlalchemy.table_kinds import DdlCompiler, reflect_kinds
+from exdbsql.opening import OPEN_OPTIONS
 from exdbsql.schema.files.local_paths import database_folder
 from exdbsql.schema.lexer.statements import first_word
 from exdbsql.schema.lexer.tokens import TokenKind, scan
-from exdbsql.schema.sqlstate import FEATURE_NOT_SUPPORTED, INVALID_PARAMETER_VALUE, UNDEFINED_COLUMN, UNDEFINED_OBJECT
 
 _MANY_PARAMETERS: Final = 100
-_ARCHIVING: Final = ("archive", "without_archive")
 
 _CONVERTED_BY_ASSIGNMENT: Final = (types.Integer, types.Date, types.Time, types.DateTime)
 
@@ -81,7 +81,7 @@ def _as_executemany(sql: str, parameters: Sequence[Any]) -> tuple[str, list[Sequ
 
 
 class Dialect(PGDialect):
-    """The dialect of `create_engine`. Each engine has its own instance, which owns the in-memory database."""
+    """The dialect of `create_engine`. Each engine has its own instance, which keeps its folder or memory open."""
 
     driver = "exdbsql"
     supports_statement_cache = True
@@ -102,6 +102,7 @@ class Dialect(PGDialect):
             raise exc.ArgumentError("native_inet_types is not supported: exdbsql returns addresses as strings")
         self._memory: exdbsql.Database | None = None
         self._memory_lock = threading.Lock()
+        self._folders = Folders()
 
     @classmethod
     def import_dbapi(cls) -> Any:
@@ -110,6 +111,14 @@ class Dialect(PGDialect):
     @classmethod
     def get_async_dialect_cls(cls, url: URL) -> type[AsyncDialect]:
         return AsyncDialect
+
+    @classmethod
+    def engine_created(cls, engine: Engine) -> None:
+        event.listen(engine, "checkout", _refuse_disconnected)
+        event.listen(engine, "engine_disposed", lambda disposed: disposed.dialect._release_folders())
+
+    def _release_folders(self) -> None:
+        self._folders.close()
 
     def do_execute(self, cursor: Any, statement: str, parameters: Any, context: Any = None) -> None:
         """A long VALUES list, as from pandas' ``method="multi"``, takes far longer to compile than to run."""
@@ -134,14 +143,15 @@ class Dialect(PGDialect):
 
     def _open(self, *arguments: Any, **options: Any) -> exdbsql.Connection:
         database = options.get("database")
-        if isinstance(database, exdbsql.Database | exdbsql.SharedDatabase):
+        if isinstance(database, exdbsql.Database):
             return database.connect()
-        archiving = {name: options.pop(name) for name in _ARCHIVING if name in options}
+        has_host = options.get("host") or any(arguments[:1])
+        opening = {name: options.pop(name) for name in OPEN_OPTIONS if name in options and not has_host}
         target = target_of(*arguments, **options)
         if target is not None:
-            return exdbsql.connect(target, **archiving)
-        if archiving:
-            raise exc.ArgumentError(f"an exdbsql URL without a directory does not accept {', '.join(archiving)}")
+            return self._folders.connect(target, opening) if isinstance(target, Path) else exdbsql.connect(target)
+        if opening:
+            raise exc.ArgumentError(f"an exdbsql URL without a directory does not accept {', '.join(opening)}")
         with self._memory_lock:
             if self._memory is None:
                 from exdbsql.api import open_in_memory
@@ -162,7 +172,13 @@ class Dialect(PGDialect):
             dbapi_connection.close()
 
     def do_ping(self, dbapi_connection: Any) -> bool:
-        _run(dbapi_connection, "SELECT 1")
+        """A session that has lost its folder's owner is not disconnected, so `is_disconnect` would let the error pass."""
+        try:
+            _run(dbapi_connection, "SELECT 1")
+        except exdbsql.OperationalError as error:
+            if not error.sqlstate.startswith(("08", "57P")):
+                raise
+            return False
         return True
 
     def is_disconnect(self, e: Any, connection: Any, cursor: Any) -> bool:
@@ -236,12 +252,25 @@ class AsyncDialect(Dialect):
     def _configure(self, connection: Any) -> None:
         super()._configure(connection.blocking)
 
+    def _release_folders(self) -> None:
+        """The owner waits for the transactions of other processes, which must not block the event loop."""
+        try:
+            await_only(asyncio.to_thread(self._folders.close))
+        except exc.MissingGreenlet:
+            self._folders.close()
+
     def get_driver_connection(self, connection: Any) -> Any:
         return connection.driver_connection
 
     def do_terminate(self, dbapi_connection: Any) -> None:
         """Close without the event loop, which a cancelled task and the garbage collector cannot await."""
         self.do_close(dbapi_connection.blocking)
+
+
+def _refuse_disconnected(connection: Any, record: Any, proxy: Any) -> None:
+    """Make the pool replace a connection that is known to be closed, such as one that a forked child has inherited."""
+    if connection.transaction_state == "disconnected":
+        raise exc.DisconnectionError("the connection is closed")
 
 
 def _set_mode(connection: Any, mode: str) -> None:
@@ -263,40 +292,22 @@ def _apply_settings(connection: Connection, options: str, application_name: str 
     """`options` has libpq's syntax. It overrides the settings of the role and database, which override the defaults."""
     stored = _stored_settings(connection)
     hub_only = connection.execute("SELECT current_setting('hub_only', true)").fetchone() == ("on",)
-    for name, value in postgresql_defaults(hub_only=hub_only).items():
-        if name not in stored:
-            _set_if_known(connection, name, value)
+    defaults = {name: value for name, value in postgresql_defaults(hub_only=hub_only).items() if name not in stored}
     settings = dict(parse_options(options))
     if application_name is not None:
         settings["application_name"] = application_name
-    for setting in settings.items():
+    for setting in (defaults | settings).items():
         connection.execute("SELECT set_config(?, ?, false)", setting)
     connection.commit()
 
 
-def _set_if_known(connection: Connection, name: str, value: str) -> None:
-    """An older server may lack a setting or one of its values. It then keeps its own default."""
-    try:
-        connection.execute("SELECT set_config(?, ?, false)", (name, value))
-    except DatabaseError as error:
-        if error.sqlstate not in (UNDEFINED_OBJECT, INVALID_PARAMETER_VALUE):
-            raise
-        connection.rollback()
-    connection.commit()
-
-
 def _stored_settings(connection: Connection) -> set[str]:
-    try:
-        rows = connection.execute(
-            "SELECT rolconfig FROM pg_catalog.pg_roles WHERE rolname = session_user UNION ALL "
-            "SELECT setconfig FROM pg_catalog.pg_db_role_setting LEFT JOIN pg_catalog.pg_database d ON d.oid = setdatabase "
-            "WHERE (setdatabase = 0 OR datname = current_database()) "
-            "AND setrole IN (0, (SELECT oid FROM pg_catalog.pg_roles WHERE rolname = session_user))"
-        )
-    except (NotSupportedError, ProgrammingError) as error:
-        if error.sqlstate in (FEATURE_NOT_SUPPORTED, UNDEFINED_COLUMN):
-            raise NotSupportedError("the SQLAlchemy dialect needs a newer version of the server") from error
-        raise
+    rows = connection.execute(
+        "SELECT rolconfig FROM pg_catalog.pg_roles WHERE rolname = session_user UNION ALL "
+        "SELECT setconfig FROM pg_catalog.pg_db_role_setting LEFT JOIN pg_catalog.pg_database d ON d.oid = setdatabase "
+        "WHERE (setdatabase = 0 OR datname = current_database()) "
+        "AND setrole IN (0, (SELECT oid FROM pg_catalog.pg_roles WHERE rolname = session_user))"
+    )
     return {entry.partition("=")[0] for (entries,) in rows for entry in entries or ()}
 
 

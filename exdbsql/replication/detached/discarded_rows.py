@@ -26,7 +26,7 @@ from exdbsql.schema import sqlstate as states
 from exdbsql.schema.bound.dump_script import large_object_script
 from exdbsql.schema.errors import ClusterError, Error, NotSupportedError, OperationalError
 from exdbsql.schema.files import strict_paths
-from exdbsql.schema.files.disk_sync import make_folder, sync_file, sync_folder
+from exdbsql.schema.files.disk_sync import atomic_write, make_folder, sync_file
 from exdbsql.schema.lexer.stored_names import without_prefixes
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.objects.system_tables import LARGE_OBJECT_PAGES, LARGE_OBJECTS
@@ -34,7 +34,7 @@ from exdbsql.schema.model.objects.table import TableKind
 
 log = logging.getLogger("exdbsql.cluster")
 
-_UNSYNCED_CHARACTERS: Final = 4 << 20
+_UNSYNCED_BYTES: Final = 4 << 20
 """One long sync of a large script would delay the syncs of the log."""
 
 _OUTCOMES: Final[dict[Fate, str]] = {
@@ -129,14 +129,14 @@ def report_doubtful(folder: Path | None, definitions: Dictionary, doubtful: list
     changing, path = [one for one in doubtful if one.fate != "kept"], None
     if changing and folder is not None:
         path = write_script(folder, "rows", _script_of_doubtful(changing, definitions), "LOCAL and DISTRIBUTED tables")
-    for store, fate, writes, _ in doubtful:
+    for store, fate, writes, *_ in doubtful:
         where = "kept" if fate == "kept" else "not saved" if path is None else f"saved in {path}"
         name, count = without_prefixes(store.name) or store.definition.id, len(writes or ()) or store.count()
         log.warning("table %s %s: %d original %s rows are %s", name, _OUTCOMES[fate], count, store.kind.value, where)
 
 
 def _script_of_doubtful(doubtful: list[DoubtfulRows], definitions: Dictionary) -> Iterator[str]:
-    for store, _, writes, _ in doubtful:
+    for store, _, writes, *_ in doubtful:
         for key, row in (writes or {}).items():
             if store.name == UNKNOWN_TABLE or (row is None and store.newest(key) is None):
                 yield f"-- Table {store.name or store.definition.id!r}, key {key!r}: {row or 'deleted'!r}"
@@ -144,7 +144,7 @@ def _script_of_doubtful(doubtful: list[DoubtfulRows], definitions: Dictionary) -
 
 
 def _doubtful_changes(doubtful: list[DoubtfulRows]) -> Iterator[LocalChange]:
-    for store, _, writes, _ in doubtful:
+    for store, _, writes, *_ in doubtful:
         if writes is None:
             yield from _all_rows(store)
         elif store.name != UNKNOWN_TABLE:
@@ -198,21 +198,13 @@ def timestamp() -> str:
 def write_durably(path: Path, lines: Iterable[str]) -> None:
     """Create or replace a private file atomically. Raises OSError."""
     make_folder(path.parent)
-    unfinished = path.with_suffix(".tmp")
-    unfinished.touch(0o600)
-    try:
-        with unfinished.open("w", encoding="utf-8", errors="surrogatepass") as file:  # a text may have half of a pair
-            unsynced = 0
-            for line in lines:
-                if (unsynced := unsynced + file.write(f"{line}\n")) >= _UNSYNCED_CHARACTERS:
-                    unsynced = 0
-                    sync_file(file.fileno())
-            file.flush()
-            sync_file(file.fileno())
-        unfinished.replace(path)
-    finally:
-        unfinished.unlink(missing_ok=True)
-    sync_folder(path.parent)
+    with atomic_write(path, path.with_suffix(".tmp")) as file:
+        unsynced = 0
+        for line in lines:
+            unsynced += file.write(f"{line}\n".encode(errors="surrogatepass"))  # a text may have half of a pair
+            if unsynced >= _UNSYNCED_BYTES:
+                unsynced = 0
+                sync_file(file.fileno())
 
 
 def saved_scripts(folder: Path | None) -> tuple[str, ...]:

@@ -6,6 +6,7 @@
    afterwards, and no checkpoint begins meanwhile (`EngineState.unsaved_drops`). If the write fails, the node stops.
 4. Recovery applies the DDL again, and so repeats an unfinished save. A file lists the drops that were handled, so that
    a removed script stays removed.
+5. Every node saves all rows of a table that DDL has replaced as empty.
 """
 
 import hashlib
@@ -152,7 +153,7 @@ class _Script:
             write_durably(self._record, [*_handled(self._record), self._name][-MAX_HANDLED:])
 
     def _changes(self, pause: Callable[[], None]) -> Iterator[LocalChange]:
-        for (store, _, _, columns), rows, _, _ in self._tables:
+        for (store, _, _, columns, _), rows, _, _ in self._tables:
             for key, row in _paced(rows, pause):
                 self._job.advance(1)
                 if row is not None and (not columns or any(row[at] is not None for at in columns)):
@@ -182,7 +183,7 @@ def _name_of_drop(node_id: int, definitions: Dictionary, tables: list[DoubtfulRo
     """A digest that is the same in a replay, and differs if the rows do."""
     facts = [
         (store.name, definitions.layouts.of(store.definition).revisions, columns, len(writes or ()), sorted(vector))
-        for store, _, writes, columns in tables
+        for store, _, writes, columns, _ in tables
         for vector in [store.distributed.vector.items() if store.distributed else ()]
     ]
     return hashlib.blake2b(repr((node_id, facts)).encode(), digest_size=8).hexdigest()
@@ -203,7 +204,8 @@ def _capture(tables: list[DoubtfulRows], node_id: int, peers: Receivers) -> Iter
     for table in tables:
         if table.writes is None:
             replaced = [writes for one, writes in pending if one.store is table.store]
-            yield _rows_outside(table, _shipped(table.store, node_id, peers), replaced)
+            shipped = DotSet() if table.is_unexpected else _shipped(table.store, node_id, peers)
+            yield _rows_outside(table, shipped, replaced)
     for table, writes in pending:
         size = max(len(writes) * _row_bytes(table.store), added_bytes(table.store, writes))
         yield _Captured(table, writes.items(), len(writes), size)

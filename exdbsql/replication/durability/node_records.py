@@ -83,7 +83,7 @@ def pending_records(engine: Engine, under_way: Iterable[tuple[bytes, PreparedCom
     position = engine.head[1]
     commits: list[Iterable[bytes]] = []
     for token, prepared in under_way:
-        spilled = spilled_of(engine, prepared.kept_changes)
+        spilled = spilled_of(prepared.kept_changes)
         commits += [part_records(position, number, writes) for number, writes in spilled.items()]
         changes = changes_to_wire(prepared.kept_changes, in_parts=bool(spilled))
         commits.append([prepared_record(position, token, prepared, changes)])

@@ -121,6 +121,7 @@ class NodeStorage:
         self.engine = Engine(new_dictionary(), memory_limit=memory_limit, debug=debug, settings=settings)
         self._checkpoints = Checkpoints(self._log, self.engine, self._content_if_alone, self._saves_disk)
         self.request_checkpoint = self._checkpoints.request
+        self.request_checkpoint_later = self._checkpoints.request_later
         self._saved_tables: frozenset[int] | None = None
         recovery = self._recovery = NodeRecovery(
             self._log, self.engine, folder if reader is None else Path(gettempdir())
@@ -134,7 +135,7 @@ class NodeStorage:
         self._hard = (0, -1, 0)
         self._cluster = self._committed = 0
         self._next_index = 1
-        self._keeps_log = self._is_over = self._has_advised_upgrade = False
+        self._keeps_log = self._is_over = False
         self._replication: Joined
         self._under_way: Callable[[], Iterable[tuple[bytes, PreparedCommit]]] = tuple
         try:
@@ -278,18 +279,21 @@ class NodeStorage:
         self._checkpoints.start_thread()
 
     def check_schema(self) -> None:
-        """Once the node has caught up, check a start-up schema that did not match its disk.
+        """Once the node has caught up, check a start-up schema that did not match its disk."""
+        if self._is_schema_unchecked:
+            self._is_schema_unchecked = False
+            self.require_schema(self._given_schema, self._seed)
+
+    def require_schema(self, given: Dictionary, seed: Seed | None) -> None:
+        """Check a start-up schema against the current definitions.
 
         The log keeps no history of the definitions, so a schema that may be an intermediate version is only reported.
 
         Raises:
             ProgrammingError: 42P15, the definitions are still the original ones, or the schema has none of the tables.
         """
-        if not self._is_schema_unchecked:
-            return
-        self._is_schema_unchecked = False
-        current, given = self.engine.dictionary, self._given_schema
-        mismatch = schema_mismatch(self.schema, current, given, self._seed, self._log.folder)
+        current = self.engine.dictionary
+        mismatch = schema_mismatch(self.schema, current, given, seed, self._log.folder)
         if mismatch is None:
             return
         if current.to_sql() == self._base.to_sql() or {*current.tables, *self._base.tables}.isdisjoint(given.tables):
@@ -513,22 +517,13 @@ class NodeStorage:
         """Return the ids of the replicated tables that the next checkpoint refers to, or None if it has no references."""
         stores = [store for store in self.engine.stores() if store.is_on_disk and store.kind not in OWN]
         self._saved_tables = frozenset(store.definition.id for store in stores) if self._saves_disk() else None
-        if self._saved_tables is None and not (self.is_starting or self._has_advised_upgrade):
-            self._advise_upgrade()
         return self._saved_tables
-
-    def _advise_upgrade(self) -> None:
-        if any(store.is_on_disk for store in self.engine.tables.values()):
-            self._has_advised_upgrade = True
-            log.warning(
-                "node %d: below feature level 3, each checkpoint and each start copies all rows of the tables on disk; "
-                "run ALTER CLUSTER UPGRADE once all members have this version",
-                self._node_id,
-            )
 
     def _saves_disk(self) -> bool:
         """References need feature level 3. A node that has started outside its cluster keeps the form that it found."""
-        return (self.engine.features.records_layouts and not self.is_starting) or self._log.table_files is not None
+        return (
+            self.engine.features.rules.records_layouts and not self.is_starting
+        ) or self._log.table_files is not None
 
     def _content_if_alone(self) -> Callable[[], Content] | None:
         """The checkpoint of a member begins between two entries, so only the replica can begin it."""

@@ -21,7 +21,6 @@ from dataclasses import dataclass, field
 from itertools import islice
 from typing import Any, Final, Protocol
 
-from exdbsql.cluster.features import STAGED_COMMITS
 from exdbsql.cluster.state_machine import Part
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.overlay import Overlay
@@ -78,15 +77,12 @@ class Sending(Protocol):
 class Sender(Protocol):
     """Puts commands into the log without waiting."""
 
-    @property
-    def feature_level(self) -> int: ...
-
     def send_ahead(self, command: bytes) -> Sending: ...
 
 
-def is_long(sender: Sender, part: bytes) -> bool:
+def is_long(part: bytes) -> bool:
     """Whether a part should be left to its commit, whose stage divides it."""
-    return len(part) > large_rows.LONG_BYTES and sender.feature_level >= STAGED_COMMITS
+    return len(part) > large_rows.LONG_BYTES
 
 
 @dataclass(slots=True)
@@ -189,8 +185,8 @@ class EarlyData:
         """Send the new rows if there are enough. After a network error, the commit carries all rows."""
         if transaction.catalog is not None:
             return
-        if transaction._database.history.followed and transaction.below.access.admissions:
-            return  # The rows may turn out to be transient, and a confined site must not get those (R21).
+        if transaction.below.access.admissions:
+            return  # A confined site would need a snapshot for the commit, or would see transient rows (R21).
         sent = self._sent.get(transaction)
         if sent is not None and sent.data_bytes >= SENT_BYTES:
             return
@@ -215,7 +211,7 @@ class EarlyData:
             some = dict(new[done : done + sent.rows_per_part])
             done += len(some)
             data = codec.pack([table_id, list(some), list(some.values())])
-            if is_long(self._sender, data):
+            if is_long(data):
                 sent.data_bytes = SENT_BYTES
                 return
             if len(sent.sendings) >= WAITING_PARTS:

@@ -1,4 +1,4 @@
-"""The size limit of a replicated row, and the *pieces* in which a large row travels from feature level 4 (R17).
+"""The size limit of a replicated row, and the *pieces* in which a large row travels (R17).
 
 A part of a stage and a chunk of a snapshot hold whole rows, in msgpack. A long one is replaced by pieces. Each begins
 with a byte that msgpack never uses, and a piece with nothing else ends the series.
@@ -22,9 +22,6 @@ from exdbsql.schema.types.codec import pack
 
 ROW_LIMIT: Final = 256 << 20
 """A node cannot answer its peers while it encodes or decodes a row."""
-
-ROW_PIECES: Final = 4
-"""The feature level."""
 
 LONG_BYTES: Final = 4 << 20
 PIECE_BYTES: Final = 256 << 10

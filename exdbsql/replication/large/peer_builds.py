@@ -9,8 +9,6 @@ A site is linked only to the voters. If the origin is a learner, the leader of t
 announcement to the other learners. It reports that it is ready when they are. After its own preparation, it waits
 for sites at most as long as that took.
 
-Below level `RELAYED_BUILDS`, the announcement contains the plan, and sites take no part.
-
 Nothing here can change an outcome. A node that misses the preparation runs it when the entry arrives.
 
 A member discards its builds when the origin says so. Unless the entry is being applied, it also does when the origin
@@ -25,7 +23,6 @@ from dataclasses import dataclass, field
 from time import monotonic, sleep
 from typing import Any, Final, Protocol
 
-from exdbsql.cluster.features import RELAYED_BUILDS
 from exdbsql.cluster.host.peer_calls import PeerService
 from exdbsql.engine.builds.builder import AbandonedError, Builds, OnlineBuilder
 from exdbsql.engine.database import Database as Engine
@@ -113,7 +110,7 @@ class BuildService:
         match arguments:
             case [str(kind), [*table_ids], int(added), int(decoded), int(encoded)] if kind == _ROOM:
                 return self._has_room(table_ids, Demand(added, decoded, encoded))
-            case [str(kind), bytes(key), int(position), bytes(plan)] if kind == _START:
+            case [str(kind), bytes(key), int(position), b""] if kind == _START:
                 if key not in self._preparations:
                     preparation = self._preparations[key] = _MemberPreparation(
                         node_id, position, Builds(self._engine.jobs)
@@ -121,7 +118,7 @@ class BuildService:
                     preparation.builds.is_busy = True
                     self._engine.online_builds[key] = preparation.builds
                     try:
-                        self._engine.supervisor.start("build", self._run, key, preparation, plan)
+                        self._engine.supervisor.start("build", self._run, key, preparation)
                     except RuntimeError:  # The entry builds what was not prepared.
                         self._end(key, preparation)
                 return self._state(key)
@@ -137,7 +134,7 @@ class BuildService:
         return self._fallback.answer(node_id, arguments)
 
     def members_have_room(self, table_ids: list[int], demand: Demand) -> bool:
-        """Ask all other members. One that is absent, confined, silent or of an older release may have no room."""
+        """Ask all other members. One that is absent, confined or silent may have no room."""
         node, end = self._node(), monotonic() + SILENCE_S
         status = node.status()
         others = {member.node_id for member in status.members} - {status.node_id}
@@ -184,7 +181,7 @@ class BuildService:
         for preparation in list(self._preparations.values()):
             preparation.builds.close()
 
-    def _run(self, key: bytes, preparation: _MemberPreparation, plan: bytes) -> None:
+    def _run(self, key: bytes, preparation: _MemberPreparation) -> None:
         engine = self._engine
 
         def check_wanted() -> None:
@@ -201,7 +198,7 @@ class BuildService:
             while self._applied.position < preparation.starts_at and not preparation.builds.is_awaited:
                 check_wanted()
                 sleep(POLL_S)
-            plan = plan or self._fetch(key, preparation, check_wanted)
+            plan = self._fetch(key, preparation, check_wanted)
             self._relay(key, preparation, plan)
             builder = OnlineBuilder(preparation.builds, engine.commit_lock, check_wanted)
             self._applied.prepare_bulk(plan, builder)
@@ -239,15 +236,9 @@ class BuildService:
     def _relay(self, key: bytes, preparation: _MemberPreparation, plan: bytes) -> None:
         node = self._node()
         status = node.status()
-        if (
-            status.leader == status.node_id
-            and preparation.origin in status.learners
-            and node.feature_level >= RELAYED_BUILDS
-        ):
+        if status.leader == status.node_id and preparation.origin in status.learners:
             preparation.builds.plan = plan
-            preparation.relay = Announcement(
-                node, key, preparation.starts_at, plan, status.learners - {preparation.origin}
-            )
+            preparation.relay = Announcement(node, key, preparation.starts_at, status.learners - {preparation.origin})
             preparation.relay.poll()
 
     def _end(self, key: bytes, preparation: _MemberPreparation) -> None:
@@ -276,16 +267,14 @@ class Announcement:
 
     Args:
         node: the cluster node.
-        key: identifies the builds, also in the entry.
+        key: identifies the builds, also in the entry. The members fetch the plan from these.
         position: the log position that a member must have applied.
-        plan: the argument of the members' `prepare_bulk`. They fetch it from the builds that have the `key`.
         among: if given, only these members take part.
     """
 
-    def __init__(self, node: Any, key: bytes, position: int, plan: bytes, among: frozenset[int] | None = None) -> None:
+    def __init__(self, node: Any, key: bytes, position: int, among: frozenset[int] | None = None) -> None:
         self._node, self._key, self._among = node, key, among
-        self._is_fetched = node.feature_level >= RELAYED_BUILDS
-        self._start: list[object] = [_START, key, position, b"" if self._is_fetched else plan]
+        self._start: list[object] = [_START, key, position, b""]
         self._members: dict[int, _Member] = {}
         self._began, self._polled = monotonic(), 0.0
 
@@ -310,7 +299,7 @@ class Announcement:
         status = self._node.status()
         members = (status.awaited if self._among is None else status.awaited & self._among) - {status.node_id}
         site_poll_s = _site_poll_s(status.sites)
-        for node_id in sorted(members if self._is_fetched else members - status.sites):
+        for node_id in sorted(members):
             member = self._members.setdefault(node_id, _Member())
             if self._is_busy(node_id, member, site_poll_s if node_id in status.sites else 0):
                 busy.append((node_id, *(member.state or (False, 0, 0))[1:]))

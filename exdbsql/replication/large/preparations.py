@@ -118,7 +118,7 @@ def _announce(
     if plan is None or len(plan) > PLAN_BYTES:
         return None
     builds.plan = plan
-    announcement = Announcement(peers.node, builds.key, peers.log.position_for(builds.key), plan)
+    announcement = Announcement(peers.node, builds.key, peers.log.position_for(builds.key))
     builds.on_close.append(lambda: announcement.end(peers.log.position_for(builds.key)))
     announcement.poll()
     return announcement
@@ -165,7 +165,7 @@ def send_values(sender: early_data.Sender, builds: Builds, resolved: ResolvedDdl
     for change in resolved.tables:
         chunks = chunks_of(change)
         for number, chunk in enumerate(chunks):
-            if (size := size + len(chunk)) > early_data.SENT_BYTES or early_data.is_long(sender, chunk):
+            if (size := size + len(chunk)) > early_data.SENT_BYTES or early_data.is_long(chunk):
                 break
             if not sendings:
                 builds.on_close.append(partial(sender.send_ahead, pack([early_data.DROP, builds.key])))

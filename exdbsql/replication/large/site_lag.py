@@ -8,7 +8,6 @@ from collections.abc import Callable
 from time import monotonic, sleep
 from typing import Any, Final, NamedTuple
 
-from exdbsql.cluster.features import RELAYED_BUILDS
 from exdbsql.cluster.host.peer_calls import PeerService
 from exdbsql.replication.large.early_data import Sending
 from exdbsql.schema.threads.preemption import blocking
@@ -91,7 +90,7 @@ class SiteLag:
         """Wait for the sites to apply the parts so far. If time runs out, the next call continues that wait."""
         status, now = self._node.status(), monotonic()
         has_sites = status.learners - status.confined - {status.node_id}
-        if not has_sites or status.leader is None or self._node.feature_level < RELAYED_BUILDS:
+        if not has_sites or status.leader is None:
             return
         if self._position is None:
             _, self._position = self._node.place

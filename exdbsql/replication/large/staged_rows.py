@@ -3,7 +3,7 @@
 Part 0 is the transaction's dictionary, so a node can index rows whose table does not exist yet. Each further part has
 batches, which are write sets of one table with the claims of their rows. No key is in two batches. The last entry has
 the rest of the commit, and an *outline* of each staged table: its id, its `KeyRange` and whether it deletes rows.
-From feature level 4, a further field can ask the history to list its keys.
+A further field can ask the history to list its keys.
 
 A node decodes parts as they arrive. The result is a cache, which it makes again after a restart or a snapshot.
 """
@@ -69,13 +69,8 @@ class OutgoingRows:
         self._indexes = {store: store.functional_indexes for store in self.tables}
         self._outlines: dict[int, tuple[KeyRange, bool]] = {}
 
-    def size(self) -> int:
-        """Return the bytes that the keys and rows would take in a single entry."""
-        batches = (batch for writes in self.tables.values() for batch in writes.batches())
-        return sum(len(pack([*batch, *batch.values()])) for batch in batches)
-
     def estimated_size(self) -> int:
-        """Estimate `size` from the first batch of each table. The stored form can be much more compact."""
+        """Estimate the encoded bytes from the first batch of each table. The stored form can be much more compact."""
         size = 0.0
         for writes in self.tables.values():
             batch, stored = next(writes.batches()), sum(map(len, writes.rows.read()[1]))
@@ -103,9 +98,7 @@ class OutgoingRows:
             for batch in writes.batches():
                 claims = None
                 if has_claims:
-                    claims = IndexKeys(
-                        0, CostlyKeys().for_entry(store, batch, self._database.features.has_level_5()).claimed
-                    )
+                    claims = IndexKeys(0, CostlyKeys().for_entry(store, batch).claimed)
                     add_hashes(writes, batch, claims)
                 are_new = (
                     keys.are_new
@@ -130,7 +123,7 @@ class OutgoingRows:
             writes.rejected.clear()  # Only this node has them, so they must not decide the entry (R2).
         tables = tuple(map(without_spilled_rows, write_set.tables))
         rest = WriteSet(write_set.snapshot_position, tables, write_set.read_set, write_set.waivers, write_set.stamp)
-        listed = [True] if are_few(self.tables.values()) and self._database.features.has_level_4() else []
+        listed = [True] if are_few(self.tables.values()) else []
         return rest.to_bytes(), [[one, *keys, deletes, *listed] for one, (keys, deletes) in self._outlines.items()]
 
 

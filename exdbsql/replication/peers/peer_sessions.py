@@ -1,7 +1,7 @@
 """Carries the requests about sessions between nodes. :mod:`exdbsql.session.system.node_activity` answers them.
 
-A request is ``["sessions", name, arguments]``. The arguments and the result are packed like rows. Only nodes of feature
-level 5 get a request, and none passes the gate of a confined site (R21).
+A request is ``["sessions", name, arguments]``. The arguments and the result are packed like rows. No request passes the
+gate of a confined site (R21).
 """
 
 import logging
@@ -12,7 +12,6 @@ from functools import partial
 from time import monotonic
 from typing import Any, Final
 
-from exdbsql.cluster.features import LEVEL_5_FORMS
 from exdbsql.cluster.host.peer_calls import PeerService
 from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.cluster.threads.waits import wait_checking
@@ -132,7 +131,7 @@ class PeerSessions:
         return unanswered[-1]
 
     def _send(self, node_id: int, name: str, arguments: tuple[object, ...]) -> Call:
-        call: Call = self._node().send_to_peer(node_id, [_REQUEST, name, codec.pack(arguments)], LEVEL_5_FORMS)
+        call: Call = self._node().send_to_peer(node_id, [_REQUEST, name, codec.pack(arguments)])
         return call
 
 

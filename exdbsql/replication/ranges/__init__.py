@@ -1,4 +1,4 @@
-"""Gives each node large ranges of the sequences of LOCAL and DISTRIBUTED tables, so that it can insert offline (R13).
+"""Gives each node large ranges of the sequences that node-local tables or sites use, so that it can work offline (R13).
 
 `sizes` selects the sequences. `grants` applies the log entries that divide them among the nodes. `own_ranges` gives
 out one node's values and saves them in a `range_file`. `keeper` asks for ranges before they are needed.

@@ -21,9 +21,6 @@ from exdbsql.schema.errors import DataError, ProtocolError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.objects.table import Sequence
 
-SEQUENCE_RANGES: Final = 3
-"""The feature level of these entries, and of ledgers in snapshots."""
-
 RANGES: Final = "ranges"
 NEW_LEDGER: Final = Ledger()
 NO_HOLDING: Final = Holding()

@@ -10,7 +10,6 @@ from exdbsql.cluster.host.node import ClusterNode
 from exdbsql.cluster.threads.fibers import holding
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.txn.sequences import exhausted
-from exdbsql.replication.ranges.grants import SEQUENCE_RANGES
 from exdbsql.replication.ranges.own_ranges import OwnRanges
 from exdbsql.replication.ranges.range_file import RangeFile
 from exdbsql.schema.errors import Error
@@ -54,8 +53,6 @@ class RangeKeeper:
             if not self._engine.in_cluster or self._engine.sequences.block_values(sequence_id):
                 break
             self._require_quorum()
-            if self._node.feature_level < SEQUENCE_RANGES:
-                break
             if not self._send_requests() and self._own.is_exhausted(ranged):
                 error = exhausted(ranged.sequence)
                 if self._own.has_used_quota(ranged):
@@ -70,9 +67,7 @@ class RangeKeeper:
     def is_node_local(self, sequence_id: int) -> bool:
         """See NodeRanges."""
         ranged = self._own.ranged.get(sequence_id)
-        if ranged is None or ranged.is_shared:
-            return False
-        return sequence_id in self._engine.sequences.ledgers or self._node.feature_level >= SEQUENCE_RANGES
+        return ranged is not None and (not ranged.is_shared or self._node.params.confined)
 
     def _send_requests(self) -> bool:
         """Return whether any request was due."""
@@ -102,8 +97,6 @@ class RangeKeeper:
         try:
             self._own.save()
             if not (status.ready and (status.cluster, status.incarnation) == self._synchronised_as):
-                return _RETRY_S
-            if node.feature_level < SEQUENCE_RANGES:  # A restart alone must not make an upgrade permanent.
                 return _RETRY_S
             node.require_quorum()
             while self._send_requests():

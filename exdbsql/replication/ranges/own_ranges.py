@@ -181,7 +181,7 @@ class OwnRanges:
     @property
     def ranged(self) -> dict[int, RangedSequence]:
         """The committed sequences that have ranges, by ID."""
-        return self._ranged.of(self._engine.dictionary)
+        return self._ranged.of(self._engine.dictionary, self._engine.features.has_level_6())
 
     def next(self, sequence: Sequence) -> int | None:
         """The next value, or None if this node has none."""

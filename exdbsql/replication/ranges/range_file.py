@@ -13,7 +13,7 @@ from zlib import crc32
 from exdbsql.engine.log.io_errors import io_error
 from exdbsql.schema.files import strict_paths
 from exdbsql.schema.files.bad_sectors import BadSectors
-from exdbsql.schema.files.disk_sync import sync_file, sync_folder
+from exdbsql.schema.files.disk_sync import atomic_write
 from exdbsql.schema.types import codec
 
 log = logging.getLogger("exdbsql.cluster")
@@ -49,16 +49,10 @@ class RangeFile:
 
     def write(self, content: list[Any]) -> None:
         """Replace the content. Raises OperationalError 53100 or 58030."""
-        temporary = self._path.with_suffix(".new")
         try:
             body = codec.pack([self._identity(), content])
-            temporary.touch(0o600)
-            with temporary.open("wb") as file:
+            with atomic_write(self._path, self._path.with_suffix(".new")) as file:
                 file.write(_checksum(body) + body)
-                file.flush()
-                sync_file(file.fileno())
-            temporary.replace(self._path)
-            sync_folder(self._path.parent)
         except OSError as problem:
             raise self._noted(io_error(self._path, problem)) from problem
 

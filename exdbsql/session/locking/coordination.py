@@ -16,9 +16,9 @@ from functools import partial
 from time import monotonic
 from typing import TYPE_CHECKING, Any, Final
 
-from exdbsql.cluster.features import SYSTEM_ROWS
 from exdbsql.cluster.locks.server import RECONNECT_S
 from exdbsql.cluster.locks.table import LockRequest, Space
+from exdbsql.cluster.threads.waits import Wait
 from exdbsql.commands.configuration.settings import Settings
 from exdbsql.common.notifications import Notification
 from exdbsql.engine.mvcc.tables.table import StoredTable
@@ -82,8 +82,9 @@ class SessionCoordination(SessionLocks):
         self._watch: AdvisoryWatch | None = None
         self._settings = settings
         self._notice = notice
+        self._start_wait = Wait(running.check)
         if database.replication is not None:
-            self._wait_member = database.replication.wait_member
+            self._wait_member = partial(database.replication.wait_member, self._start_wait)
         self.conflicts = database.statistics.conflicts
         self.use_database("")
 
@@ -138,7 +139,6 @@ class SessionCoordination(SessionLocks):
             raise ClusterError("a detached node cannot change large objects")
         if self.database.replication is not None:
             self.require_quorum()
-            self._running.shielded(self.database.require_level, SYSTEM_ROWS, "a large object")
 
     def counts_updates(self, store: StoredTable) -> bool:
         """Begin the update counts of a table if that is possible. Return whether this node's commits write them."""
@@ -281,7 +281,7 @@ class SessionCoordination(SessionLocks):
         polls = 0
         while (replication := self.database.replication) is not None:
             try:
-                replication.require_quorum()
+                replication.require_quorum(self._start_wait)
                 return
             except NoQuorumError:
                 if self.epoch is None:
@@ -469,8 +469,8 @@ class SessionCoordination(SessionLocks):
 
     def listen(self, channel: str, listens: bool) -> None:
         """Start or stop listening when the transaction commits. An empty name stops all channels."""
-        if listens:
-            self.database.wait_ready()
+        if listens and self.database.is_joining:
+            self._wait_member()
         self.active = True
         self.notifications.pending.append((channel, listens))
 

@@ -123,7 +123,7 @@ class LockOwner:
         self.awaited: tuple[Sequence[LockRequest], float] | None = None
         self.verifies = False
         self.grants = 0
-        self._has_met_all = False  # The last refused request has met a lock on all keys.
+        self._has_met_all = False  # The last refusal has met a lock on all keys.
         self.ended_by: Error | None = None
         self.lock_timeout_s = inf
         self._engine, self._running = engine, running
@@ -323,9 +323,9 @@ class LockOwner:
             if locks is self._local:
                 outcome = locks.acquire(requests)
             else:
-                if self.lock_timeout_s < inf and _is_timed(requests[0]) and self._engine.features.has_level_5():
+                if self.lock_timeout_s < inf and _is_timed(requests[0]):
                     timer = _LockTimer(self.lock_timeout_s, requests)
-                requests[0].refuses_loans = self.reads_locally and self._engine.features.has_level_5()
+                requests[0].refuses_loans = self.reads_locally
                 outcome = self._running.shielded(locks.acquire, requests)  # The call may run the node's replica.
             if isinstance(outcome, Call):
                 outcome = self._wait(locks, requests, outcome, timer)

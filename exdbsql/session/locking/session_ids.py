@@ -2,10 +2,9 @@
 
 from contextlib import suppress
 
-from exdbsql.cluster.features import SYSTEM_ROWS
-from exdbsql.engine.txn.system.transaction_ids import Assignment, IdSnapshot, TransactionIds, current_ids
+from exdbsql.engine.txn.system.transaction_ids import FIRST_SITE_ID, Assignment, IdSnapshot, TransactionIds, current_ids
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.errors import ClusterError
+from exdbsql.schema.errors import ClusterError, NotSupportedError
 from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
 from exdbsql.session.owner import SessionOwner
 
@@ -30,10 +29,13 @@ class SessionIds:
             self._keeper.live.discard(self.own.token)
         self.own, self._known, self.is_used = None, None, False
 
+    @property
+    def _has_site_id(self) -> bool:
+        return self.own is not None and self.own.id >= FIRST_SITE_ID
+
     def current(self, transaction: Transaction) -> int:
         """``pg_current_xact_id()``."""
         if self.own is None:
-            self._database.require_level(SYSTEM_ROWS, "a transaction ID")
             self.own = self._keeper.assign()
         return self.own.id
 
@@ -43,6 +45,11 @@ class SessionIds:
 
     def snapshot(self, transaction: Transaction) -> IdSnapshot:
         """``pg_current_snapshot()``. Under READ COMMITTED, it does not wait for the keeper to notice a rollback."""
+        if self._has_site_id or self._keeper.gives_site_ids:
+            raise NotSupportedError(
+                "snapshots of transaction IDs on a confined or offline site are not supported",
+                detail="A snapshot would lack the transactions of this site.",
+            )
         version = (transaction.statement_start or transaction).snapshot
         if self._known is None or self._known[0] != version:  # All rows of a statement must get the same result.
             seen, aborted = TransactionIds(self._database.engine, version), []
@@ -54,13 +61,16 @@ class SessionIds:
 
     def status(self, transaction: Transaction, transaction_id: int) -> str | None:
         """``pg_xact_status()``, which is independent of the snapshot."""
+        if self.own is not None and self._has_site_id and transaction_id == self.own.id:
+            return "in progress"
         with suppress(ClusterError):
             self._database.catch_up()
         return self._settled().status(transaction_id)
 
     def upcoming(self, transaction: Transaction) -> int:
         """The ID from which ``age()`` counts."""
-        return current_ids(self._database.engine).upcoming if self.own is None else self.own.id
+        own = None if self._has_site_id else self.own
+        return current_ids(self._database.engine).upcoming if own is None else own.id
 
     def _settled(self) -> TransactionIds:
         with suppress(ClusterError):

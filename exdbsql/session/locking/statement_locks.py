@@ -124,7 +124,7 @@ class StatementLocks(LockOwner):
                     continue
                 requests = local if cluster is None or store.kind is not REPLICATED else remote
                 requests.append(request := LockRequest(self.owner, space, missing, mode, waits))
-                request.is_new = wanted == NEW_KEY and self._engine.features.has_level_5()
+                request.is_new = wanted == NEW_KEY
         if local and not self._acquire(self._local, local):
             return False
         for store, keys in merged:  # Later exchanges yield to these locks (distributed/merge_target.py).
@@ -155,17 +155,12 @@ class StatementLocks(LockOwner):
     def _escalate(self, store: StoredTable, single: Need, are_new: bool, is_claim: bool) -> bool:
         """Lock all keys of a space if it is time, and return whether `single` may be released. A claim does not wait."""
         (space, keys, mode), is_expected, self._expects_many = single, self._expects_many, False
-        is_limited = (
-            self._engine.memory.limit is not None and self._engine.in_cluster and self._engine.features.has_level_4()
-        )
+        is_limited = self._engine.memory.limit is not None and self._engine.in_cluster
         if mode == modes.PROBE or not (is_limited or self._engine.placement.allows_disk(store.definition)):
             return False
         needs: list[Need] = [(("unique", space[1]), [_LARGE_WRITER], modes.EXCLUSIVE)] if mode & _WRITING else []
         needs.append((space, [ALL], KEY_SHARE if are_new else mode))
         count, most = len(self._held_keys(space, mode)) + len(keys), self._most_keys
-        if space[0] == modes.EXCLUSION and not self._engine.features.has_level_4():
-            # An older leader would take ALL for a value. Further values stay unlocked, and the commit checks them.
-            return count > most
         if is_expected or sum([len(one) for held in self._held.values() for one in held.values()]) > _SPACES * most:
             count *= _SMALL_SHARE
         if count <= most and any(self._missing(store, *need) for need in needs):
@@ -274,12 +269,15 @@ class StatementLocks(LockOwner):
         if not keys or self._unavailable(transaction, store, keys, mode):
             return not keys
         self.settle()  # The queued locks of the statement must stay if the claim fails.
-        position, escalates = self.position, self.waits and self._engine.features.has_level_4()
+        position, escalates = self.position, self.waits
         self._has_met_all = False
         if not self.lock([(space, keys, mode)], waits=False, escalates=escalates, is_claim=True):
             self.unlock_from(position)
-            self._check_refusal(store, mode)
-            return False
+            self._check_refusal(store)
+            # SKIP LOCKED tries several keys again in parts.
+            # Only a second request tells why a leader of 0.5.0 has refused a single key.
+            if len(keys) > 1 or not (self._may_have_old_leader(store) and self._lock_free(store, keys, mode, 1)):
+                return False
         if not self.waits and self._changed(transaction, store, keys, mode):  # The last holder has just committed.
             self.unlock_from(position)
             return False
@@ -312,28 +310,43 @@ class StatementLocks(LockOwner):
         self, transaction: Transaction, store: StoredTable, keys: list[Key], mode: int, most: int, after: int
     ) -> dict[Key, bool]:
         """Lock the first `most` free keys. Return whether each key is locked, up to the last one that was examined."""
-        cluster, position = self.manager.cluster if store.kind is REPLICATED else None, self.position
-        if not ((cluster is None or self._engine.features.has_level_5()) and self.count_keys(min(most, len(keys)))):
+        position = self.position
+        if not self.count_keys(min(most, len(keys))):
             return self._claim_by_halves(transaction, store, keys[:most], mode)
-        request = LockRequest(self.owner, rows_of(store), keys, self._claim_mode(mode), False)
-        request.most, request.after, self._has_met_all = most, after, False
-        granted = request.keys if self._acquire(cluster or self._local, [request]) else set()
-        if not granted:
-            self._check_refusal(store, request.mode)
+        mode = self._claim_mode(mode)
+        granted = self._lock_free(store, keys, mode, most, after)
         if len(granted) == most:
             keys = keys[: max(at for at, key in enumerate(keys) if key in granted) + 1]
-        if not self.waits and (changed := self._changed(transaction, store, list(granted), request.mode)):
+        if not self.waits and (changed := self._changed(transaction, store, list(granted), mode)):
             self._unlock_some(position, lambda space, mode, key: key in changed)  # Their holders have just committed.
             granted = granted - changed
         return {key: key in granted for key in keys}
 
-    def _check_refusal(self, store: StoredTable, mode: int) -> None:
-        """Raise 55P03 if the last refused request has met a lock on all rows. SKIP LOCKED would skip free ones."""
-        cluster, position = self.manager.cluster, self.position
-        if cluster is not None and store.kind is REPLICATED and cluster.has_old_leader:
-            # Only a lock on all rows conflicts with a key that no row and no other session can have.
-            self._has_met_all = not self.acquire(rows_of(store), [(None, *self.owner)], mode, waits=False)
-            self.unlock_from(position)
+    def _lock_free(self, store: StoredTable, keys: Sequence[Key], mode: int, most: int, after: int = 0) -> set[Key]:
+        """Lock the first `most` free keys in one request, and return them. Raises like `_check_refusal`.
+
+        A leader of 0.5.0 does not report a lock on all rows. Until level 6, the request therefore begins with a spare key,
+        which is released at once. No row and no other session has that key, so only such a lock can refuse it.
+        """
+        cluster, position = self.manager.cluster if store.kind is REPLICATED else None, self.position
+        spare = [(None, *self.owner)] if self._may_have_old_leader(store) else []
+        request = LockRequest(self.owner, rows_of(store), [*spare, *keys], mode, False)
+        request.most, request.after, self._has_met_all = most + len(spare), after, False
+        granted: set[Any] = request.keys if self._acquire(cluster or self._local, [request]) else set()
+        if spare:
+            self._has_met_all, granted = not granted.issuperset(spare), granted.difference(spare)
+            if granted and not self._has_met_all:
+                self._unlock_some(position, lambda space, mode, key: key in spare)
+            else:
+                self.unlock_from(position)
+        self._check_refusal(store)
+        return granted
+
+    def _may_have_old_leader(self, store: StoredTable) -> bool:
+        return not self._engine.features.has_level_6() and self.manager.cluster is not None and store.kind is REPLICATED
+
+    def _check_refusal(self, store: StoredTable) -> None:
+        """Raise 55P03 if the last refusal has met a lock on all rows. SKIP LOCKED would skip free ones."""
         if self._has_met_all:
             raise OperationalError(
                 f'could not obtain lock on row in relation "{store.name}"',
@@ -343,7 +356,7 @@ class StatementLocks(LockOwner):
             )
 
     def _claim_by_halves(self, txn: Transaction, store: StoredTable, keys: list[Key], mode: int) -> dict[Key, bool]:
-        """Like `_claim_free` for all the keys, below feature level 5 and for a transaction that may escalate."""
+        """Like `_claim_free` for all the keys, for a transaction that may escalate."""
         if (is_locked := self.claim(txn, store, keys, mode)) or not (half := len(keys) // 2):
             return dict.fromkeys(keys, is_locked)
         first = self._claim_by_halves(txn, store, keys[:half], mode)

@@ -205,6 +205,8 @@ class SessionHost:
         is_dynamic: bool = False,
     ) -> NestedStatement:
         """Plan a query or change, or parse a utility statement."""
+        if variables.is_stored_text and first_keywords(sql, 1) == ("DO",):  # Its body is planned as new text.
+            sql = as_new(sql)
         control, query = parse_control(sql), None
         if control is None and not is_ddl(first_keywords(sql)):
             try:

@@ -13,6 +13,7 @@ from time import perf_counter, time
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from exdbsql.cluster.threads.request_queue import Call
+from exdbsql.commands.definitions.empty_tables import HAS_ROWS, has_rows
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, OperationalError
 from exdbsql.session.pids import node_of
@@ -61,6 +62,7 @@ class NodeActivity:
             "cancel": self._cancel,
             "terminate": self._terminate,
             "cancel request": self._apply_cancel_request,
+            HAS_ROWS: lambda *table_ids: has_rows(database.engine, table_ids),
         }
         self._database, self._sessions = database, database.pids.sessions
         self._clock_offset = time() - perf_counter()

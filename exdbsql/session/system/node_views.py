@@ -26,8 +26,7 @@ class NodeViews:
         return None if replication is None else cluster_status(replication.node)
 
     def _standby(self) -> ClusterStatus | None:
-        replication = self._database.replication
-        return self._cluster() if replication is not None and replication.is_standby() else None
+        return self._cluster() if self._session.settings.is_standby() else None
 
     def _lsn_at(self, index: int) -> str:
         return _lsn(self._database.engine.history.log_weights.position(index))

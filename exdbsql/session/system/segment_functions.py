@@ -24,6 +24,7 @@ from exdbsql.schema.model.names.search_path import Names
 from exdbsql.schema.model.objects.table import Check, Table, TableKind
 from exdbsql.schema.model.row_security import require_unrestricted
 from exdbsql.schema.model.text.expressions import check_expression
+from exdbsql.schema.model.withheld_tables import require_rows
 from exdbsql.schema.threads.preemption import blocking
 from exdbsql.schema.types import codec
 from exdbsql.session.owner import SessionOwner
@@ -62,6 +63,7 @@ class SegmentFunctions:
         require_unrestricted(
             self._database.engine.dictionary, stored, self._session.settings.current_user, "reading segments"
         )
+        require_rows(self._database.engine.dictionary, [store.definition])
         if store.definition.partition_key is not None:
             raise NotSupportedError("segments of a partitioned table are not supported", hint="Read its partitions.")
         if form not in (None, form_of(store, self._database.engine.dictionary)):

@@ -21,7 +21,7 @@ from exdbsql.schema.errors import Error, InterfaceError, InternalError, Operatio
 from exdbsql.schema.files.faults import Fault, classify
 from exdbsql.schema.threads.cancellation import BUSY, Cancellation, StatementCancelled, executing
 from exdbsql.schema.threads.decimal_context import SessionContext
-from exdbsql.schema.values import array_bounds, input_clock, object_names
+from exdbsql.schema.values import input_clock, object_names
 from exdbsql.schema.values.date_style import DEFAULT, DateStyle
 from exdbsql.schema.values.date_style import current as current_date_style
 from exdbsql.schema.values.numbers import numeric_overflow
@@ -37,7 +37,6 @@ class ConcurrencyGuard:
         redact: removes from an error what the session may not read.
         date_style: the DateStyle setting that applies during an operation.
         reentered_by: the thread whose routine is running a utility statement, or 0.
-        restriction: limits the lower bounds of new arrays.
 
     Args:
         block: the transaction block, which fails if an operation fails.
@@ -48,14 +47,12 @@ class ConcurrencyGuard:
         self,
         block: TransactionBlock,
         running: Cancellation,
-        restriction: array_bounds.Restriction | None,
         *,
         in_cluster: bool,
     ) -> None:
         self.running = running
         self._is_cancellable = lambda: running.is_caller
         self.reentered_by = 0
-        self.restriction = restriction
         self._block = block
         self._object_names: object_names.ResolverSource = None
         self.use_date_style(DEFAULT)
@@ -111,8 +108,6 @@ class ConcurrencyGuard:
         variables.run(is_cancellable.set, self._is_cancellable)
         variables.run(object_names.current.set, self._object_names)
         variables.run(input_clock.current.set, self._block.now)
-        if self.restriction is not None:
-            variables.run(array_bounds.current.set, self.restriction)
         if self.date_style is not current_date_style.get():
             variables.run(current_date_style.set, self.date_style)
         return variables.run(work, *arguments)
@@ -143,7 +138,6 @@ class ConcurrencyGuard:
         variables.run(is_cancellable.set, self._is_cancellable)
         variables.run(object_names.current.set, self._object_names)
         variables.run(input_clock.current.set, self._block.now)
-        variables.run(array_bounds.current.set, self.restriction)
         self.in_own_context: Callable[..., Any] = variables.run
 
     def run_cancellable(self, work: Callable[..., Any], *arguments: Any) -> Any:

@@ -35,6 +35,7 @@ from collections.abc import Collection
 from typing import TYPE_CHECKING
 
 from exdbsql.cluster.threads.request_queue import Call
+from exdbsql.cluster.threads.waits import Wait
 from exdbsql.commands.configuration.settings import Settings
 from exdbsql.commands.definition_use import is_node_local_utility, uses_definitions
 from exdbsql.commands.planning.statement_cache import PlannedStatement
@@ -243,7 +244,7 @@ class Consistency:
         if replication.holds_up_writes:
             if awaits_start:
                 try:
-                    replication.wait_member()
+                    replication.wait_member(Wait(self._guard.running.check))
                 except NoQuorumError as error:
                     if not replication.is_ready:  # The node has no rows that a local read could return.
                         raise
@@ -256,6 +257,8 @@ class Consistency:
             tables = None if planned is None else self._footprint(planned)
             if tables is not None and self._is_current_for(tables):
                 return None
+        if not (awaits_start or replication.is_detached) and self._is_cut_off():
+            return NoQuorumError("this node is cut off from its cluster")
         return self._wait()
 
     def require_current(self) -> None:

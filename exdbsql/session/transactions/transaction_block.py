@@ -1,8 +1,8 @@
 """The transaction state and savepoints of a session.
 
-A block is *implicit* if its first statement opened it (PEP 249), and *explicit* after BEGIN. As in PostgreSQL, the
-first statement takes the snapshot, so an explicit block may have no engine transaction yet. After an error, the block
-is *failed* until ROLLBACK or ROLLBACK TO SAVEPOINT.
+A block is *implicit* if its first statement opened it (PEP 249), and *explicit* after BEGIN, or after a leading SET
+LOCAL or SET TRANSACTION. As in PostgreSQL, the first query takes the snapshot, so an explicit block may have no engine
+transaction yet. After an error, the block is *failed* until ROLLBACK or ROLLBACK TO SAVEPOINT.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -59,7 +59,7 @@ class TransactionBlock:
         procedure_commits: how often a procedure has ended a transaction. Its statement can then not run again.
         started: the `perf_counter` value at its first timed statement, or 0.
         modes: isolation level and read-only mode.
-        is_explicit: whether BEGIN opened it.
+        is_explicit: whether BEGIN or `open_for_setting` opened it.
         given_values: what nextval gave in the session.
         definitions_changed: called after the transaction's DDL has been committed or undone.
         dictionary: gives the definitions that the session sees.
@@ -171,7 +171,7 @@ class TransactionBlock:
                 hint="commit or roll back first",
             )
         self.default_autocommit = value
-        self.finish(keeps_locks=True)  # It makes earlier settings permanent, and discards a pending SET TRANSACTION.
+        self.finish(keeps_locks=True)  # It makes earlier settings permanent.
 
     def start(self) -> Transaction:
         """An engine's transaction with the block's modes."""
@@ -239,6 +239,11 @@ class TransactionBlock:
             return False
         self.is_explicit, self.autocommitting, self.started = True, False, perf_counter()
         return True
+
+    def open_for_setting(self) -> None:
+        """Without autocommit, SET LOCAL and SET TRANSACTION begin the transaction with which their effect ends."""
+        if not self.default_autocommit:
+            self.begin_if_idle()
 
     def finish(self, undo: bool = False, keeps_locks: bool = False) -> None:
         """End the block, and roll back its transaction unless it has committed. `undo` restores the settings."""

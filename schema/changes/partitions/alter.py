@@ -138,6 +138,8 @@ def _check_on_partition(parent: Table, table: Table, action: actions.AlterAction
         case actions.DropConstraint(name) if name in table.constraint_names:
             if _check_named(parent, name) or original_of(table, name) or original_of(table, name, "foreign key"):
                 raise invalid_table(f'cannot drop inherited constraint "{name}" of relation "{table.name}"')
+        case actions.StorageSetting(counters=counters) if counters not in (None, table.counters):
+            raise invalid_table(f'table "{table.name}" must have the same counters as table "{parent.name}"')
         case actions.AlterConstraint(name) if original := original_of(table, name, "foreign key"):
             raise ProgrammingError(
                 f'cannot alter constraint "{name}" on relation "{table.name}"',
@@ -178,6 +180,8 @@ def _problem_of_only(table: Table, partition: Table, action: actions.AlterAction
     match action:
         case actions.AddColumn():
             problem = "column must be added to child tables too"
+        case actions.StorageSetting(counters=counters) if counters not in (None, table.counters):
+            problem = "counters must be added to child tables too"
         case actions.DropColumn(name) if table.has_column(name):
             problem = "cannot drop column from only the partitioned table when partitions exist"
         case actions.RenameColumn(name):

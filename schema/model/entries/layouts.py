@@ -57,12 +57,15 @@ class Layouts(NamedTuple):
     Attributes:
         since: the dictionary version from which all DDL is recorded, or None if none is.
         tables: by table ID. A table that is absent has not changed since that version.
-        dropped: the first revisions of the most recently dropped tables.
+        dropped: the first revisions of the most recently dropped tables. It omits those that were replaced as empty.
+        hub_tables: the IDs of the DISTRIBUTED tables that no confined site has ever had the right to write. It is kept
+            from the first admission on.
     """
 
     since: int | None = None
     tables: PersistentMap[int, Layout] = EMPTY_MAP
     dropped: tuple[str, ...] = ()
+    hub_tables: frozenset[int] = frozenset()
 
     def of(self, table: Table) -> Layout:
         """The layout of one of the dictionary's tables."""
@@ -101,14 +104,14 @@ def layouts_to_wire(layouts: Layouts) -> list[Any]:
         [table_id, [list(one[:-1] if one.scale is None else one) for one in columns], next_id, list(revisions)]
         for table_id, (columns, next_id, revisions) in sorted(layouts.tables.items())
     ]
-    return [layouts.since, tables, list(layouts.dropped)]
+    return [layouts.since, tables, list(layouts.dropped), *sorted(layouts.hub_tables)]
 
 
 def layouts_from_wire(packed: Any) -> Layouts:
     """The inverse of `layouts_to_wire`. Malformed data raises TypeError or ValueError."""
-    since, tables, dropped = packed
+    since, tables, dropped, *hub_tables = packed
     by_id = {int(table_id): _layout_from_wire(*parts) for table_id, *parts in tables}
-    return Layouts(int(since), PersistentMap(by_id), tuple(map(str, dropped)))
+    return Layouts(int(since), PersistentMap(by_id), tuple(map(str, dropped)), frozenset(map(int, hub_tables)))
 
 
 def _layout_from_wire(columns: Any, next_id: Any, revisions: Any) -> Layout:

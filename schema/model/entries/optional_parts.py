@@ -13,6 +13,7 @@ from exdbsql.schema.model.entries.oids import SeedKey, seed_term
 from exdbsql.schema.model.objects import publications
 from exdbsql.schema.model.objects.access import ObjectKey, database_key, schema_key
 from exdbsql.schema.model.objects.event_triggers import EventTrigger, event_trigger_terms
+from exdbsql.schema.model.objects.homes import Home
 from exdbsql.schema.model.objects.policies import RowSecurity, row_security_terms
 from exdbsql.schema.model.objects.schema_objects import Collation, ExtendedStatistics, object_terms
 from exdbsql.schema.model.objects.text_search import (
@@ -90,6 +91,13 @@ OPTIONAL_PARTS: Final[dict[str, OptionalPart]] = {
         lambda name, ctype: [("database", name)],
         guards=lambda name: [ObjectKey("database", name)],
         moved=lambda name, ctype, new_name: (new_name(name, "database"), ctype),
+        is_definition=False,
+    ),
+    "database_homes": OptionalPart(
+        "the home of database",
+        Home,
+        lambda name, home: [("database", name)],
+        moved=lambda name, home, new_name: (new_name(name, "database"), home),
         is_definition=False,
     ),
     "collations": OptionalPart(

@@ -53,7 +53,13 @@ SLOTS: Final = _table(
     -7, "exdb_slots", "memory", 1, name=TEXT, token=BYTEA, plugin=TEXT, database=TEXT, cluster=TEXT, node=BIGINT,
     run=TEXT, is_temporary=BOOLEAN, confirmed=BIGINT, is_lost=BOOLEAN,
 )  # fmt: skip
-"""The replication slots (:class:`~exdbsql.engine.txn.system.slots.Slot`). Backups leave them out."""
+"""The replication slots (:class:`~exdbsql.engine.txn.system.slots.Slot`)."""
+
+LAST_COMMITS: Final = _table(-10, "exdb_last_commits", "memory", 1, session=BYTEA, request=BIGINT)
+"""See :mod:`exdbsql.engine.txn.system.last_commits`. Only a standalone database has rows in it."""
+
+UNSAVED_TABLES: Final = frozenset((SLOTS.id, LAST_COMMITS.id))
+"""Backups and the history leave these out."""
 
 EVENTS: Final = _table(-8, "exdb_events", "auto", 1, id=BIGINT, data=BYTEA)
 NODE_EVENTS: Final = replace(_table(-9, "exdb_node_events", "auto", 1, id=BIGINT, data=BYTEA), kind=TableKind.LOCAL)
@@ -63,7 +69,11 @@ EVENT_TABLES: Final = {table.id: table for table in (EVENTS, NODE_EVENTS)}
 SYSTEM_TABLE_FUNCTIONS: Final = LARGE_OBJECT_FUNCTIONS | {"pg_logical_emit_message"}
 """The functions that read or write system tables in the transaction of their statement."""
 
-SYSTEM_TABLES: Final = {
-    table.id: table
-    for table in (ASSIGNED_IDS, OUTCOMES, COUNTED_TABLES, UPDATE_COUNTS, LARGE_OBJECTS, LARGE_OBJECT_PAGES, SLOTS)
-} | EVENT_TABLES
+SYSTEM_TABLES: Final = (
+    {
+        table.id: table
+        for table in (ASSIGNED_IDS, OUTCOMES, COUNTED_TABLES, UPDATE_COUNTS, LARGE_OBJECTS, LARGE_OBJECT_PAGES, SLOTS)
+    }
+    | {LAST_COMMITS.id: LAST_COMMITS}
+    | EVENT_TABLES
+)

@@ -11,9 +11,12 @@ DEFAULT_LITERALS: Final = {
     "on_error": "'abort'",
     "strict_conflicts": "off",
 }
-"""For a field of `Table`, the initial value of its setting as a dump writes it."""
+"""For a field of `Table`, the value that dumps and canonical DDL omit, as a dump writes its setting."""
 
-DEFAULT_VALUES: Final = {field: literal.strip("'") for field, literal in DEFAULT_LITERALS.items()}
+OMITTED_VALUES: Final = {field: literal.strip("'") for field, literal in DEFAULT_LITERALS.items()}
+
+DEFAULT_VALUES: Final = OMITTED_VALUES | {"strict_conflicts": "on"}
+"""The initial values of the settings, and the results of ALTER TABLE ... RESET."""
 
 DEFAULT_SETTINGS: Final = {
     field: f"exdbsql.default_{'table_kind' if field == 'kind' else field}" for field in DEFAULT_LITERALS

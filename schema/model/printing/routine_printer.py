@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from itertools import count
 
-from exdbsql.schema.lexer.identifiers import quote_name, quote_names, quote_text, split_identifiers
+from exdbsql.schema.lexer.identifiers import quote_name, quote_names, quote_setting, quote_text
 from exdbsql.schema.lexer.stored_names import SEPARATOR
 from exdbsql.schema.model.objects.routines import Aggregation, Argument, Operation, Routine
 from exdbsql.schema.model.objects.table import Table
@@ -65,8 +65,7 @@ def _options(routine: Routine) -> Iterator[str]:
     }
     yield from filter(clauses.get, clauses)
     for name, value in routine.settings:
-        values = split_identifiers(value, ",") if name == "search_path" else (value,)
-        yield f"SET {'.'.join(map(quote_name, name.split('.')))} TO {', '.join(map(quote_text, values))}"
+        yield f"SET {'.'.join(map(quote_name, name.split('.')))} TO {quote_setting(name, value)}"
 
 
 def _aggregate_options(routine: Routine, options: Aggregation) -> Iterator[str]:

@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 
 from exdbsql.schema.model.objects.access import SUPERUSER
 from exdbsql.schema.model.objects.event_triggers import EventTrigger
+from exdbsql.schema.model.objects.homes import HomeChange
 from exdbsql.schema.model.objects.partitions import Bound
 from exdbsql.schema.model.objects.policies import Command, PolicyClauses
 from exdbsql.schema.model.objects.publications import Members, Publication
@@ -38,7 +39,7 @@ class DdlStatement:
         keeps_history: whether it also records label renames and the order of unique keys there. Definitions that
             each node derives by itself have no history, so that all nodes agree on them.
         keeps_annotations: whether it stores `Check.uses_session_zone`, `Routine.qualifiers` and the domains of a
-            materialized view. It is false while a node may not understand them.
+            materialized view. It is false in the same cases as `keeps_history`, and for a new partition.
         only: the name of the table has ONLY.
         is_step: it is part of a larger statement, which deals with the other tables of a partition tree.
     """
@@ -338,6 +339,15 @@ class CommentOn(DdlStatement):
 
 
 @lazy_dataclass(frozen=True)
+class Respell(DdlStatement):
+    """Replaces a stored text by one with the same meaning, in the `entries` (part, name). It has no SQL syntax."""
+
+    old: str
+    new: str
+    entries: tuple[tuple[str, str], ...]
+
+
+@lazy_dataclass(frozen=True)
 class NoEffect(DdlStatement):
     """A statement that changes nothing, such as ``ALTER INDEX ... SET (fillfactor = 70)``. `relation` must exist."""
 
@@ -347,12 +357,11 @@ class NoEffect(DdlStatement):
 
 @lazy_dataclass(frozen=True)
 class AccessChange(DdlStatement):
-    """A statement on roles, owners or privileges. With `is_basic`, it skips predefined roles and columns."""
+    """A statement on roles, owners or privileges."""
 
     tag: str
     action: AccessAction
     database: str = ""
-    is_basic: bool = False
 
 
 @lazy_dataclass(frozen=True)
@@ -430,11 +439,15 @@ class CreateDatabase(DdlStatement):
     template: str | None = None
     flags: tuple[tuple[str, bool], ...] = ()
     ctype: str | None = None
+    is_distributed: bool = False
 
 
 @lazy_dataclass(frozen=True)
 class AlterDatabase(DdlStatement):
-    """``ALTER DATABASE`` with RENAME TO, `flags`, SET or RESET. None stands for all settings, or for the default value."""
+    """``ALTER DATABASE`` with RENAME TO, `flags`, SET or RESET. None stands for all settings, or for the default value.
+
+    Only a node itself makes a statement with `home`.
+    """
 
     name: str
     setting: str | None = None
@@ -442,6 +455,7 @@ class AlterDatabase(DdlStatement):
     new_name: str | None = None
     from_current: bool = False
     flags: tuple[tuple[str, bool], ...] | None = None
+    home: HomeChange | None = None
 
 
 @lazy_dataclass(frozen=True)

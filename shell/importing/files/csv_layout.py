@@ -9,10 +9,11 @@ from itertools import takewhile
 from typing import Final
 
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.files.encodings import with_line_feeds
 from exdbsql.shell.importing.files.csv_records import QUOTED, RecordReader
 from exdbsql.shell.importing.files.reader import EmptyFile
 from exdbsql.shell.importing.files.table_bounds import SAMPLE_ROWS, Note, Row, filled_rows, find_header, skipped_note
-from exdbsql.shell.importing.files.text_file import TextFile, bad_file, count_lines, with_line_feeds
+from exdbsql.shell.importing.files.text_file import TextFile, bad_file, count_lines
 from exdbsql.shell.importing.losses import Finding
 from exdbsql.shell.importing.steps import Options
 

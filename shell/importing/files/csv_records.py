@@ -10,8 +10,9 @@ from itertools import islice
 from typing import Final, NamedTuple
 
 from exdbsql.commands.copy.text_format import unescaped
+from exdbsql.schema.files.encodings import with_line_feeds
 from exdbsql.shell.importing.copy_text import escape
-from exdbsql.shell.importing.files.text_file import TextFile, bad_file, count_lines, find_invalid, with_line_feeds
+from exdbsql.shell.importing.files.text_file import TextFile, bad_file, count_lines, find_invalid
 
 # Stands for a quoted field while the text around it is rewritten. Valid input has no NUL.
 QUOTED: Final = "\0"

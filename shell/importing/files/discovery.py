@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from exdbsql.schema.files import strict_paths
+from exdbsql.schema.files.encodings import decode_file
 from exdbsql.shell.importing.files.text_file import bad_file, open_bytes
 from exdbsql.shell.importing.losses import Finding
 from exdbsql.shell.importing.steps import Omission
@@ -19,7 +20,7 @@ _FORMATS: Final = {
 _COMPRESSION: Final = re.compile(r"(?<=.)\.(gz|gzip|snappy|zstd)(?=$|\.parquet$)", re.IGNORECASE)
 _WORKBOOK: Final = (b"PK\x03\x04", b"\xd0\xcf\x11\xe0")
 _ARCHIVE: Final = re.compile(rb"BZh\d1AY|\xfd7zXZ|\x28\xb5\x2f\xfd")
-_JSON: Final = re.compile(rb'(\xef\xbb\xbf)?\s*(\[\s*)?\{\s*["}]')
+_JSON: Final = re.compile(r'\s*(\[\s*)?\{\s*["}]')
 # The names that Spark, Dask, DuckDB, Polars and pyarrow give to parts.
 _PART: Final = re.compile(r"part[-._]\d|data_\d{1,3}\.|0\d{7}\.|[0-9a-f]{32}\b")
 # Files that describe the parts, and have no rows.
@@ -76,7 +77,8 @@ def format_of(path: Path, chosen_format: str | None) -> str:
         raise bad_file(path, "the file is an archive", "Unpack it.")
     if start.startswith(_WORKBOOK):
         return chosen_format or "excel"
-    by_content = "parquet" if start.startswith(b"PAR1") else "jsonl" if _JSON.match(start) else "csv"
+    is_json = _JSON.match(decode_file(start, errors="replace"))
+    by_content = "parquet" if start.startswith(b"PAR1") else "jsonl" if is_json else "csv"
     if _FORMATS.get(suffix) == "excel" and b"<" not in start:  # some programs export TSV as .xls
         return chosen_format or by_content
     return chosen_format or _FORMATS.get(suffix, by_content)

@@ -12,7 +12,8 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from exdbsql.shell.importing.files.text_file import BLOCK_SIZE, TextFile, bad_file, find_invalid, with_line_feeds
+from exdbsql.schema.files.encodings import with_line_feeds
+from exdbsql.shell.importing.files.text_file import BLOCK_SIZE, TextFile, bad_file, find_invalid
 
 Record = dict[str, msgspec.Raw]
 KeyPath = tuple[str, ...]

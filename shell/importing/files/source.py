@@ -125,5 +125,4 @@ def _open_readers(entry: Input, options: Options, notes: list[Omission]) -> Mapp
 
         return {"": ParquetFiles(entry.path, entry.parts, options)}
     file = TextFile(entry.path, options.encoding, options.skip_lines or 0)
-    notes += [Omission(str(entry.path), note, Finding.GUESSED_ENCODING) for note in file.notes]
     return {"": CsvFile(file, options)} if entry.format == "csv" else read_arrays(file, options, notes)

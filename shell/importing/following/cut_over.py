@@ -3,6 +3,7 @@
 import time
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from itertools import batched
 from typing import Any, Final
 
 from exdbsql.shell.importing.following import catalog, slot
@@ -99,7 +100,7 @@ def _unpublished(source: Source) -> tuple[dict[str, tuple[int, bool]], object]:
     reads = [f"SELECT {at}, last_value, is_called FROM {name}" for at, name in enumerate(names)]
     positions = {
         names[at]: (value, is_called)
-        for batch in _batches(reads)
+        for batch in batched(reads, _BATCH_SEQUENCES, strict=False)
         for at, value, is_called in source.query(f"{' UNION ALL '.join(batch)} ORDER BY 1")
     }
     versions = "SELECT xmin FROM pg_largeobject_metadata"
@@ -134,11 +135,8 @@ def _refuse_writers(reasons: Sequence[str]) -> None:
 
 def _positions(sequences: dict[str, tuple[int, bool]]) -> Iterator[Definition]:
     calls = [f"setval({literal(name)}, {value}, {is_called})" for name, (value, is_called) in sequences.items()]
-    return (Definition("sequences", f"SELECT {', '.join(batch)}", required=True) for batch in _batches(calls))
-
-
-def _batches(items: Sequence[str]) -> Iterator[Sequence[str]]:
-    return (items[at : at + _BATCH_SEQUENCES] for at in range(0, len(items), _BATCH_SEQUENCES))
+    for batch in batched(calls, _BATCH_SEQUENCES, strict=False):
+        yield Definition("sequences", f"SELECT {', '.join(batch)}", required=True)
 
 
 def _refreshes(source: Source, definitions: Sequence[Definition]) -> Iterator[Definition]:

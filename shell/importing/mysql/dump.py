@@ -160,7 +160,7 @@ class Dump:
     def _standard_token(self, match: re.Match[str]) -> str:
         token = match[0]
         if re.search("[\udc80-\udcff]", token) and not match.string[: match.start()].endswith("DEFAULT "):
-            raise DumpError(f"the statement is not valid {self._variables.encoding}; set --encoding")
+            raise UnicodeError(f"the statement is not valid {self._variables.encoding}")
         if token.startswith('"') and self._variables.has_mode("ANSI"):
             return "`" + token[1:-1].replace('""', '"').replace("`", "``") + "`"
         return token

@@ -31,7 +31,7 @@ from exdbsql.shell.importing.mysql.definitions import SourceColumn, SourceTable
 from exdbsql.shell.importing.mysql.evaluation import READS_CLOCK, Evaluator
 from exdbsql.shell.importing.mysql.script import DumpError, Script, not_importable
 from exdbsql.shell.importing.mysql.variables import Variables
-from exdbsql.shell.importing.steps import Chunk
+from exdbsql.shell.importing.steps import ENCODING_HINT, Chunk
 
 _NULLS: Final = frozenset(map(bytes, product(b"Nn", b"Uu", b"Ll", b"Ll")))
 _DEFAULT: Final = b"DEFAULT"
@@ -286,8 +286,8 @@ class Rows:
                     text = convert(constant)
                 fields.append(NULL if text is None else escape(text))
         except UnicodeDecodeError as error:
-            problem = f', column "{name}": the text is not valid {reading.encoding}; set --encoding'
-            raise self._error(lines[len(fields)], problem) from error
+            problem = f', column "{name}": the text is not valid {reading.encoding}'
+            raise self._error(lines[len(fields)], problem, ENCODING_HINT) from error
         except ConstantError as error:
             raise self._error(lines[len(fields)], f', column "{name}": {error}') from error
         return fields
@@ -303,8 +303,8 @@ class Rows:
         constant = column.default.encode(errors="surrogateescape")
         return b"_utf8" * (constant[0] in b"'\"" and not constant.isascii()) + constant
 
-    def _error(self, line: int, problem: str) -> DataError:
-        return DataError(f"{self._file_name}, line {line}{problem}", sqlstate=sqlstate.BAD_COPY_FILE_FORMAT)
+    def _error(self, line: int, problem: str, hint: str | None = None) -> DataError:
+        return DataError(f"{self._file_name}, line {line}{problem}", sqlstate=sqlstate.BAD_COPY_FILE_FORMAT, hint=hint)
 
 
 def _retyped(old: SourceColumn, new: SourceColumn, constants: Sequence[bytes], reading: Reading) -> Sequence[bytes]:

@@ -16,6 +16,7 @@ from sqlglot import exp
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, ProgrammingError
+from exdbsql.schema.files.encodings import file_encoding
 from exdbsql.shell.importing.collation import icu_locale, is_code_point_order
 from exdbsql.shell.importing.losses import Finding, Verdict
 from exdbsql.shell.importing.mysql.collations import Collation, is_binary, language_of, pads, translated
@@ -27,7 +28,7 @@ from exdbsql.shell.importing.mysql.operands import EXACT_ENUM_TEXT, EXACT_TEXT
 from exdbsql.shell.importing.mysql.rewrites import MySQLTranslator
 from exdbsql.shell.importing.mysql.script import DumpError, Script
 from exdbsql.shell.importing.mysql.tables import TargetTable
-from exdbsql.shell.importing.steps import Definition, Name, Omission, Options, Plan, Table
+from exdbsql.shell.importing.steps import ENCODING_HINT, Definition, Name, Omission, Options, Plan, Table
 from exdbsql.shell.importing.translation.expressions import Node, UntranslatableError
 from exdbsql.shell.importing.translation.names import Namespace, qualified, quote
 from exdbsql.shell.importing.translation.values import noting_losses
@@ -51,7 +52,9 @@ def open_source(path: Path, options: Options) -> Iterator[Plan]:
         try:
             dump.read()
         except (DumpError, UnicodeError) as error:
-            raise DataError(f"{path}, line {script.line}: {error}", sqlstate=sqlstate.BAD_COPY_FILE_FORMAT) from error
+            problem = f"{path}, line {script.line}: {error}"
+            hint = ENCODING_HINT if isinstance(error, UnicodeError) else None
+            raise DataError(problem, sqlstate=sqlstate.BAD_COPY_FILE_FORMAT, hint=hint) from error
         try:
             plan = _Planner(dump, options).plan()
         except (DumpError, UntranslatableError) as error:
@@ -60,10 +63,9 @@ def open_source(path: Path, options: Options) -> Iterator[Plan]:
 
 
 def _reader(file: BufferedReader) -> Callable[[int], bytes]:
-    """PowerShell saves redirected output as UTF-16."""
-    if file.peek(2).startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-        return codecs.EncodedFile(file, "utf-8", "utf-16").read
-    return file.read
+    """The statements of a dump declare their encodings, so it is read as bytes. UTF-16 becomes UTF-8."""
+    encoding = file_encoding(file.peek())
+    return file.read if encoding == "utf-8" else codecs.EncodedFile(file, "utf-8", encoding).read
 
 
 def _alias_namesakes(tree: Node) -> None:

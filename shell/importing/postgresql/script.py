@@ -35,7 +35,7 @@ from exdbsql.shell.importing.objects import (
 )
 from exdbsql.shell.importing.postgresql.branches import Branches
 from exdbsql.shell.importing.postgresql.settings import SearchPath, dependent_types, read_setting
-from exdbsql.shell.importing.steps import Chunk, Definition, Name, Omission, Plan, Step, Table, Writes
+from exdbsql.shell.importing.steps import ENCODING_HINT, Chunk, Definition, Name, Omission, Plan, Step, Table, Writes
 from exdbsql.shell.importing.translation.names import qualified, quote
 from exdbsql.shell.render.progress import progress_bar
 
@@ -152,7 +152,7 @@ def read_script(
     try:
         return _Reader(_DumpLines(lines, name), spool, encoding, is_generated).read()
     except ScriptEncodingError as error:
-        raise DataError(str(error).partition("; ")[0], hint="--encoding names the encoding.") from None
+        raise DataError(str(error).partition("; ")[0], hint=ENCODING_HINT) from None
 
 
 class _Reader:

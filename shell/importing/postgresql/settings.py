@@ -14,8 +14,9 @@ _DEFAULT_PATH: Final = (None, "public")
 def read_setting(sql: str) -> tuple[str, list[str], bool]:
     """Returns the name, the values and whether it is LOCAL, for SET and RESET. The default has no values."""
     _, *tokens = scan(sql)
-    is_local = bool(tokens) and tokens[0].is_word("local")
-    if tokens[1:] and tokens[0].is_word("local", "session") and not tokens[1].is_word("authorization"):
+    has_scope = len(tokens) > 1 and tokens[0].is_word("local", "session") and not tokens[1].is_symbol(".")
+    is_local = has_scope and tokens[0].is_word("local")
+    if has_scope and not tokens[1].is_word("authorization"):
         del tokens[0]
     name = tokens.pop(0).value.lower() if tokens else ""
     while tokens[1:] and tokens[0].is_symbol("."):

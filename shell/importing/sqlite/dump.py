@@ -1,6 +1,5 @@
 """Restores a dump into a temporary SQLite database. The dump reaches no other file and loads no module."""
 
-import codecs
 import re
 import sqlite3
 from collections.abc import Iterator
@@ -8,12 +7,14 @@ from pathlib import Path
 from typing import Final, TextIO
 
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.files.encodings import file_encoding
 from exdbsql.shell.importing.sqlite.database import Database
 from exdbsql.shell.importing.sqlite.syntax import elements, fold, split_at, tokens, unquoted
+from exdbsql.shell.importing.steps import ENCODING_HINT
 
 BLOCK_CHARACTERS = 256 * 1024
 _COMMENT: Final = r"--[^\n]*+\n|/\*.*?\*/"
-_BLANK: Final = re.compile(rf"(?>\s+|{_COMMENT})*+", re.DOTALL)
+_BLANK: Final = re.compile(rf"(?>[\s\ufeff]+|{_COMMENT})*+", re.DOTALL)
 _TO_SEMICOLON: Final = re.compile(
     rf"""(?>[^;'"`\[/-]++|'[^']*+'|"[^"]*+"|`[^`]*+`|\[[^\]]*+\]|{_COMMENT}|-(?!-)|/(?!\*))*+;""", re.DOTALL
 )
@@ -28,7 +29,6 @@ _KIND: Final = re.compile(
     re.IGNORECASE,
 )
 _ESCAPE: Final = re.compile(r"\\(?:\\|u?([0-9a-fA-F]{4})|\+([0-9a-fA-F]{6})|U([0-9a-fA-F]{8}))")
-_QUOTED: Final = re.compile(r"""(?:'[^']*')+|"[^"]*\"""")
 _UNDECODED: Final = re.compile("[\udc80-\udcff]")
 # These pragmas decide which rows a script gives.
 _ROW_PRAGMAS: Final = ("foreign_keys", "recursive_triggers", "case_sensitive_like", "legacy_alter_table")
@@ -61,8 +61,7 @@ def _authorize(action: int, first: str | None, second: str | None, *_: str | Non
 def _open(path: Path, encoding: str | None) -> TextIO:
     with path.open("rb") as file:
         head = file.readline(4096)
-    if encoding is None or codecs.lookup(encoding).name == "utf-8":
-        encoding = "utf-16" if head.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8-sig"
+    encoding = file_encoding(head, encoding or "utf-8")
     # A carriage return is data, unless the file's own lines end with it.
     return path.open(encoding=encoding, errors="surrogateescape", newline=None if b"\r" in head else "")
 
@@ -70,19 +69,33 @@ def _open(path: Path, encoding: str | None) -> TextIO:
 def _statements(file: TextIO) -> Iterator[tuple[int, str, str]]:
     """Yields the line and text of each statement. A run of INSERTs comes as one, with their common prefix."""
     text, line = "", 1
-    while block := file.read(max(BLOCK_CHARACTERS, len(text))):
+    while block := _read(file, max(BLOCK_CHARACTERS, len(text)), line + text.count("\n")):
         text += block
         start = end = 0
         while match := (start == end and _INSERTS.match(text, end)) or _TO_SEMICOLON.match(text, end):
             end = match.end()
             first, sql = _trimmed(line, text[start:end])
-            if sql[:6].upper() != "CREATE" or sqlite3.complete_statement(_UNDECODED.sub("_", sql).replace("\0", "")):
+            if sql[:6].upper() != "CREATE" or sqlite3.complete_statement(sql.replace("\0", "")):
                 yield first, sql, match[1] if match.lastindex else ""
                 start, line = end, first + sql.count("\n")
         text = text[start:]
     line, sql = _trimmed(line, text.rstrip("\x1a") + "\n")
     if sql:
         raise DataError(f"{file.name}, line {line}: the dump is incomplete, because it ends inside a statement")
+
+
+def _read(file: TextIO, size: int, line: int) -> str:
+    """Reads the next block, which begins in `line`."""
+    try:
+        block = file.read(size)
+    except UnicodeError as error:  # UTF-16 has invalid bytes that no surrogate stands for.
+        raise DataError(f"{file.name}, line {line} or later: {error}", hint=ENCODING_HINT) from None
+    if not block.isascii() and (found := _UNDECODED.search(block)):
+        line += block.count("\n", 0, found.start())
+        problem = f'invalid byte 0x{ord(found[0]) & 0xFF:02x} for encoding "{file.encoding}"'
+        hint = f"If only some values are binary, import the database file instead of its dump. {ENCODING_HINT}"
+        raise DataError(f"{file.name}, line {line}: {problem}", hint=hint)
+    return block
 
 
 def _trimmed(line: int, text: str) -> tuple[int, str]:
@@ -113,8 +126,6 @@ def _run(database: Database, sql: str) -> None:
         case None:
             _execute(database, sql)
         case "create":
-            if _UNDECODED.search(sql):
-                raise ValueError("the statement is not valid UTF-8; set --encoding")
             database.accept_collations(sql)
             _execute(database, sql)
         case "catalog":
@@ -130,20 +141,12 @@ def _run(database: Database, sql: str) -> None:
 
 
 def _execute(database: Database, sql: str) -> None:
-    if not sql.isascii() and _UNDECODED.search(sql):
-        sql = _QUOTED.sub(_with_original_bytes, sql)
     try:
         database.connection.execute(sql)
     except sqlite3.OperationalError as error:
         cause, _, table = str(error).partition(": ")
         if cause != "no such table" or not database.is_internal(table):
             raise
-
-
-def _with_original_bytes(match: re.Match[str]) -> str:
-    if not _UNDECODED.search(match[0]):
-        return match[0]
-    return f"CAST(x'{unquoted(match[0]).encode(errors='surrogateescape').hex()}' AS TEXT)"
 
 
 def _unistr(text: str) -> str:

@@ -3,6 +3,7 @@
 #   run.sh run DIR       continues with the rest of run.sh, in a copy of its folder; URLS lists the three nodes
 # PYTHON is the interpreter of the tests.
 # BLOCKED_BY names the missing feature of a journey that is known to fail.
+# With OWN_NODES, the journey starts its nodes itself, and URLS is empty.
 set -euo pipefail
 SOURCE=$(realpath "$(dirname "$0")") DIR=${2:?folder}
 export DO_NOT_TRACK=1 NO_UPDATE_NOTIFIER=1 npm_config_update_notifier=false PIP_DISABLE_PIP_VERSION_CHECK=1
@@ -75,7 +76,7 @@ use_node() {
     export PGPORT=${BASH_REMATCH[3]} PGDATABASE=${BASH_REMATCH[4]}
     export SQLALCHEMY_URL=${URL/postgresql:/postgresql+psycopg2:}
 }
-use_node 0
+[ -z "$URLS" ] || use_node 0
 
 # Runs a command once for each node, concurrently. NODE is the node's number.
 on_every_node() {

@@ -47,6 +47,7 @@ def test_who_was_being_taken_off_is_waited_for() -> None:
     assert len(clusters(cluster)) == 1 and clusters(cluster) != old
 
 
+@pytest.mark.slow
 def test_nodes_with_different_lists_found_nothing_and_say_why() -> None:
     cluster = Cluster()
     for node_id, ranks in enumerate([(2, 1, 1), (1, 2, 1), (1, 1, 2)]):

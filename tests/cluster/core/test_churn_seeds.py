@@ -31,6 +31,7 @@ def run_messages(cluster, count):
     cluster.until = None
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(40))
 def test_the_cluster_outlives_its_members(seed):
     rng, cluster = random.Random(seed), cluster_of(1, 1, 1)

@@ -84,6 +84,7 @@ def test_an_append_that_differs_in_any_field_is_not_sent_as_the_bytes_of_another
         assert not one.repeats(replace(one, **{field.name: 2 * getattr(one, field.name)}))
 
 
+@pytest.mark.slow
 @given(st.recursive(st.none() | st.booleans() | st.integers() | st.binary() | st.text(), st.lists, max_leaves=12))
 def test_garbage_is_refused_and_never_crashes(garbage: object) -> None:
     try:

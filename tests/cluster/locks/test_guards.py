@@ -22,6 +22,7 @@ def test_a_reservation_guards_only_its_rows():
         assert not is_guarded(guards, ("row", 2), {(7, "a"), *others})
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(10))
 def test_every_locked_row_is_guarded_until_its_release(seed):
     rng, table = random.Random(seed), LockTable()

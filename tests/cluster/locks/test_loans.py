@@ -37,7 +37,7 @@ class Cluster:
         self.wait(0)
 
     applied = appended = staticmethod(lambda: 0)
-    term = has_epochs = staticmethod(lambda: 1)
+    term = staticmethod(lambda: 1)
     first_epoch = staticmethod(lambda: NO_EPOCH)
     position_for = staticmethod(lambda *_: 0)
     far_nodes = staticmethod(lambda: (1, 2))

@@ -5,6 +5,8 @@ from functools import partial
 from random import Random
 from unittest.mock import patch
 
+import pytest
+
 from exdbsql.cluster.core.entries import Append, AppendReply
 from exdbsql.cluster.core.leader import PIECE_OVERHEAD, PIECES_AT_ONCE
 from exdbsql.cluster.core.log import Log
@@ -230,6 +232,7 @@ def _ticks_of_a_snapshot(commits_per_tick: int) -> int:
     return ticks
 
 
+@pytest.mark.slow
 def test_a_snapshot_is_paced_while_others_commit_and_the_log_has_room() -> None:
     assert _ticks_of_a_snapshot(0) <= 2
     assert 40 <= _ticks_of_a_snapshot(1) <= 45

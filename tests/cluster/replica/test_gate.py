@@ -129,9 +129,11 @@ def test_a_member_cannot_change_its_address(hub):
 
 
 def test_no_append_carries_a_confidential_command(hub, monkeypatch):
-    monkeypatch.setattr(hub.config.confinement, "is_confidential", b"verifier".__eq__)
+    monkeypatch.setattr(hub.config.confinement, "needs_snapshot", lambda site, index, data: data == b"verifier")
     batch = tuple(Entry(1, entries.COMMAND, 0, 1, 1, 0, data) for data in (b"a", b"verifier", b"b"))
-    sent = hub.gate.outgoing([(to, plausible(hub, entries.GuardedAppend, entries=batch)) for to in (SITE, 2)])
+    sent = hub.gate.outgoing(
+        [(to, plausible(hub, entries.GuardedAppend, prev_index=0, entries=batch)) for to in (SITE, 2)]
+    )
     assert [m.entries for _, m in sent] == [batch[:1], batch]
 
 
@@ -152,7 +154,7 @@ def test_a_site_cannot_keep_recovering(hub):
 def test_a_site_cannot_hold_a_snapshot_open(cluster, hub):
     cluster.nodes[SITE].core._handlers[msg.SnapshotChunk] = lambda sender, chunk: None
     progress = hub.core.leading.progress[SITE]
-    hub.core.leading.begin_snapshot(progress)
+    hub.core.leading.begin_snapshot(SITE, progress)
     cluster.run(lambda: progress.transfer is None, SNAPSHOT_GRACES * 500 + 2000)
 
 

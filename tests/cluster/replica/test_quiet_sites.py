@@ -12,27 +12,24 @@ from ..transport.test_failure_detector import FakeLink
 from .test_site_traffic import watch
 
 
-def chain(knows_quiet):
+def chain():
     cluster = Cluster()
     cluster.start(0, members(1)).core.sites.confined = frozenset({1})
     cluster.start(1, members(1, 0), hub_only=True, confined=True)
-    for node_id, replica in cluster.nodes.items():
-        replica.core.sites.note_level(1 - node_id, knows_quiet=knows_quiet)
     cluster.run(cluster.all_ready)
     cluster.run(for_ms=2000)
     return cluster
 
 
-@pytest.mark.parametrize(("knows_quiet", "heartbeats"), [(True, 2), (False, 30)])
-def test_only_a_site_of_level_5_gets_rare_heartbeats(knows_quiet, heartbeats):
-    cluster = chain(knows_quiet)
+def test_a_confined_site_gets_rare_heartbeats():
+    cluster = chain()
     counts, events = watch(cluster.nodes[1]), len(cluster.events[1])
     cluster.run(for_ms=30_500)
-    assert counts["Heartbeat"] == heartbeats and len(cluster.events[1]) == events
+    assert counts["Heartbeat"] == 2 and len(cluster.events[1]) == events
 
 
 def test_a_quiet_site_gets_entries_at_once_and_gives_up_on_a_silent_leader():
-    cluster = chain(True)
+    cluster = chain()
     cluster.nodes[0].submit(b"x")
     cluster.run(lambda: cluster.ledgers[1].lines, for_ms=500)
     cluster.cut.add(frozenset((0, 1)))

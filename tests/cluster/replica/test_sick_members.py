@@ -13,7 +13,7 @@ def reporting_cluster():
     cluster = cluster_of(1, 1, 1, stall_ms=3000)
     for node_id, node in cluster.nodes.items():
         for peer in cluster.nodes.keys() - {node_id}:
-            node.core.health.on_connection_change(peer, True)
+            node.core.health.on_connection_change(peer, is_connected=True)
     cluster.run(for_ms=500)
     return cluster, cluster.leader(), sorted(cluster.nodes.keys() - {cluster.leader()})
 

@@ -183,6 +183,7 @@ def explore(ways, seeds):
 MIXES = [("commit",) * 2, ("commit",) * 3, ("commit", "request"), ("commit", "request", "resume"), ("resume",) * 2]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ways", MIXES, ids="-".join)
 @pytest.mark.parametrize("seeds", [range(40), pytest.param(range(40, 1000), marks=pytest.mark.soak)])
 def test_no_schedule_loses_work(ways, seeds):

@@ -97,7 +97,8 @@ class Databases:
         theirs = self.reference.run(sql)
         if theirs.error in NOT_COMPARED or (mine.error and theirs.error and mine.error.startswith(theirs.error)):
             self.skipped[str(theirs.error)] += 1
-        elif _plain_outcome(mine, sql) != _plain_outcome(theirs, sql):
+            return theirs  # The error has ended the reference's transaction.
+        if _plain_outcome(mine, sql) != _plain_outcome(theirs, sql):
             raise Disagreement(_difference(sql, mine, theirs))
         return mine
 

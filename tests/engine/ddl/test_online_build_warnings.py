@@ -14,7 +14,7 @@ from logged_ddl import apply_ddl, apply_prepared, execute_ddl
 @pytest.mark.parametrize("is_overtaken", [True, False])
 def test_conflicting_keys_are_reported_only_if_the_index_commits(caplog, alter, is_overtaken):
     engine = Database(Dictionary())
-    engine.in_cluster = engine.features.sends_keys = engine.certification.claims.are_required = True
+    engine.in_cluster = engine.certification.claims.are_required = True
     assert apply_ddl(engine, 1, "CREATE TABLE t (id int PRIMARY KEY)") is None
     transaction = engine.begin()
     execute_ddl(transaction, f"{alter} CREATE UNIQUE INDEX i ON t (abs(id))")

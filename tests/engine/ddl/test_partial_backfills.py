@@ -90,6 +90,7 @@ def test_the_results_are_those_of_a_table_in_memory(tmp_path, monkeypatch, seed)
     assert results(tmp_path / "disk", ";".join(steps)) == expected
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("index", ["(coalesce(x, -1))", "(u) WHERE x IS NOT NULL", "(x NULLS FIRST)"])
 @pytest.mark.parametrize("change", ["SET NOT NULL", "TYPE required"])
 def test_overwritten_nulls_leave_no_entries_under_a_new_not_null(tmp_path, monkeypatch, index, change):

@@ -3,11 +3,12 @@
 import pytest
 
 import exdbsql.engine.query.prepare  # noqa: F401  # installs the compiler of definitions
-from exdbsql.engine.compat import text_ddl
 from exdbsql.engine.durability.replay import Replay
+from exdbsql.engine.log.features import EntryRules
 from exdbsql.engine.log.redo import changes_to_wire
 from exdbsql.engine.txn.altering.resolved_ddl import ResolvedDdl
 from exdbsql.engine.txn.certifying.write_set import WriteSet
+from exdbsql.engine.upgrade import text_ddl
 from exdbsql.schema.errors import ConflictError, IntegrityError, ProtocolError
 from logged_ddl import apply_prepared, execute_ddl, marked
 from tests.row_writes import writing
@@ -158,7 +159,7 @@ def test_a_parent_that_is_deleted_and_rewritten_meets_a_new_child(cluster):
 @pytest.mark.parametrize("has_level_5", [False, True])
 def test_a_rewrite_to_an_equal_definition_aborts_other_ddl(cluster, has_level_5):
     for node in cluster.nodes:
-        node.features.marks_redefinitions = has_level_5
+        node.features.rules = EntryRules(marks_redefinitions=has_level_5)
     proposal = cluster.prepare(cluster.begin("ALTER TABLE child ADD n int"))
     anew = (
         "ALTER TABLE child DROP CONSTRAINT child_parent_fkey; ALTER TABLE child ADD FOREIGN KEY (parent) REFERENCES t"

@@ -308,6 +308,7 @@ def test_checks_and_generated_columns_can_call_functions(chain):
 def test_values_of_all_types_pass_the_checks(chain):
     net = chain(sites=(1,))
     for con in net.connections.values():
+        con.execute("SET exdbsql.default_strict_conflicts = off")  # Both nodes insert the samples.
         typed_samples.create(con, "DISTRIBUTED", with_copies=False)
     columns = "r real, n numeric(5, 2), c char(4), b bpchar, j json, jb jsonb, i interval, at timestamptz, u uuid, q tsquery[]"
     net.everywhere(
@@ -379,6 +380,7 @@ def test_a_withheld_verdict_frees_the_rows_and_makes_the_site_wait(chain):
     net.tick(0, 75)
     net.settle()
     net.run(0, "UPDATE t SET n = 9")
+    net.everywhere(NEWEST)
     del net.hosts[1].propose_verdict
     with pytest.raises(ClusterError, match="left exchanges unfinished"):
         net.scatter(1, 0)
@@ -411,7 +413,7 @@ def test_unfinished_requests_are_few_and_end(chain):
 def test_wide_rows_are_sent_in_smaller_frames(chain, monkeypatch):
     monkeypatch.setattr(confinement, "MAX_PIECE_BYTES", 500)
     net = chain()
-    net.run(1, "INSERT INTO t SELECT repeat(i::text, 100), 'site1' FROM generate_series(1, 9) i")
+    net.run(1, "INSERT INTO t SELECT repeat(i::text, 60), 'site1' FROM generate_series(1, 9) i")
     assert net.scatter(1, 0).taken == {("t", 1, 0): 9}
     assert max(len(frame[5]) for frame in net.heard[0] if frame[1] == frames.SHIPMENT) <= 500
     net.run(1, "INSERT INTO t VALUES (repeat('x', 500), 'site1')")
@@ -836,7 +838,7 @@ def test_nested_values_pass_unless_they_are_text(chain):
 def test_a_voter_does_not_decode_the_same_totals_for_each_row(chain):
     net = chain()
     net.run(1, "INSERT INTO t VALUES ('c', 'site1'), ('d', 'site1')")
-    forge(net, 1, lambda piece: replace(piece, changes=[(*one, bytes(1000)) for one in piece.changes]))
+    forge(net, 1, lambda piece: replace(piece, changes=[(*one[:4], bytes(1000)) for one in piece.changes]))
     with pytest.raises(Error, match="share their counter totals"):
         net.scatter(1, 0)
 

@@ -12,6 +12,7 @@ from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_w
 from exdbsql.schema.distribution.shipment import RowFilter
 from exdbsql.schema.threads.steps import run_steps
 
+LENIENT = "SET exdbsql.default_strict_conflicts = off"
 NOON = datetime(2026, 1, 1, 12, tzinfo=UTC)
 
 
@@ -128,7 +129,7 @@ def test_both_nodes_need_the_same_policy(start):
 
 
 def test_only_identical_rows_need_no_policy(start):
-    a, b, c = start("error", "1.0", "1.0", "1.00", kind="numeric")
+    a, b, c = start("error", "1.0", "1.0", "1.00", kind="numeric", setup=LENIENT)
     a.pull(b)
     assert a.rows("SELECT rule FROM exdb_conflicts") == [("merge",)]
     with pytest.raises(exdbsql.ConflictError, match="changed both"):
@@ -218,9 +219,9 @@ def test_the_view_needs_the_privileges_of_a_query(start):
 )
 def test_the_view_is_bounded(start, monkeypatch, width, kept, shown):
     monkeypatch.setattr(conflict_log, "MAX_ENTRIES", 10)
-    a, b = start("newest", "''", "''", kind="text")
+    a, b = start("newest", "''", "''", kind="text", setup=LENIENT)
     for node in (a, b):
         node.run(f"INSERT INTO t SELECT g, repeat('{node.number}', {width}) FROM generate_series(2, 21) g")
     a.pull(b)
     assert a.rows("SELECT left(losing_row ->> 'v', 30) FROM exdb_conflicts") == [("",)] + [(shown,)] * kept
-    assert a.rows("SELECT exdb_status()::jsonb #>> '{tables,0,resolved_conflicts}'") == [("20",)]
+    assert a.rows("SELECT exdb_status()::jsonb #>> '{tables,0,resolved_conflicts}'") == [("21",)]

@@ -49,6 +49,11 @@ def run(con, script):
     return cursor.fetchall() if cursor.description else None
 
 
+def store_and_states(con):
+    engine = con.session.engine
+    return engine.tables["t"], commit_dots.row_states_of(engine.tables["t"], engine.dictionary, engine.origin)
+
+
 def send(source, target, keep=None, alter=lambda change: change):
     """Send all rows, also those that the target has."""
     shipment = changes_unknown_to(source.session.engine, "t", {})
@@ -68,7 +73,8 @@ def send(source, target, keep=None, alter=lambda change: change):
         (SELL, DELETE, None, [], [("delete",)]),
         (SELL, AGAIN, None, [("a", 4)], []),
         (DELETE, DELETE, None, [], []),
-        (AGAIN, AGAIN, None, [("a", 10)], []),
+        (AGAIN, AGAIN, None, [("a", 10)], [("merge",)]),
+        (RENAME, RENAME, None, [("b", 10)], [("merge",)]),
         (f"{SELL}, name = 'c'", f"{SELL}, name = 'b'", "source", [("b", 8)], [("keep source",)]),
         (f"{SELL}, name = 'c'", DELETE, "target", [("c", 9)], [("keep target",)]),
     ],
@@ -107,6 +113,7 @@ def test_numerics_are_exact_and_nan_is_an_ordinary_value(start):
         assert run(hub, "SELECT n::text FROM t") == [(result,)]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("text", "code"),
     [
@@ -119,12 +126,10 @@ def test_numerics_are_exact_and_nan_is_an_ordinary_value(start):
         ("CREATE DISTRIBUTED TABLE u (m int) WITH (counters = n)", "42703"),
         *(
             (f"CREATE DISTRIBUTED TABLE u (n {column}) WITH (counters = n)", "42P16")
-            for column in ("int", "real NOT NULL", "int PRIMARY KEY", "int NOT NULL REFERENCES t")
+            for column in ("real NOT NULL", "int PRIMARY KEY", "int NOT NULL REFERENCES t")
         ),
-        *(
-            (f"ALTER TABLE t {action}", "42P16")
-            for action in ("ADD CHECK (n > 0)", "ALTER n DROP NOT NULL", "ADD m int GENERATED ALWAYS AS (n) STORED")
-        ),
+        ("ALTER TABLE t ADD m int GENERATED ALWAYS AS (n) STORED", "42P16"),
+        ("ALTER TABLE t ALTER n DROP NOT NULL", "0A000"),
         ("ALTER TABLE t SET (on_conflict = 'greatest(n)')", "42P16"),
         ("CREATE UNIQUE INDEX ON t (name) WHERE n > 0", "42P16"),
         *((f"ALTER TABLE t {one}", "0A000") for one in ("RESET (counters)", "DROP n", "DROP id", "ALTER n TYPE int2")),
@@ -154,7 +159,7 @@ def test_the_definition_follows_renames_and_partitions(start):
 
 @pytest.mark.parametrize(
     "pn_counter",
-    [7, b"\xc1", msgpack.packb([1]), PnCounter({}, (5, (1, 1))).to_bytes()]
+    [b"\xc1", msgpack.packb([1]), PnCounter({}, (5, (1, 1))).to_bytes()]
     + [
         PnCounter({(1, 1): Total(1, amounts, 0, 0, ("0",))}).to_bytes()
         for amounts in ((), ("NaN",), ("1e999999",), (1,), "1")
@@ -185,7 +190,7 @@ def test_a_confined_sender_changes_only_its_own_totals(start, altered):
         foreign, own = pn_counter.totals.items()
         pn_counter = pn_counter._replace(totals=altered(*foreign) | dict([own]), edit=(1, own[0]))
         change = 1, (1, "a", 1000), *change[2:4], pn_counter.to_bytes()
-        return with_own_totals(hub.session.engine.tables["t"], change, change[2].__eq__, 1, may_delete=False)
+        return with_own_totals(*store_and_states(hub), change, change[2].__eq__, 1, may_delete=False)
 
     send(site, hub, alter=confined)
     assert run(hub, "SELECT n FROM t") == [(9,)]
@@ -216,12 +221,12 @@ def test_a_site_cannot_add_to_such_a_counter_through_a_row_that_the_hub_has_repl
 
 def test_a_confined_sender_can_delete_and_has_totals_that_arrive_later(start):
     hub, site, voter = start()
-    store, own = hub.session.engine.tables["t"], site.session.engine.origin
+    store, own = store_and_states(hub), site.session.engine.origin
     run(voter, f"{SELL}, name = 'b'")
     send(voter, site)
     for script, *rows in ((SELL, ("a", 9), ("b", 8)), (AGAIN, ("a", 5), ("a", 5))):
         run(site, script)
-        send(site, hub, alter=lambda change: with_own_totals(store, change, own.__eq__, 9, may_delete=True))
+        send(site, hub, alter=lambda change: with_own_totals(*store, change, own.__eq__, 9, may_delete=True))
         assert run(hub, "SELECT name, n FROM t") == rows[:1]
         send(voter, hub)
         assert run(hub, "SELECT name, n FROM t") == rows[1:]
@@ -256,6 +261,7 @@ def test_a_discard_on_a_lagging_voter_keeps_the_delete_that_a_site_has_relayed()
         assert [net.run(node, "SELECT n FROM t") for node in (0, 1, 10)] == [[(5,)]] * 3
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("policy", ["newest", "newest_column"])
 @pytest.mark.parametrize(
     "change", ["DELETE FROM t", "DELETE FROM t; INSERT INTO t VALUES (1, 'b', 3)", "UPDATE t SET name = 'b', n = 3"]
@@ -273,14 +279,19 @@ def test_a_discard_returns_the_counter_to_the_site(policy, change):
         assert not any(net.scatter(1, 0).travelled.values())
 
 
-@pytest.mark.parametrize(("policy", "value"), [("newest", 13), ("newest_column", 3)])
-def test_a_site_without_delete_agrees_on_a_row_that_it_inserts_again(policy, value):
-    table = TABLE.format("int", f", on_conflict = {policy}")
+@pytest.mark.parametrize(
+    ("policy", "keep", "value"), [("newest", "accept", 3), ("newest", "discard", 10), ("newest_column", None, 3)]
+)
+def test_a_site_without_delete_agrees_on_a_row_that_it_inserts_again(policy, keep, value):
+    table = TABLE.format("int", f", on_conflict = {policy}, on_error = quarantine")
     with closing(ConfinedNetwork(table, "GRANT SELECT, UPDATE ON t TO sites")) as net:
         net.run(0, "INSERT INTO t VALUES (1, 'a', 10)")
         net.gather(1, 0)
         net.run(1, "DELETE FROM t", "INSERT INTO t VALUES (1, 'b', 3)")
         net.scatter(1, 0)
+        if keep:
+            assert net.run(0, "SELECT n, reason LIKE '%may not DELETE%' FROM t, exdb_quarantine") == [(10, True)]
+            net.hosts[0].do("resolve_quarantined", {"t": None}, None, keep=keep)
         net.gather(1, 0)
         assert [net.run(node, "SELECT n FROM t") for node in (0, 1)] == [[(value,)]] * 2
 
@@ -302,7 +313,7 @@ def test_a_lagging_voter_waits_for_the_delete_that_precedes_the_insert_of_a_site
         assert [net.run(node, "SELECT n FROM t") for node in (0, 1, 10)] == [[(2,)]] * 3
 
 
-def test_a_lagging_voter_adds_the_insert_of_a_site_that_has_evicted_the_row():
+def test_a_lagging_voter_also_waits_if_the_site_has_evicted_the_row_in_an_earlier_release():
     table = TABLE.format("int", ", on_conflict = newest")
     with closing(ConfinedNetwork(table, "GRANT ALL ON t TO sites", voters=(0, 10))) as net:
         net.run(0, "INSERT INTO t VALUES (1, 'a', 11)")
@@ -311,11 +322,26 @@ def test_a_lagging_voter_adds_the_insert_of_a_site_that_has_evicted_the_row():
         net.scatter(1, 0)
         net.scatter(0, 1, 10)
         net.evict(1, 0)
-        net.run(10, "INSERT INTO t VALUES (2, 'a', 0)")
+        net.run(10, DELETE)
         net.gather(1, 10)
         net.run(1, "INSERT INTO t VALUES (1, 'a', 2)")
+        with pytest.raises(exdbsql.ConflictError, match="let the voters exchange"):
+            net.scatter(1, 0)
+        net.gather(0, 10)
         net.scatter(1, 0)
-        assert net.run(0, "SELECT n FROM t") == [(12,)]
+        assert net.run(0, "SELECT n FROM t") == [(2,)]
+
+
+@pytest.mark.slow
+def test_rows_with_counters_cannot_be_evicted(tmp_path):
+    schema = """CREATE DISTRIBUTED TABLE p (id int PRIMARY KEY);
+        CREATE DISTRIBUTED TABLE t (id int PRIMARY KEY, p int REFERENCES p, n int) WITH (counters = n)"""
+    with nodes(tmp_path, (1, 0), schema, is_disk=True) as made:
+        run(site := made.connect(1), "INSERT INTO p VALUES (1); INSERT INTO t VALUES (1, 1, 10); SCATTER p, t TO 0")
+        for statement in ("EVICT t RECEIVED BY 0", "EVICT p RECEIVED BY 0 CASCADE"):
+            with pytest.raises(exdbsql.NotSupportedError, match="table t, because it has counters"):
+                run(site, statement)
+        assert run(site, "SELECT n FROM t") == [(10,)]
 
 
 def test_a_lagging_voter_does_not_restore_a_sale_that_another_voter_has_dropped():
@@ -335,7 +361,7 @@ def test_a_lagging_voter_does_not_restore_a_sale_that_another_voter_has_dropped(
 
 @pytest.mark.parametrize(("source", "keep"), [(0, None), (10, "reload")], ids=["filtered", "lost"])
 def test_a_site_agrees_with_a_voter_that_will_never_have_all_changes(source, keep):
-    table = TABLE.format("int", ", on_conflict = newest")
+    table = TABLE.format("int", ", on_conflict = newest, on_error = quarantine")
     with closing(ConfinedNetwork(table, "GRANT SELECT, UPDATE ON t TO sites", voters=(0, 10))) as net:
         net.run(0, "INSERT INTO t VALUES (1, 'a', 10)")
         net.run(10, "INSERT INTO t VALUES (2, 'a', 0)")
@@ -345,8 +371,9 @@ def test_a_site_agrees_with_a_voter_that_will_never_have_all_changes(source, kee
         net.gather(1, 0)
         net.run(1, "DELETE FROM t WHERE n = 10", "INSERT INTO t VALUES (1, 'b', 3)")
         net.scatter(1, 0)
+        net.hosts[0].do("resolve_quarantined", {"t": None}, None, keep="discard")
         net.gather(1, 0, keep=keep)
-        assert net.run(1, "SELECT n FROM t WHERE name = 'b'") == [(13,)]
+        assert net.run(1, "SELECT name, n FROM t WHERE id = 1") == [("a", 10)]
         assert not net.gather(1, 0).travelled
 
 
@@ -494,6 +521,7 @@ def test_a_large_commit_in_the_log_counts_once_if_its_record_is_lost(tmp_path, m
 def test_a_restart_restores_the_provenance_of_a_large_commit_in_the_log(tmp_path, monkeypatch):
     stage_above(monkeypatch, 20)
     schema = "CREATE TABLE r (id int); CREATE DISTRIBUTED TABLE t (id int PRIMARY KEY, name text, n int)"
+    schema += " WITH (strict_conflicts = false)"
     with nodes(tmp_path, (1, 0), schema, is_disk=True) as made:
         run(made.connect(0), "ALTER CLUSTER UPGRADE; INSERT INTO t VALUES (1); SCATTER t TO 1; EVICT t RECEIVED BY 1")
         run(made.connect(0), f"BEGIN; {LARGE_CHANGES[0]}; INSERT INTO r VALUES (1); COMMIT; SCATTER t TO 1")

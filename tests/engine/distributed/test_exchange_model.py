@@ -9,7 +9,6 @@ same decision every time, also after tombstones were forgotten, and all nodes mu
 from dataclasses import dataclass, field
 from itertools import count
 from typing import Any
-from unittest.mock import patch
 
 import pytest
 from exchange_steps import changes_unknown_to, finish
@@ -99,8 +98,7 @@ class World:
             assert not caught.value.retryable and caught.value.hint
             finish(target.db, "op", False)
             return False
-        with patch.object(target.db, "in_cluster", True):  # below feature level 3: the model has no timestamps
-            run_steps(target.db.exchange.prepare("op", shipped, keep))
+        run_steps(target.db.exchange.prepare("op", shipped, keep))
         if next(self.events) % 2:
             begin_next_life(target.db)
         finish(target.db, "op", True)

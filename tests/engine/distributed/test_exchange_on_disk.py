@@ -184,7 +184,7 @@ def test_spilled_reservations_refuse_commits(start, sql):
 def prepared_for_the_log(node):
     """Return a transaction whose many rows reference row 0."""
     node.load(-1, 0)
-    node.engine.in_cluster = node.engine.features.sends_keys = True
+    node.engine.in_cluster = True
     transaction = node.engine.begin()
     transaction.write(node.store, {n: (n, n, 0, "") for n in range(1, 100)})
     spill_table(transaction, node.store)

@@ -161,18 +161,14 @@ def test_an_image_has_the_entries_and_a_lost_one_is_not_received(net, is_damaged
         )
 
 
-@pytest.mark.slow
-def test_before_level_5_the_released_limit_and_forms_apply(net):
-    hub = net.hosts[0].engine
-    hub.features.has_level_5 = lambda: False
-    sell(net, 1000)
-    assert [sent(net), sent(net)] == [2000, 1000]
-    dots = hub.tables["sale"].distributed
-    assert {len(entry) for _, entry in unpack(dots.conflicts.to_wire()[-1])} == {14}
-    assert not dots.knowledge.judged
+def test_the_form_before_level_5_is_read_and_takes_more_entries(net):
+    sell(net, 5)
+    sent(net)
+    conflicts = net.hosts[0].engine.tables["sale"].distributed.conflicts
+    pairs = [(one.dot[:2], one[:-2]) for one in conflicts.quarantine]
+    conflicts.quarantine = Quarantine(pack(pairs))
+    assert [one[:-2] for one in conflicts.quarantine] == [entry for _, entry in pairs]
     net.run(1, "INSERT INTO sale VALUES (0, 3)")
-    with pytest.raises(OperationalError, match="more than 1000 rows") as caught:
-        sent(net)
-    assert "ALTER CLUSTER UPGRADE" in caught.value.hint
-    hub.features.has_level_5 = lambda: True
-    assert [sent(net), sent(net)] == [1001, 0]
+    sent(net)
+    held = net.hosts[0].engine.tables["sale"].distributed.conflicts.quarantine
+    assert held.is_packed and sorted(one.row[0] for one in held) == [0, 1, 3, 5, 7, 9]

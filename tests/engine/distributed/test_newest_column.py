@@ -80,6 +80,7 @@ def test_an_exchange_counts_and_lists_only_the_overruled_values(start, is_confin
     assert [len(losers(net, node)) for node in net.hosts] == [2, 0, 0, 0]
 
 
+@pytest.mark.sampled
 @EVERY_NODE
 @pytest.mark.parametrize(
     ("changes", "expected"),
@@ -103,7 +104,7 @@ def test_a_delete_competes_with_the_newest_column_and_a_reinsert_takes_nothing(
 
 
 def test_a_key_that_is_inserted_after_its_eviction_replaces_the_row_with_a_warning(start):
-    net = start()
+    net = start(also=", strict_conflicts = false")
     net.evict(1, 0)
     net.run(1, "INSERT INTO t VALUES (1, 7, 7, 7)")
     assert net.scatter(1, 0).replaced == {("t", 0): 1}
@@ -125,7 +126,8 @@ def test_columns_that_share_a_constraint_come_from_one_version(start, constraint
     net.run(0, "UPDATE t SET a = 1, d = 1")
     net.run(1, "UPDATE t SET b = 1")
     assert agreed(net) == [(1, 0, 1, 0, 1, 1)]
-    assert losers(net) == [(0, 1, '{"a": 1, "b": 0, "id": 1}', '{"a": 0, "b": 1, "id": 1}')]
+    c = '"c": 0, ' * ("id + c" in constraint)
+    assert losers(net) == [(0, 1, f'{{"a": 1, "b": 0, {c}"id": 1}}', f'{{"a": 0, "b": 1, {c}"id": 1}}')]
 
 
 @EVERY_NODE
@@ -149,6 +151,7 @@ def test_a_value_counts_as_changed_if_it_is_stored_differently(start):
     assert repr(agreed(net)) == repr([(1, Decimal("0.00"), -0.0, 1)])
 
 
+@pytest.mark.sampled
 @EVERY_NODE
 @pytest.mark.parametrize(("keep", "a"), [("source", 1), ("target", 2)])
 @pytest.mark.parametrize("order", list(permutations((0, 1))))
@@ -170,6 +173,7 @@ def test_times_follow_their_columns_through_ddl(start):
     assert agreed(net) == [(1, 1, 3, 8)]
 
 
+@pytest.mark.sampled
 @EVERY_NODE
 @pytest.mark.parametrize("rule", ["error", "newest", "'greatest(a)'"])
 @pytest.mark.parametrize("also", ["", ", counters = n"])
@@ -249,6 +253,7 @@ def test_a_value_that_a_site_has_seen_and_replaced_is_not_listed(start, change, 
     assert sum(len(losers(net, node)) for node in net.hosts) == ("DELETE" in change)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("finds_out", ["scatter", "gather"])
 @pytest.mark.parametrize(
     ("key", "hidden", "later"),

@@ -232,6 +232,7 @@ def test_a_row_cannot_leave_a_filter_while_its_earlier_version_is_prepared(start
     assert ids(site) == []
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("policy", ["error", "newest", "newest_column"])
 def test_a_partial_replica_cannot_bring_a_row_while_its_forgotten_delete_is_prepared(start, policy):
     hub, relay, target = (start(node, policy) for node in range(3))
@@ -248,6 +249,7 @@ def test_a_partial_replica_cannot_bring_a_row_while_its_forgotten_delete_is_prep
     assert ids(target) == [2]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("order", ["successor first", "overlapping", "through a relay"])
 def test_a_row_does_not_stay_because_a_filter_has_dropped_its_successor(start, order):
     hub, lagging, current, relay, target = map(start, range(5))

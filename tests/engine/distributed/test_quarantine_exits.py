@@ -94,16 +94,14 @@ def test_a_discard_after_ddl_undoes_the_change(chain, change):
     assert net.run(0, "SELECT rule, losing_row ->> 'tag' FROM exdb_conflicts") == [("discard", "b")]
 
 
-@pytest.mark.parametrize("has_level_5", [True, False])
-def test_a_hub_that_evicts_dismisses_an_entry_and_deletes_nothing(chain, has_level_5):
+def test_a_hub_that_evicts_dismisses_an_entry_and_deletes_nothing(chain):
     net = chain(voters=(0, 10))
-    net.hosts[0].engine.features.has_level_5 = lambda: has_level_5
     net.scatter(0, 10)
     net.hosts[0].do("evict", {"job": lambda row: row[0] == 1}, [10])
     net.run(1, "UPDATE job SET tag = 'b'")
     net.scatter(1, 0)
     assert resolve(net, "discard") == (1, 0)
-    assert bool(net.scatter(1, 0).quarantined) == bool(held(net)) == (not has_level_5)
+    assert not net.scatter(1, 0).quarantined and not held(net)
     net.scatter(0, 1, 10)
     assert net.evict(1, 0).evicted == {"job": 0}
     assert (ids(net, 1), ids(net, 10)) == ([1], [1, 2])
@@ -151,6 +149,7 @@ def test_accepted_columns_join_those_of_the_hub(chain, more, is_earlier):
     assert ids(net, 1) == held(net) == held(net, 10) == []
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("more", ["", ", counters = hours"])
 @pytest.mark.parametrize("first", ["unsent", "quarantined", "merged"])
 def test_accept_takes_each_column_that_no_merge_has_seen(chain, more, first):
@@ -370,6 +369,7 @@ def test_a_site_does_not_reload_the_version_before_one_that_it_has_evicted(chain
         net.gather(1, 3, keep=RELOAD)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("rule", ["newest", "newest_column", "newest_column, counters = hours"])
 @pytest.mark.parametrize("voters", [(0, 3), (3, 0)])
 def test_a_discard_is_not_repeated_for_a_row_that_a_second_voter_changes(chain, rule, voters):

@@ -35,7 +35,8 @@ def start(request, tmp_path, monkeypatch):
 
     def start_nodes(*parameters, nodes=2):
         hosts = [open_node(node, next(folders)) for node in range(nodes)]
-        listed = ", ".join((f"storage = {request.param}", *parameters))
+        lenient = [] if STRICT in parameters else [f"{STRICT} = false"]
+        listed = ", ".join((f"storage = {request.param}", *lenient, *parameters))
         for host in hosts:
             host.run(f"CREATE DISTRIBUTED TABLE t (id int PRIMARY KEY, v int) WITH ({listed})")
         for keys in ("0, 0", "1, 9"):
@@ -177,7 +178,7 @@ def test_a_concurrent_version_without_a_primary_key(start):
     hub, site, other = hosts = start(nodes=3)
     for host in hosts:
         host.run("DROP TABLE t")
-        host.run("CREATE DISTRIBUTED TABLE t (v int)")
+        host.run(f"CREATE DISTRIBUTED TABLE t (v int) WITH ({STRICT} = false)")
     other.run("INSERT INTO t VALUES (0)")
     for step in (500, 7):
         send(other, site)
@@ -249,14 +250,14 @@ def test_the_parameter_in_definitions(tmp_path):
         con.execute("CREATE DISTRIBUTED TABLE p (a int PRIMARY KEY) PARTITION BY LIST (a) WITH (strict_conflicts)")
         con.execute("CREATE TABLE p1 PARTITION OF p FOR VALUES IN (1)")
         con.execute("CREATE TABLE p2 PARTITION OF p FOR VALUES IN (2) WITH (strict_conflicts = off)")
-        con.execute("CREATE DISTRIBUTED TABLE c WITH (strict_conflicts = true) AS SELECT 1 AS a")
+        con.execute("CREATE DISTRIBUTED TABLE c AS SELECT 1 AS a")
     with closing(exdbsql.connect(str(tmp_path))) as con:
         con.autocommit = True
         assert strict() == {"p", "p1", "c"}
-        con.execute("ALTER TABLE p RESET (strict_conflicts)")
+        con.execute("ALTER TABLE p SET (strict_conflicts = false)")
         con.execute("ALTER TABLE c SET (on_conflict = 'newest')")
         assert strict() == {"c"}
-        con.execute("ALTER TABLE p SET (strict_conflicts)")
+        con.execute("ALTER TABLE p RESET (strict_conflicts)")
         assert strict() == {"p", "p1", "p2", "c"}
         for statement, message in (
             ("ALTER TABLE p SET (strict_conflicts = maybe)", "invalid value for boolean option"),

@@ -190,6 +190,7 @@ def test_a_failure_in_a_late_piece_leaves_nothing(pair, sql, sqlstate, index):
     target.assert_clean()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("ddl", "completes"),
     [

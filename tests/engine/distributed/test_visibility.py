@@ -61,6 +61,7 @@ def listed_keys(net, voter=0):
     return sum(frames.count_changes(one[5]) for one in net.heard[voter] if one[1] == frames.KEYS and one[8:])
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("rule", RULES)
 @pytest.mark.parametrize("forgets", [False, True])
 def test_a_reassigned_job_arrives_with_its_steps_and_evicted_rows_stay_away(start, rule, forgets):
@@ -102,6 +103,7 @@ def test_a_site_keeps_a_bounded_number_of_spared_dots_through_a_restart(start, m
     assert net.hosts[1].engine.tables["step"].distributed.conflicts.spared == spared
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("rule", RULES)
 @pytest.mark.parametrize("is_confined", [False, True])
 @pytest.mark.parametrize("is_pushed", [False, True])
@@ -243,6 +245,7 @@ def test_a_voter_withdraws_the_rows_that_the_site_has_got_from_elsewhere(start, 
     assert (ids(net, "job"), ids(net, "step")) == ([1, 3], [10, 11, 30, 31])
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("rule", RULES)
 @pytest.mark.parametrize("is_confined", [False, True])
 def test_a_reload_brings_evicted_rows_back_and_keeps_unshipped_changes(start, rule, is_confined):

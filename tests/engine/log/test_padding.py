@@ -160,16 +160,14 @@ def test_a_commit_needs_no_room_for_padding(log, monkeypatch):
     assert recover(crashed(log.folder)) == [FIRST, b"a", b"b"]
 
 
-@pytest.mark.parametrize("level", [3, 4])
-def test_a_database_pads_a_long_log_at_level_4(tmp_path, level):
+def test_a_database_pads_a_long_log(tmp_path):
     with closing(exdbsql.connect(folder := tmp_path / "live")) as con:
         con.autocommit = True
-        con.session.engine.features.has_level_4 = lambda: level == 4
         con.execute("CREATE TABLE t (body text)")
         assert segment(folder).stat().st_size < 4096
         for _ in range(40):
             con.execute("INSERT INTO t VALUES (repeat('x', 1000))")
-        assert (segment(folder).stat().st_size == STEP_BYTES) == (level == 4)
+        assert segment(folder).stat().st_size == STEP_BYTES
         copy = crashed(folder)
     assert not exdbsql.verify(copy).warnings
     assert not salvage(copy, tmp_path / "saved").losses

@@ -10,13 +10,12 @@ import pytest
 
 import exdbsql
 from exdbsql.database.database import Database
-from exdbsql.engine.compat.clients import dictionary_for_client
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.placement import settings
 from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.monitoring.status import database_status
-from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
+from exdbsql.schema.dictionary_wire import dictionary_for_client, dictionary_from_wire, dictionary_to_wire
 
 
 @pytest.fixture(autouse=True)

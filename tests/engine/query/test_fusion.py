@@ -6,7 +6,7 @@ from datetime import datetime
 import pytest
 
 import exdbsql
-from exdbsql.engine.compat.rules import LEVEL_1_RULES
+from exdbsql.engine.upgrade.rules import LEVEL_1_RULES
 from exdbsql.schema.versioning.overrides import overriding
 
 MOMENTS = """

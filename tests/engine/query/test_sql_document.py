@@ -38,6 +38,7 @@ def test_each_function_that_exists_is_listed() -> None:
     assert EXISTING - listed == set()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("name", sorted(EXISTING))
 def test_the_binder_finds_each_function(name: str) -> None:
     try:

@@ -108,6 +108,7 @@ def test_an_upsert_through_a_view_with_a_system_column(con, column):
         con.execute(f"{upsert} WHERE v.version = excluded.version")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("key", ["", "PRIMARY KEY"])
 @pytest.mark.parametrize("ending", ["", "PARTITION BY LIST (id); CREATE TABLE leaf PARTITION OF u DEFAULT"])
 @pytest.mark.parametrize("changes", [["n + 1"], ["n"], ["n + 1", "n - 1"]])

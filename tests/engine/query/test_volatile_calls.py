@@ -80,11 +80,13 @@ def rows_and_calls(con, statement):
     return rows, con.execute("SELECT nextval('s') - 1").fetchone()[0]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("expression", "values", "calls"), EXPRESSIONS)
 def test_an_output(con, expression, values, calls):
     assert rows_and_calls(con, f"SELECT {expression} FROM t") == ([(value,) for value in values], calls)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("expression", "values", "calls"), [e for e in EXPRESSIONS if bool in map(type, e[1])])
 def test_a_condition(con, expression, values, calls):
     rows = [(k,) for k, value in enumerate(values, 1) if value]

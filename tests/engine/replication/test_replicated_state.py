@@ -8,6 +8,7 @@ import pytest
 
 from exdbsql.engine.database import Database
 from exdbsql.engine.durability.replay import Replay
+from exdbsql.engine.log.features import EntryRules
 from exdbsql.engine.mvcc.memory import table_scans
 from exdbsql.engine.mvcc.memory.rows import MemoryRows
 from exdbsql.engine.query.dictionary import Dictionary
@@ -168,6 +169,7 @@ def test_a_transaction_from_before_cannot_commit(source: Database, make_database
         target.prepare_commit(txn)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "damage",
     [
@@ -256,7 +258,7 @@ def away_and_back(
 ) -> tuple[Database, int]:
     """A node with rows of its own takes over a state in which their tables were altered; the node, and its former origin."""
     source, target = make_database(SPREAD), make_database(SPREAD)
-    source.features.records_layouts = has_layouts
+    source.features.rules = EntryRules(records_layouts=has_layouts)
     for db, node_id in ((source, 1), (target, 2)):
         db.enter_cluster(node_id, 7)
     txn = target.begin()

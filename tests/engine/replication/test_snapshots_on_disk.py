@@ -91,6 +91,7 @@ def test_a_transaction_keeps_its_rows_and_cannot_rely_on_them(nodes, rows_before
     assert receiver(DIGESTS).fetchall() == sender(DIGESTS).fetchall()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("divisor", "warnings"), [(1, set()), (-2, {"conflicts"}), (0, {"failure"})])
 @pytest.mark.parametrize(
     "ddl", ["CREATE UNIQUE INDEX i ON t (abs(8 / n))", "ALTER TABLE t ADD CONSTRAINT i EXCLUDE (abs(8 / n) WITH =)"]

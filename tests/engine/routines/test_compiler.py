@@ -79,6 +79,7 @@ def test_an_error_of_embedded_sql_has_its_own_position(con):
     assert (error.position, error.internal_query, error.internal_position) == (None, "1 + missing", 4)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("operator", "+-*/%")
 def test_narrowed_arithmetic_agrees_with_sql(con, operator):
     """A variable that only gets such constants is known to be unsigned, and a constant's bounds are exact."""

@@ -545,6 +545,7 @@ def test_short_form_and_bulk_give_the_verdicts_of_the_general_way(make_database:
     assert min(verdicts.values()) > 10
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(10))
 def test_an_index_with_corrected_operators_stays_unique_under_concurrent_writes(cluster: Cluster, seed: int) -> None:
     cluster.position += 1

@@ -2,7 +2,7 @@
 
 import pytest
 
-from exdbsql.cluster.features import STAGED_COMMITS
+from exdbsql.cluster.features import SUPPORTED_LEVEL
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.engine.query.prepare import Planner
 from exdbsql.engine.txn.certifying import history_summary
@@ -20,7 +20,7 @@ CREATE TABLE named (id text PRIMARY KEY); CREATE UNIQUE INDEX ON named (lower(id
 class Node:
     def __init__(self, engine):
         self.engine, self.log = engine, Replication(engine, 0).log
-        self.log.use_level(STAGED_COMMITS)
+        self.log.use_level(SUPPORTED_LEVEL)
 
     def begin(self, *texts, isolation="repeatable read"):
         transaction = self.engine.begin(isolation=isolation)

@@ -6,7 +6,7 @@ import exdbsql
 from exdbsql.engine.database import Database
 from exdbsql.engine.query.prepare import Planner
 from exdbsql.engine.txn.certifying.moved_rows import moved_keys
-from exdbsql.engine.txn.certifying.write_set import WriteSet
+from exdbsql.engine.txn.certifying.write_set import WriteSet, write_set_of
 from exdbsql.engine.txn.row_locks import changed_rows, follow_moves
 from exdbsql.replication.large.early_data import put_together
 from exdbsql.schema.isolation.lock_modes import UPDATED
@@ -35,16 +35,17 @@ def test_moves_are_kept_until_the_last_older_snapshot_ends(database):
     assert store.moves == []
 
 
-def test_an_entry_below_level_3_has_the_released_form_and_its_moves_are_guessed(database):
+def test_the_moves_of_an_entry_below_level_3_are_guessed(database):
     database.in_cluster, waiter = True, database.begin()
-    entry = database.prepare_commit(changed(database, "UPDATE t SET id = 10 - id WHERE id < 3")).to_bytes()
+    writes = {1: None, 2: None, 9: (9,), 8: (8,)}  # UPDATE t SET id = 10 - id WHERE id < 3
+    entry = write_set_of([(database.table("t"), writes)], waiter.position).to_bytes()
     assert [len(table) for table in codec.unpack(entry)[1]] == [4]
     assert database.apply_write_set(1, 2, WriteSet.from_bytes(entry), None) is None
     assert moved_keys(database.table("t"), [1, 2, 3], waiter.snapshot) == {1: 9, 2: 8}
 
 
 def test_a_commit_in_parts_keeps_its_moves(database):
-    database.in_cluster = database.features.sends_keys = True
+    database.in_cluster = True
     waiter = database.begin()
     entry = database.prepare_commit(changed(database, "UPDATE t SET id = 4 - id")).to_bytes()
     assert database.apply_write_set(1, 2, put_together([], [], WriteSet.from_bytes(entry)), None) is None

@@ -464,6 +464,7 @@ def test_unrelated_ddl_causes_no_check_of_earlier_orphans(sessions):
     assert other.execute("TABLE o").fetchall() == [(-1, "1")]
 
 
+@pytest.mark.sampled
 @in_memory
 @pytest.mark.parametrize("meanwhile", ["", "COMMIT; UPDATE p SET n = 0 WHERE id = 120"])
 def test_keys_with_different_chains_keep_their_versions(sessions, commit, meanwhile):
@@ -501,6 +502,7 @@ def test_the_history_before_a_truncation_outlasts_a_staged_batch(sessions, monke
     reader.end()
 
 
+@pytest.mark.sampled
 @in_memory
 @pytest.mark.parametrize("is_followed", [False, True])
 def test_a_first_load_replaces_the_empty_dict_unless_a_build_follows_it(sessions, commit, is_followed):

@@ -24,6 +24,16 @@ def inserts(*keys):
     return [f"INSERT INTO t VALUES ({key})" for key in keys]
 
 
+def record_as_level_4(monkeypatch):
+    """Release 0.4.0 gave a commit no weights, and never an earlier time than that of the preceding one."""
+
+    def without_weights(history, mark, head, size):
+        head[2] = mark.time_us
+        return mark
+
+    monkeypatch.setattr(History, "_weighed", without_weights)
+
+
 def await_backup(archive, con, clock):
     eventually(lambda: abs((archive.status(con).last_backup or 0) - clock() / 1e6) < 600)
 
@@ -31,9 +41,10 @@ def await_backup(archive, con, clock):
 @pytest.mark.sampled
 @pytest.mark.parametrize("ahead", [1, 40])
 @pytest.mark.parametrize("has_level_5", [False, True])
-def test_a_clock_that_was_ahead(archive, clock, has_level_5, ahead):
+def test_a_clock_that_was_ahead(archive, clock, monkeypatch, has_level_5, ahead):
+    if not has_level_5:
+        record_as_level_4(monkeypatch)
     with archive.connect() as con:
-        con.session.engine.features.has_level_5 = lambda: has_level_5
         archive.write(con, CREATE)
         earlier = clock.now()
         archive.write(con, *inserts(1))
@@ -55,9 +66,10 @@ def test_a_clock_that_was_ahead(archive, clock, has_level_5, ahead):
 
 
 @pytest.mark.parametrize("has_level_5", [False, True])
-def test_a_clock_that_was_behind(archive, clock, has_level_5):
+def test_a_clock_that_was_behind(archive, clock, monkeypatch, has_level_5):
+    if not has_level_5:
+        record_as_level_4(monkeypatch)
     with archive.connect() as con:
-        con.session.engine.features.has_level_5 = lambda: has_level_5
         archive.write(con, CREATE, *inserts(1))
         moment = clock.now()
         with clock.stepped(-2 * HOUR):
@@ -179,8 +191,8 @@ def test_the_clocks_of_a_cluster(archive, tmp_path, clock, stepping, hours):
 @pytest.mark.slow
 @pytest.mark.parametrize("has_level_5", [False, True])
 def test_catching_up_after_a_local_commit_is_no_step(archive, tmp_path, clock, monkeypatch, has_level_5):
-    if not has_level_5:  # Without a step, the commits of level 4 differ only in having no weights.
-        monkeypatch.setattr(History, "_weighed", lambda self, mark, head, size: mark)
+    if not has_level_5:
+        record_as_level_4(monkeypatch)
     clock.offset_s = -30
     with nodes(tmp_path / "old", (1, 0), is_disk=True) as old:
         everywhere(archive, old, [archiving(archive, old, node) for node in range(2)], *inserts(1))

@@ -2,12 +2,14 @@
 
 import re
 import shutil
+from contextlib import ExitStack
 from datetime import UTC, datetime
 from functools import partial
 
 import pytest
 
 import exdbsql
+from exdbsql.backup.file_format import encode
 from exdbsql.cluster.host import runtime
 from waiting import eventually
 
@@ -19,7 +21,7 @@ ALL = "SELECT array(SELECT id FROM t ORDER BY 1), array(SELECT id FROM l ORDER B
 
 
 def archiving(archive, cluster, node):
-    cluster.databases[node].start_archive(exdbsql.ArchiveParams(archive.path))
+    cluster.databases[node].finish_opening(exdbsql.ArchiveParams(archive.path))
     archive.wait(con := cluster.connect(node))
     return con
 
@@ -141,6 +143,21 @@ def test_a_hub_replays_changes_of_sealed_roles_and_its_exchanges(archive, tmp_pa
         chain.run(0, "ALTER ROLE till PASSWORD 'b'", "ALTER CLUSTER ADMIT SITE 1 AS site1 LOGINS (till)")
         chain.run(1, "INSERT INTO sale (v) SELECT generate_series(1, 3000)", "SCATTER sale TO 0")
     assert archive.restored("SELECT count(*), nextval('sale_id_seq') > max(id) FROM sale") == [(3000, True)]
+
+
+@pytest.mark.slow
+def test_the_archive_of_a_confined_site_is_a_timeline_of_its_own(archive, tmp_path):
+    with confined_chain(tmp_path, setup=["INSERT INTO t VALUES (1)"]) as chain:
+        hub, site = (archiving(archive, chain.made, node) for node in range(2))
+        everywhere(archive, chain.made, [hub, site], "INSERT INTO t VALUES (2)", "CREATE TABLE late AS TABLE t")
+        archive.write(site, "INSERT INTO l VALUES (3)")
+        of_hub, of_site = (archive.status(con).timeline for con in (hub, site))
+    with pytest.raises(exdbsql.InvalidParameterError, match="several timelines"):
+        archive.restored(ALL)
+    assert archive.restored(ALL, timeline=of_hub) == [([1, 2], [])]
+    assert archive.restored("TABLE l", timeline=of_site, allow_partial=True) == [3]
+    with pytest.raises(exdbsql.ProgrammingError, match="withheld"):
+        archive.restored("TABLE late", timeline=of_site, allow_partial=True)
 
 
 @pytest.mark.slow
@@ -266,3 +283,10 @@ def test_a_restarted_node_does_not_claim_the_time_that_it_has_missed(archive, tm
         old.crash(1)
     assert archive.restored("SELECT id FROM t", to=moment, node=1) == [1, 2]
     assert archive.restored("SELECT nextval('s')", node=1) == [85]
+
+
+def test_a_node_that_starts_detached_archives_in_the_newest_format(tmp_path):
+    with nodes(tmp_path, (1, 1), start=False, is_disk=True) as cluster, ExitStack() as stack:
+        cluster.start(0, mode_mask=exdbsql.START_DETACHED)
+        _, _, pieces = cluster.databases[0].backups.base_backup(stack)
+        assert next(pieces) == next(encode(()))

@@ -7,7 +7,7 @@ import pytest
 import exdbsql
 from exdbsql.api import archive_marker
 from exdbsql.daemon.config import check_config
-from exdbsql.daemon.serve import open_configured
+from exdbsql.daemon.node import open_configured
 
 from ..real_nodes import nodes
 

@@ -18,7 +18,8 @@ from exdbsql.archive.reading import parse_time
 from exdbsql.archive.retention import expired
 from exdbsql.backup.stores import ObjectStore, open_store
 from exdbsql.daemon.config import check_config
-from exdbsql.daemon.serve import open_configured
+from exdbsql.daemon.node import open_configured
+from exdbsql.database.folder_settings import RECORD
 from exdbsql.engine.durability import history_replay
 from exdbsql.engine.history import recorder, writer
 from exdbsql.engine.placement.settings import StorageSettings
@@ -90,6 +91,7 @@ def test_a_start_without_the_archive_needs_a_flag(archive):
     folder = archive.folder / "db"
     with archive.connect() as con:
         archive.write(con, CREATE)
+    (folder / RECORD).unlink()
     for start in (partial(exdbsql.connect, folder), serve):
         with pytest.raises(exdbsql.OperationalError, match=r"(?s)To keep archiving.*--without-archive end") as caught:
             start()
@@ -111,6 +113,7 @@ def test_a_start_without_the_archive_needs_a_flag(archive):
 
 def test_an_import_into_an_archived_directory_needs_a_flag(archive):
     archive.connect().close()
+    (archive.folder / "db" / RECORD).unlink()
     (source := archive.folder / "t.csv").write_text("id\n1\n2\n")
     words = ["import", str(source), str(archive.folder / "db")]
     refused = CliRunner().invoke(main, words)
@@ -132,6 +135,7 @@ def test_a_pause_beyond_the_limit_does_not_end_the_archiving(archive):
             history.flush()
             history.trim()
         assert history.segments()[0].path != first.path
+    (archive.folder / "db" / RECORD).unlink()
     with pytest.raises(exdbsql.OperationalError, match="names no archive"):
         exdbsql.connect(archive.folder / "db")
 
@@ -309,7 +313,7 @@ def test_bad_settings_create_nothing(archive):
     with pytest.raises(exdbsql.InvalidParameterError, match="retention"):
         archive.connect(retention="7d")
     assert not any(archive.folder.iterdir())
-    with archive.connect(), pytest.raises(exdbsql.InterfaceError, match="other archive settings"):
+    with archive.connect(), pytest.raises(exdbsql.InvalidParameterError, match="is open with archive="):
         archive.connect(retention=timedelta(1))
 
 

@@ -156,6 +156,7 @@ def test_the_retention_deletes_the_markers_that_no_backup_needs(archive, racy):
     assert archive.restored() == [0, 1, 2, 3, 4] and exdbsql.verify(archive.path).warnings == []
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", soak_after(6, range(200)))
 def test_no_interleaving_mixes_or_loses_a_history(archive, racy, seed):
     rng, cons, rows = random.Random(seed), {"db": racy.open()}, {"db": []}

@@ -200,7 +200,7 @@ def test_plaintext_after_the_request_for_tls_is_refused(serve):
 
 def test_a_request_may_follow_the_hello_immediately(service):
     with raw(service) as client:
-        client.sendall(messages.encode(messages.hello("test", None, None)) + messages.encode([1, "rollback"]))
+        client.sendall(messages.encode(login_messages.hello("test", None, None)) + messages.encode([1, "rollback"]))
         wire = WireSocket(client)
         assert (wire.take()[0], wire.take()[:2]) == ("welcome", [1, messages.OK])
 
@@ -267,7 +267,7 @@ def test_a_running_statement_is_not_idle(serve):
     ]
     requests = [[number, "execute", sql, None, 1] for number, sql in enumerate(statements)]
     with raw(serve("trust")) as client:
-        client.sendall(b"".join(map(messages.encode, [messages.hello("test", None, None), *requests])))
+        client.sendall(b"".join(map(messages.encode, [login_messages.hello("test", None, None), *requests])))
         wire = WireSocket(client)
         *_, cancelled, terminated = (wire.take() for _ in range(6))
     assert "statement timeout" in cancelled[2][1]

@@ -104,9 +104,9 @@ def test_damaged_logins(database, admin, certificates, seed, rounds):
             target = parse_target(f"exdb://ann:{password}@localhost/?sslmode={mode}")
             auth = Authenticator(policy, lambda: database.engine.dictionary.access)
             open_session = Mock(side_effect=OperationalError("admitted"))
-            service = Mock(authenticator=auth, logins=set(), refusal=lambda *_, **__: None, open_session=open_session)
+            service = Mock(logins=set(), refusal=lambda *_, **__: None, open_session=open_session)
             service.database, service.free_connections = database, 1
-            pipe = Pipe(rng, Login(service))
+            pipe = Pipe(rng, Login(service, auth))
             pipe.protocol.connection_made(pipe)
             with pytest.raises(Error) as caught:
                 log_in(WireSocket(pipe), target.addresses[0], target, read_options(target))

@@ -15,6 +15,7 @@ from exdbsql.common.address import Address
 from exdbsql.database import login_roles
 from exdbsql.metrics import serve_http
 from exdbsql.server.service import SqlService
+from exdbsql.session.plans import SessionPlans
 from waiting import DEADLINE_S, eventually
 
 from ..real_nodes import nodes
@@ -205,3 +206,121 @@ def test_a_node_that_started_detached_admits_any_name(tmp_path, log_in, is_disk)
         with serving(database) as service, closing(serve_http(database, "127.0.0.1:0")) as http:
             assert log_in(service, "ann") == "exdb"
             assert get(http.url + "status.json", "ann:").status == 200
+
+
+def connect_natively(service, user):
+    con = exdbsql.connect(f"exdb://{user}:sesame@{service.address}")
+    con.autocommit = True
+    return con
+
+
+def connect_with_psycopg(service, user):
+    url = f"postgresql://{user}:sesame@{service.address}/{service.database.name}"
+    return psycopg.connect(url, autocommit=True, prepare_threshold=0)
+
+
+@pytest.fixture
+def behind(tmp_path):
+    """Node 1 has the passwords, and is detached."""
+    with nodes(tmp_path, (2, 1), SCHEMA, is_disk=True) as cluster, serving(cluster.databases[1]) as service:
+        own = cluster.connect(1)
+        own.execute("CREATE USER ann PASSWORD 'sesame'")
+        own.execute("GRANT ALL ON t TO ann")
+        own.execute("ALTER ROLE exdb PASSWORD 'sesame'")
+        own.detach()
+        yield cluster, service, own
+
+
+@pytest.mark.parametrize("connect", [connect_natively, connect_with_psycopg])
+@pytest.mark.parametrize(
+    ("user", "change"),
+    [("ann", "PASSWORD 'new'"), ("ann", "NOLOGIN"), ("ann", "VALID UNTIL '2000-01-01'"), ("exdb", "PASSWORD 'new'")],
+)
+def test_a_revoked_login_ends_when_the_node_catches_up(behind, connect, user, change):
+    cluster, service, own = behind
+    cluster.connect(0).execute(f"ALTER ROLE {user} {change}")
+    with closing(connect(service, user)) as con:
+        assert [con.execute("SELECT 1").fetchall() for _ in range(2)] == [[(1,)]] * 2
+        own.attach()
+        eventually(lambda: not service.links, "the node closes the connection")
+        with pytest.raises((exdbsql.Error, psycopg.Error)):
+            con.execute("SELECT * FROM t")
+
+
+def test_a_revoked_login_gets_no_change_stream(behind):
+    cluster, service, own = behind
+    cluster.connect(0).execute("ALTER ROLE exdb PASSWORD 'new'")
+    url = f"postgresql://exdb:sesame@{service.address}/{service.database.name}?replication=database"
+    with closing(psycopg.connect(url, autocommit=True)) as con:
+        own.attach()
+        eventually(lambda: not service.links, "the node closes the connection")
+        with pytest.raises(psycopg.Error, match="while the node was behind"):
+            con.execute("IDENTIFY_SYSTEM")
+
+
+@pytest.mark.parametrize("connect", [connect_natively, connect_with_psycopg])
+def test_a_provisional_login_outlasts_other_changes_of_its_role(behind, connect):
+    cluster, service, own = behind
+    cluster.connect(0).execute("ALTER ROLE ann CREATEDB VALID UNTIL '2995-01-01'")
+    with closing(connect(service, "ann")) as con:
+        own.attach()
+        cluster.ready(1)
+        assert con.execute("SELECT * FROM t").fetchall() == []
+
+
+@pytest.mark.parametrize("connect", [connect_natively, connect_with_psycopg])
+def test_a_confirmed_login_outlasts_its_password(behind, connect):
+    cluster, service, own = behind
+    with closing(connect(service, "ann")) as con:
+        own.attach()
+        cluster.ready(1)
+        con.execute("INSERT INTO t VALUES ('x')")
+        own.execute("ALTER ROLE ann PASSWORD 'new'")
+        assert con.execute("SELECT * FROM t").fetchall() == [("x",)]
+
+
+@pytest.mark.parametrize("connect", [connect_natively, connect_with_psycopg])
+def test_a_login_whose_wait_for_the_cluster_failed_is_provisional(tmp_path, connect, monkeypatch):
+    with nodes(tmp_path, (2, 1), SCHEMA) as cluster, serving(cluster.databases[1]) as service:
+        cluster.connect(1).execute("CREATE USER ann SUPERUSER PASSWORD 'sesame'")
+        monkeypatch.setattr(login_roles, "refresh_roles", lambda database, timeout_s: False)
+        with closing(connect(service, "ann")) as con:
+            cluster.connect(0).execute("ALTER ROLE ann PASSWORD 'new'")
+            eventually(lambda: not service.links, "the node closes the connection")
+            with pytest.raises((exdbsql.Error, psycopg.Error)):
+                con.execute("SELECT * FROM t")
+
+
+@pytest.mark.parametrize("connect", [connect_natively, connect_with_psycopg])
+@pytest.mark.parametrize(
+    "sql",
+    [
+        "DO $$ BEGIN INSERT INTO t VALUES ('x'); END $$",
+        "NOTIFY news",
+        "SELECT pg_logical_emit_message(false, 'prefix', 'text')",
+        "ALTER ROLE ann PASSWORD 'own'",
+        "DROP TABLE t",
+    ],
+)
+def test_a_provisional_login_is_checked_before_a_commit(tmp_path, connect, sql, monkeypatch):
+    """Each statement passes its own check, as on a node that has no quorum yet."""
+    with nodes(tmp_path, (2, 1), SCHEMA) as cluster, serving(cluster.databases[1]) as service:
+        cluster.connect(1).execute("CREATE USER ann SUPERUSER PASSWORD 'sesame'")
+        monkeypatch.setattr(login_roles, "refresh_roles", lambda database, timeout_s: False)
+        monkeypatch.setattr(SessionPlans, "_catch_up", lambda self, wait: False)
+        check_commit = SessionPlans.check_commit
+
+        def revoke_first(plans, *arguments):
+            if plans.authorization.login_name() == "ann":
+                cluster.connect(0).execute("ALTER ROLE ann NOLOGIN")
+            check_commit(plans, *arguments)
+
+        cluster.connect(1).execute("SELECT pg_create_logical_replication_slot('s', 'pgoutput')")
+        monkeypatch.setattr(SessionPlans, "check_commit", revoke_first)
+        monkeypatch.setattr(cluster.databases[1].engine.hooks, "on_access_changed", lambda: None)
+        with (
+            closing(connect(service, "ann")) as con,
+            pytest.raises((exdbsql.Error, psycopg.Error), match="while the node was behind"),
+        ):
+            con.execute(sql)
+        assert cluster.connect(0).execute("SELECT * FROM t").fetchall() == []

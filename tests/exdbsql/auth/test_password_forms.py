@@ -109,7 +109,7 @@ def test_the_client_rejects_an_invalid_challenge(challenge):
 def test_released_clients_and_verifiers(serve, admin):
     code = """
 import json, urllib.parse
-from exdbsql.schema.base.passwords import make_verifier
+from exdbsql.schema.credentials.passwords import make_verifier
 for n, password in enumerate(json.loads(sys.argv[2])):
     exdbsql.connect(f"exdb://u{n}:{urllib.parse.quote(password)}@{sys.argv[1]}/").close()
     print(make_verifier(password))
@@ -117,7 +117,7 @@ for n, password in enumerate(json.loads(sys.argv[2])):
     service = serve(tls=False)
     for n, password in enumerate(TWO_FORMS):
         admin.execute(f"CREATE USER u{n} PASSWORD '{password}'")
-    verifiers = released.run(code, service.address, json.dumps(TWO_FORMS), commit=released.LEVEL_1_COMMIT).split()
+    verifiers = released.run(code, service.address, json.dumps(TWO_FORMS), commit=released.LATEST_COMMIT).split()
     for password, verifier in zip(TWO_FORMS, verifiers, strict=True):
         admin.execute(f"ALTER ROLE ann PASSWORD '{verifier}'")
         check_logins(service, password, clients=[native])

@@ -1,18 +1,15 @@
-"""Authentication in the configuration and the shell, and beside the release."""
+"""Authentication in the configuration and the shell."""
 
-import re
-import subprocess
 from contextlib import closing
 from unittest.mock import Mock
 
 import pytest
-import released
 
 import exdbsql
 from exdbsql.daemon.authentication import auth_policy
 from exdbsql.daemon.config import check_config
 from exdbsql.schema.credentials.passwords import make_verifier
-from exdbsql.schema.errors import InterfaceError, OperationalError
+from exdbsql.schema.errors import InterfaceError
 from exdbsql.shell.app import ShellOptions, run_shell
 from exdbsql.shell.connection.targets import link_to
 from exdbsql.shell.editor.history import holds_secret
@@ -86,34 +83,3 @@ def test_passwords_stay_out_of_the_history():
         map(holds_secret, ["\\c exdb://a:b/c d@h/", "\\c a:b@h", "\\! EXDB_PASSWORD=x y", "ALTER USER a\nPASSWORD'x'"])
     )
     assert not any(map(holds_secret, ["\\c exdb://ann@h:1/", "SELECT password_hash FROM t", "SELECT a::jsonb @> b"]))
-
-
-@pytest.mark.slow
-def test_the_released_client(serve):
-    code = """
-for address in sys.argv[1:]:
-    try:
-        print(exdbsql.connect(f"exdb://{address}/").execute("SELECT 42").fetchone())
-    except exdbsql.OperationalError as error:
-        print(error.sqlstate, error.hint)
-"""
-    output = released.run(code, serve("auto").address, serve().address)
-    assert output.splitlines() == ["(42,)", "28000 Upgrade exdbsql on the client."]
-
-
-@pytest.mark.sampled
-def test_the_released_server(tmp_path):
-    (tmp_path / "s.sql").write_text("CREATE TABLE t (id integer PRIMARY KEY)")
-    (tmp_path / "n.toml").write_text(
-        '[database]\nis_disk = false\nname = "d"\nschema = "s.sql"\n[sql]\nlisten = "127.0.0.1:0"\n'
-    )
-    command = [*released.python("from exdbsql.shell.cli import main; main()"), "serve", "-c", "n.toml"]
-    with subprocess.Popen(command, cwd=tmp_path, stdout=subprocess.PIPE, text=True) as server:
-        try:
-            address = re.search(r"127\.0\.0\.1:\d+", server.stdout.readline())[0]
-            with closing(exdbsql.connect(f"exdb://ann:sesame@{address}/d")) as connection:
-                assert connection.execute("SELECT 42").fetchone() == (42,)
-            with pytest.raises(OperationalError, match="does not offer TLS"):
-                exdbsql.connect(f"exdb://{address}/?sslmode=require")
-        finally:
-            server.kill()

@@ -35,9 +35,10 @@ def test_a_replaced_password_fails_waiting_and_later_statements(database, admin,
         admin.execute("SELECT * FROM t")
 
     monkeypatch.setattr(type(database), "wait_ready", join)
-    for statement in (sql, "SELECT * FROM t"):
-        with pytest.raises(psycopg.errors.InvalidAuthorizationSpecification):
-            early.execute(statement)
+    with pytest.raises(psycopg.errors.InvalidAuthorizationSpecification):
+        early.execute(sql)
+    with pytest.raises(psycopg.OperationalError):
+        early.execute("SELECT * FROM t")
 
 
 def test_a_confirmed_session_survives_a_change_of_password(early, monkeypatch):
@@ -56,7 +57,7 @@ def test_a_node_that_joins_learns_the_current_password(tmp_path):
         try:
             with closing(exdbsql.connect(f"exdb://exdb:first@{service.address}")) as stale:
                 cluster.listen(1)
-                with pytest.raises(exdbsql.OperationalError, match="initial password"):
+                with pytest.raises(exdbsql.OperationalError, match="while the node was behind"):
                     stale.execute("SELECT * FROM t")
             with closing(exdbsql.connect(f"exdb://exdb:second@{service.address}")) as current:
                 assert current.execute("SELECT * FROM t").fetchall() == []

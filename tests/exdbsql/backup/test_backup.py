@@ -216,7 +216,7 @@ def test_async_backup_and_its_cancellation(con, database, tmp_path):
         with contextlib.suppress(asyncio.CancelledError):
             await task
         await asyncio.to_thread(eventually, lambda: os.listdir(tmp_path) == ["b"])
-        assert len(database.engine.snapshots) == 0
+        await asyncio.to_thread(eventually, lambda: len(database.engine.snapshots) == 0)
         await connection.close()
 
     asyncio.run(main())

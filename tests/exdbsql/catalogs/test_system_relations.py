@@ -6,7 +6,6 @@ import psycopg
 import pytest
 
 import exdbsql
-from exdbsql.engine.compat.inventories.gate import newer_forms
 from exdbsql.engine.query.catalog.row_functions import row_function
 from exdbsql.schema.catalogs.declarations import system_relations
 from tests.executed_lines import lines_of
@@ -73,21 +72,6 @@ def test_a_second_database(ours):
         ]
         assert rows(other, "SELECT DISTINCT table_catalog FROM information_schema.tables") == [("second",)]
         other.execute("DROP FUNCTION method(pg_class) CASCADE")
-
-
-def test_the_types_of_the_catalogs_need_level_3(ours, database):
-    for definition in (
-        "TABLE lists AS SELECT relacl FROM pg_class",
-        "TABLE positions (at pg_lsn)",
-        "TABLE paths (p jsonpath)",
-        "VIEW built AS SELECT json_array(1)",
-        "TABLE documents (d jsonb CHECK (json_exists(d, '$' TRUE ON ERROR)))",
-        "FUNCTION f(pg_lsn) RETURNS int RETURN 1",
-        "FUNCTION g(pg_class) RETURNS int RETURN 1",
-    ):
-        before = database.engine.dictionary
-        ours.execute(f"CREATE {definition}")
-        assert list(newer_forms(before, database.engine.dictionary)), definition
 
 
 def test_visibility_follows_the_current_role(con):

@@ -227,6 +227,7 @@ def lost_commit(two: Two, *statements: str) -> str:
     return caught.value.transaction_id
 
 
+@pytest.mark.slow
 def test_what_a_dead_node_never_got_is_void_while_there_is_a_quorum(tmp_path: Path) -> None:
     with (
         nodes(tmp_path, ranks=(1, 1, 1)) as running,
@@ -241,6 +242,7 @@ def test_what_a_dead_node_never_got_is_void_while_there_is_a_quorum(tmp_path: Pa
         two.line.close()
 
 
+@pytest.mark.slow
 def test_without_a_quorum_a_lost_commit_stays_unknown(two: Two) -> None:
     name = lost_commit(two, "INSERT INTO t (id) VALUES (1)")
     two.running.crash(0)
@@ -456,6 +458,8 @@ def test_what_a_session_has_set_holds_at_the_next_host(two: Two) -> None:
     con = two.connect()
     con.execute("SET default_transaction_isolation = 'serializable'")
     con.execute("SET application_name = 'it''s me'")
+    con.execute('SET search_path = "$user", public')
+    con.execute("SELECT set_config('session.tenant', 'a, b', false)")
     con.commit()
     con.execute("SET statement_timeout = '1min'")
     con.rollback()
@@ -466,9 +470,32 @@ def test_what_a_session_has_set_holds_at_the_next_host(two: Two) -> None:
         ("transaction_isolation", "serializable"),
         ("application_name", "it's me"),
         ("statement_timeout", "0"),
+        ("search_path", '"$user", public'),
+        ('"session.tenant"', "a, b"),
     ):
         assert cursor.execute(f"SHOW {name}").fetchall() == [(value,)]
     assert con.target_description == ("node1", 1)
+
+
+@pytest.mark.parametrize("path", ["''", """'a, b', "C", public"""])
+def test_a_search_path_holds_at_the_next_host(two: Two, path: str) -> None:
+    con = two.connect()
+    con.execute(f"SET search_path = {path}")
+    shown = con.execute("SHOW search_path").fetchall()
+    con.commit()
+    assert con.session.resume() and con.execute("SHOW search_path").fetchall() == shown
+
+
+def test_a_role_that_may_not_call_set_config_keeps_its_settings(two: Two) -> None:
+    con = two.connect()
+    con.execute("CREATE ROLE weak")
+    con.execute("REVOKE EXECUTE ON FUNCTION set_config(text, text, boolean) FROM PUBLIC")
+    con.commit()
+    con.execute("SET ROLE weak")
+    con.execute("SET app.tenant = 'a'")
+    con.commit()
+    assert con.session.resume()
+    assert con.execute("SELECT current_user, current_setting('app.tenant')").fetchall() == [("weak", "a")]
 
 
 @pytest.mark.parametrize("statement", ["CREATE TEMP TABLE mine (id integer)", "SET work_mem = '1GB'"])
@@ -513,6 +540,7 @@ def test_where_nobody_else_answers_the_loss_is_said(two: Two) -> None:
     assert con.transaction_state == "disconnected"
 
 
+@pytest.mark.slow
 def test_a_host_without_a_quorum_is_not_gone_on_at(two: Two, monkeypatch: pytest.MonkeyPatch) -> None:
     """It could not say whether it has everything that was committed."""
     con = two.connect()

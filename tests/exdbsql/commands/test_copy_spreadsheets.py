@@ -24,11 +24,18 @@ def load(con, data, options, size=1000):
 
 
 @pytest.mark.parametrize("size", [1, 1000])
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-16-le", "utf-16-be", "utf-32-le", "utf-32-be"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16-le", "utf-16-be"])
 def test_byte_order_mark(con, encoding, size):
     assert load(con, f"\ufeff{TEXT}".encode(encoding), "HEADER match", size) == ROWS
     assert load(con, "\ufeffcafé,1".encode(encoding), "FREEZE", size) == ROWS[:1]
     assert con.take_notices() == []
+
+
+@pytest.mark.parametrize("size", [1, 1000])
+def test_a_named_encoding(con, size):
+    assert load(con, b"\x80,1", "ENCODING 'LATIN1'", size) == [("\x80", 1)]
+    assert load(con, TEXT.encode("utf-32"), "HEADER match, ENCODING 'UTF-32'", size) == ROWS
+    assert load(con, TEXT.encode("utf-8-sig"), "HEADER match, ENCODING 'WIN1252'", size) == ROWS
 
 
 @pytest.mark.parametrize("form", ["csv", "text"])

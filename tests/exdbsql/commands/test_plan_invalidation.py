@@ -253,6 +253,7 @@ def test_a_call_after_unrelated_ddl_examines_and_prepares_nothing(con, monkeypat
     assert repeat(con, "SELECT f()") == [(12,)]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("statements", "ddl", "expected"),
     [

@@ -8,6 +8,8 @@ from click.testing import CliRunner
 from sql_scripts import run_script
 
 import exdbsql
+from exdbsql.engine.durability.schema_check import _BINDING, schema_mismatch
+from exdbsql.schema.model.script import canonical_sql
 from exdbsql.shell.cli import main
 from exdbsql.shell.execution.dump import write_dump
 
@@ -19,12 +21,13 @@ SETTINGS = [
 ]
 CHOSEN = "distributed", "newest", "quarantine", True
 PLAIN = "distributed", "error", "abort", False
+USUAL = "distributed", "error", "abort", True
 REPLICATED = "replicated", None, "abort", False
 LOCAL = "local", None, "abort", False
 MIXED = """
 CREATE TABLE r (id int PRIMARY KEY);
 CREATE LOCAL TABLE l (id int PRIMARY KEY);
-CREATE DISTRIBUTED TABLE d (id int PRIMARY KEY);
+CREATE DISTRIBUTED TABLE d (id int PRIMARY KEY) WITH (strict_conflicts = false);
 CREATE DISTRIBUTED TABLE g (id int PRIMARY KEY, v int) WITH (on_conflict = 'greatest(v)');
 CREATE TABLE whole (id int) PARTITION BY LIST (id);
 CREATE TABLE part PARTITION OF whole DEFAULT;
@@ -74,7 +77,7 @@ def kinds(con):
         (
             """CREATE TABLE p (id int) PARTITION BY LIST (id);
             ALTER TABLE p RESET (on_conflict, on_error, strict_conflicts); CREATE TABLE t PARTITION OF p DEFAULT""",
-            PLAIN,
+            USUAL,
         ),
         ("CREATE MATERIALIZED VIEW t AS SELECT 1 AS id", REPLICATED),
         ("DO 'BEGIN CREATE TABLE t (id int); END'", CHOSEN),
@@ -160,7 +163,7 @@ def test_stored_settings_apply_to_later_sessions_and_not_to_a_recovery(tmp_path)
         run_script(con, "CREATE TABLE late (); ALTER ROLE exdb RESET ALL")
     with connect(tmp_path) as con:
         con.execute("CREATE TABLE last ()")
-        assert kinds(con) == {"early": REPLICATED, "late": CHOSEN, "last": PLAIN}
+        assert kinds(con) == {"early": REPLICATED, "late": CHOSEN, "last": USUAL}
 
 
 def test_show_create_table_is_right_under_the_settings(con):
@@ -171,6 +174,31 @@ def test_show_create_table_is_right_under_the_settings(con):
         for table in ("r", "l", "d", "g", "whole", "part"):
             run_script(con, source.execute(f"SHOW CREATE TABLE {table}").fetchone()[1])
         assert kinds(con) == kinds(source) | {"model": REPLICATED}
+
+
+def test_printed_ddl_is_right_under_the_initial_settings():
+    with connect() as source, connect() as shown, connect() as printed:
+        run_script(source, MIXED)
+        for table in ("r", "l", "d", "g", "whole", "part"):
+            run_script(shown, source.execute(f"SHOW CREATE TABLE {table}").fetchone()[1])
+        run_script(printed, source.session.engine.dictionary.to_sql())
+        assert kinds(shown) == kinds(printed) == kinds(source)
+        assert [kinds(source)[table][-1] for table in "dg"] == [False, True]
+
+
+def test_a_startup_schema_still_matches_the_lenient_tables_that_it_has_created(tmp_path):
+    schema = "CREATE DISTRIBUTED TABLE t (id int); CREATE DISTRIBUTED TABLE u (id int) WITH (strict_conflicts)"
+    original = canonical_sql(exdbsql.load_dictionary(f"SET exdbsql.default_strict_conflicts = off; {schema}"))
+    migrated, given = exdbsql.load_dictionary("CREATE TABLE other ()"), exdbsql.load_dictionary(schema)
+    assert "t (\n    id integer\n);" in original and given.tables["t"].strict_conflicts
+    assert schema_mismatch(_BINDING + original, migrated, given, None, tmp_path) is None
+
+
+def test_a_startup_schema_cannot_change_strict_conflicts_unnoticed(tmp_path, caplog):
+    schema = "CREATE DISTRIBUTED TABLE t (id int) WITH (strict_conflicts = {})"
+    stored, given = (exdbsql.load_dictionary(schema.format(value)) for value in ("off", "on"))
+    assert schema_mismatch(_BINDING + stored.to_sql(), stored, given, None, tmp_path) is None
+    assert "table t lacks the strict_conflicts" in caplog.text
 
 
 def test_a_startup_schema_follows_only_its_own_set():
@@ -184,7 +212,7 @@ def test_a_startup_schema_follows_only_its_own_set():
 def test_a_dump_keeps_kinds_and_parameters(tmp_path, way, is_released):
     with connect(configured(tmp_path / "source")) as source:
         run_script(source, "SET exdbsql.default_table_kind = replicated; " + MIXED)
-        run_script(source, "ALTER TABLE d RESET (on_conflict, on_error, strict_conflicts)")
+        run_script(source, "ALTER TABLE d RESET (on_conflict, on_error)")
         write_dump(source, (data := io.BytesIO()).write, lambda *_: None)
         wanted = kinds(source)
     lines = data.getvalue().decode().splitlines(keepends=True)

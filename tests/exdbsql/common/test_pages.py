@@ -57,8 +57,8 @@ def test_a_result_of_several_pages(service, database):
         assert repr(remote.execute(QUERY).fetchall()) == repr(local.execute(QUERY).fetchall())
 
 
-@pytest.mark.parametrize(("page_rows", "kind"), [(PAGE_ROWS, bytes), (-PAGE_ROWS, list)])
-def test_only_a_client_that_asks_gets_columns(service, page_rows, kind):
+@pytest.mark.parametrize(("page_rows", "kind"), [(2, bytes), (PAGE_ROWS, list), (-PAGE_ROWS, list)])
+def test_a_page_of_many_rows_is_columnar(service, page_rows, kind):
     handler = RequestHandler(Executor(service.database.open_session(), service.database, service.pools), 1 << 20)
     frame = handler.reply((1, "execute", [QUERY, None, page_rows], 100))
     assert type(codec.unpack(frame[4:])[2][2]) is kind

@@ -1,4 +1,4 @@
-"""The files of `exdbsql init --confined` and `exdbsql confine`."""
+"""The files of `exdbsql init --sites` and `exdbsql confine`."""
 
 import ssl
 
@@ -6,7 +6,7 @@ import pytest
 
 import exdbsql
 from exdbsql.daemon.config import load_config, read_config
-from exdbsql.daemon.serve import open_configured
+from exdbsql.daemon.node import open_configured
 from exdbsql.schema.credentials.site_keys import site_of
 
 from .test_deployment import contents, parameters, run
@@ -26,7 +26,7 @@ def check_site(site, node_id, script):
 
 
 def test_sites_have_no_secret_of_the_hub(tmp_path):
-    assert "fully trusted" not in run("init", tmp_path, *CHAIN, "--confined")
+    assert "fully trusted" not in run("init", tmp_path, *CHAIN)
     assert "admit.sql" in run("init", tmp_path, "--add-site", "east")
     run("certs", tmp_path)
     check_site(tmp_path / "south", 3, tmp_path / "b/schema.sql")
@@ -38,14 +38,25 @@ def test_sites_have_no_secret_of_the_hub(tmp_path):
 
 
 def test_init_says_that_other_sites_are_trusted(tmp_path):
-    assert "needs --sites" in run("init", tmp_path, "--confined", code=2)
-    assert "fully trusted" in run("init", tmp_path, *CHAIN)
-    assert "exdbsql confine" in run("init", tmp_path, "--add-site", "east", "--confined", code=1)
-    assert "fully trusted" in run("init", tmp_path, "--add-site", "east")
+    assert "need --sites" in run("init", tmp_path, "--trusted", code=2)
+    assert "fully trusted" in run("init", tmp_path, *CHAIN, "--trusted")
+    assert "exdbsql confine" in run("init", tmp_path, "--add-site", "east", code=1)
+    assert "fully trusted" in run("init", tmp_path, "--add-site", "east", "--trusted")
+    assert parameters(tmp_path / "east").secret == parameters(tmp_path / "a").secret
+
+
+def test_the_first_site_of_a_cluster_is_confined(tmp_path):
+    run("init", tmp_path, "--hosts", "a")
+    (schedules := tmp_path / "site-schedules.toml").write_text("[[scatter]]\nnodes = [0]")
+    for node_id, site in enumerate(["north", "south"], 1):
+        run("init", tmp_path, "--add-site", site, "--schedules", schedules, *["--confined"] * (site == "south"))
+        check_site(tmp_path / site, node_id, script := tmp_path / site / "admit.sql")
+        assert ("CREATE ROLE sites;" in script.read_text()) == (site == "north")
+    assert "Omit --trusted" in run("init", tmp_path, "--add-site", "east", "--trusted", code=1)
 
 
 def test_a_start_up_schema_cannot_admit_a_voter(tmp_path):
-    run("init", tmp_path, "--nodes", 2, "--sites", "north", "--confined")
+    run("init", tmp_path, "--nodes", 2, "--sites", "north")
     schema = tmp_path / "hub0/schema.sql"
     schema.write_text(schema.read_text().replace("ADMIT SITE 2", "ADMIT SITE 1"))
     with pytest.raises(exdbsql.Error, match="it is a voter"):
@@ -54,7 +65,7 @@ def test_a_start_up_schema_cannot_admit_a_voter(tmp_path):
 
 @pytest.mark.parametrize(("encoding", "newline"), [("utf-8-sig", "\r"), ("utf-16", "\r\n")])
 def test_confine_replaces_the_secrets_and_keeps_the_settings(tmp_path, encoding, newline):
-    run("init", tmp_path, *CHAIN)
+    run("init", tmp_path, *CHAIN, "--trusted")
     config = tmp_path / "a/node.toml"
     config.write_text(config.read_text().replace('"100%"', '"2GB" # Größe'), encoding=encoding, newline=newline)
     settings, held = read_config(config), contents(tmp_path / "north")
@@ -76,7 +87,7 @@ def test_confine_replaces_the_secrets_and_keeps_the_settings(tmp_path, encoding,
 
 @pytest.mark.parametrize("line", ['secret = "written into the configuration"', 'secret_file = """\nx"""', ""])
 def test_a_configuration_that_cannot_be_edited_stops_the_step(tmp_path, line):
-    run("init", tmp_path, *CHAIN)
+    run("init", tmp_path, *CHAIN, "--trusted")
     config = tmp_path / "south/node.toml"
     config.write_text(config.read_text().replace('secret_file = "cluster.secret"', line))
     before = contents(tmp_path)

@@ -93,7 +93,7 @@ def test_a_new_node_gets_the_names_that_all_others_have(folder):
 
 
 def test_a_name_of_a_single_hub_goes_neither_to_confined_sites_nor_to_a_new_voter(tmp_path):
-    run("init", "--hosts", "hub", "--sites", "north", "--confined", tmp_path)
+    run("init", "--hosts", "hub", "--sites", "north", tmp_path)
     run("certs", tmp_path, "--alt-name", "sql.example")
     run("add-node", tmp_path, "--host", "second")
     assert [host for host in ("hub", "north", "second") if "sql.example" in certified_names(tmp_path / host)] == ["hub"]

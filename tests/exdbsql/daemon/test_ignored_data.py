@@ -10,7 +10,7 @@ import exdbsql
 from exdbsql.cluster.core.ready import Marker
 from exdbsql.cluster.replica.membership_file import MembershipFile
 from exdbsql.daemon.config import check_config
-from exdbsql.daemon.serve import open_configured
+from exdbsql.daemon.node import open_configured
 
 MEMORY, DISK, STANDALONE = False, True, None
 FORMS = list(product((MEMORY, DISK), (STANDALONE, 0, 1)))

@@ -11,7 +11,8 @@ from exdbsql.daemon import join as addresses
 from exdbsql.daemon.certificates import names_of
 from exdbsql.daemon.folder_options import FolderOptions
 from exdbsql.daemon.identity import Identity
-from exdbsql.daemon.join import JoiningNode, JoinOptions, UnresolvedError, cluster_address, founders_in, own_address
+from exdbsql.daemon.join import JoiningNode, UnresolvedError, cluster_address, founders_in, own_address
+from exdbsql.database.folder_settings import FolderSettings
 from exdbsql.shell.cli import main
 
 HOSTS = {"db1": "192.0.2.1", "db2": "192.0.2.2", "db3": "192.0.2.3", "db4": "192.0.2.4", "v6": "2001:db8::1"}
@@ -111,7 +112,7 @@ def test_the_certificate_folder_protects_all_ports(tmp_path):
     assert "already exists" in run("certs", tmp_path, "--create", "db1").output
     for name in "crt", "key":
         (tmp_path / f"node.{name}").rename(tmp_path / f"tls.{name}")
-    options = JoinOptions("db3,db2:6600", certs=tmp_path)
+    options = FolderSettings(join="db3,db2:6600", certs=str(tmp_path))
     config = JoiningNode(FolderOptions(tmp_path / "data"), options).first_node_config()
     params = config.cluster.parameters()
     listening = [section.listen for section in (config.sql, config.cluster, config.http)]
@@ -120,7 +121,7 @@ def test_the_certificate_folder_protects_all_ports(tmp_path):
     assert params.founds_with_all and params.tcp.ssl_params.check_hostname and config.database.is_disk
     assert params.secret == (tmp_path / "cluster.secret").read_text().strip()
     assert config.http.allowed_hosts == ["db2"]
-    wildcard = JoinOptions("a.example.net", "a.example.net", tmp_path)
+    wildcard = FolderSettings(join="a.example.net", advertise="a.example.net", certs=str(tmp_path))
     assert JoiningNode(FolderOptions(tmp_path / "data"), wildcard).first_node_config().cluster.nodeId == 0
     refused = run("serve", tmp_path / "data", "--join", "db1", "--advertise", "db4", "--certs", tmp_path)
     assert "is not valid for this node's address db4" in refused.output
@@ -129,7 +130,9 @@ def test_the_certificate_folder_protects_all_ports(tmp_path):
 def test_an_ipv6_node_listens_on_ipv6(tmp_path, monkeypatch):
     for name, value in (SECRET | PASSWORD).items():
         monkeypatch.setenv(name, value)
-    config = JoiningNode(FolderOptions(tmp_path), JoinOptions("v6", "v6", no_tls=True)).first_node_config()
+    config = JoiningNode(
+        FolderOptions(tmp_path), FolderSettings(join="v6", advertise="v6", no_tls=True)
+    ).first_node_config()
     assert (config.sql.listen, config.cluster.listen) == ("[::]:5500", "[::]:5600")
 
 

@@ -102,7 +102,7 @@ def members(cluster, node):
         return [int(row[0]) for row in connection.execute("SHOW QUORUM").fetchall()[:-1]]
 
 
-@pytest.mark.parametrize("options", [[], ["--confined"]])
+@pytest.mark.parametrize("options", [[], ["--trusted"]])
 def test_a_host_gets_the_last_voters_settings_and_a_site_gets_none(tmp_path, options):
     plain, edited = tmp_path / "plain", tmp_path / "edited"
     for folder in (plain, edited):
@@ -115,7 +115,7 @@ def test_a_host_gets_the_last_voters_settings_and_a_site_gets_none(tmp_path, opt
     model.chmod(0o600)
     for folder in (plain, edited):
         command("add-node", folder, "--host", "127.0.0.4")
-        command("init", folder, "--add-site", "south")
+        command("init", folder, "--add-site", "south", *options)
     expected = read_config(plain / "127.0.0.4" / "node.toml") | {"archive": {"url": "../archive"}}
     expected["sql"]["admin_password"] = "x"
     new = edited / "127.0.0.4" / "node.toml"

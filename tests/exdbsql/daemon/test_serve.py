@@ -23,11 +23,12 @@ import pytest
 import exdbsql as exdb
 from exdbsql.cluster.host import current_reads, read_calls
 from exdbsql.cluster.host.node import ClusterNode
-from exdbsql.daemon import serve as server
+from exdbsql.daemon import node as server
 from exdbsql.daemon.config import NodeConfig, load_config
 from exdbsql.daemon.initialize import InitPlan, write_cluster
 from exdbsql.daemon.log_writer import Output
-from exdbsql.daemon.serve import NodeProcess, allow_clients, serve
+from exdbsql.daemon.node import allow_clients
+from exdbsql.daemon.serve import NodeProcess, serve
 from exdbsql.engine.database import Database as Engine
 from forked import Popen
 from local_cluster import LocalCluster
@@ -276,7 +277,7 @@ def test_a_schema_with_a_mistake(tmp_path: Path) -> None:
 def test_without_the_others_a_client_learns_what_the_node_waits_for(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("exdbsql.daemon.serve.START_TIMEOUT_S", 0.2)
+    monkeypatch.setattr("exdbsql.daemon.node.START_TIMEOUT_S", 0.2)
 
     def work(address: str) -> None:
         with exdb.connect(f"exdb://{address}/") as con:

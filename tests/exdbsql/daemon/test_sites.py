@@ -37,6 +37,7 @@ def test_a_folder_is_complete_and_names_no_other_site(tmp_path):
     assert schedules(site) == {"scatter": [0, 1, 2], "gather": [0, 1, 2], "evict": [0, 1, 2]}
 
 
+@pytest.mark.slow
 def test_nodes_on_loopback_have_their_own_ports(tmp_path):
     output = run("init", tmp_path, "--nodes", 3, "--sites", "north", "--http-port", 5700)
     run("certs", tmp_path)

@@ -1,26 +1,27 @@
 """Corrections of functions change no stored row and weaken no unique index."""
 
+import frozen
 import pytest
-import released
 
 import exdbsql
 
-WRITER = """
-with exdbsql.connect(sys.argv[1]) as con:
-    con.autocommit = True
-    con.execute("CREATE TABLE t (id int PRIMARY KEY, name text, at text)")
-    con.execute("INSERT INTO t VALUES (1, 'İß', '2025 13'), (2, 'iß', '2025 12')")
-    con.execute("CREATE UNIQUE INDEX ON t (lower(name))")
-    con.execute("ALTER TABLE t ADD CHECK (upper(name) LIKE '%SS' AND ~id + 5 > 0)")
-    con.execute("ALTER TABLE t ALTER at TYPE timestamp USING to_timestamp(at, 'YYYY HH')")
-"""
+STORED = frozen.Directory(
+    "corrected-functions",
+    "0.1.0",
+    [
+        "CREATE TABLE t (id int PRIMARY KEY, name text, at text)",
+        "INSERT INTO t VALUES (1, 'İß', '2025 13'), (2, 'iß', '2025 12')",
+        "CREATE UNIQUE INDEX ON t (lower(name))",
+        "ALTER TABLE t ADD CHECK (upper(name) LIKE '%SS' AND ~id + 5 > 0)",
+        "ALTER TABLE t ALTER at TYPE timestamp USING to_timestamp(at, 'YYYY HH')",
+    ],
+)
 
 
-@pytest.mark.sampled
 def test_a_released_database_opens_with_the_same_rows(tmp_path):
-    released.run(WRITER, tmp_path)
+    folder = STORED.unpack(tmp_path)
     for _ in range(2):
-        with exdbsql.connect(str(tmp_path)) as con:
+        with exdbsql.connect(folder) as con:
             query = "SELECT extract(hour FROM at) FROM t WHERE lower(name) = 'iß' ORDER BY id"
             assert con.execute(query).fetchall() == [(13,), (12,)]
 

@@ -352,6 +352,7 @@ def test_an_accepted_schema_stays_valid_after_further_ddl(folder: Path) -> None:
     assert "by_b" in storage.engine.dictionary.to_sql()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "ddl",
     [

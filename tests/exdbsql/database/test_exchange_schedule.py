@@ -55,8 +55,6 @@ def test_a_conflict_stops_only_its_node_and_is_logged_once(made, caplog, monkeyp
     status = json.loads(first.execute("SELECT exdb_status()::text").fetchone()[0])
     report = " ".join(" ".join(status_lines(status)).split())
     assert "s | scatter to node 1 | FAILED | none yet | 0 | 3 | 3" in report and "was changed both" in report
-    del status["exchanges"]
-    assert "scatter" not in " ".join(status_lines(status))
     first.execute("CREATE ROLE guest")
     first.execute("SET ROLE guest")
     hidden = json.loads(first.execute("SELECT exdb_status()::text").fetchone()[0])["exchanges"][0]

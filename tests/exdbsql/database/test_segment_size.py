@@ -52,6 +52,7 @@ def write(con, way, type_name):
         con.execute(WRITES[way].format(value=f"'{value}'::{type_name}", type=type_name))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("kind", "way", "type_name"),
     [

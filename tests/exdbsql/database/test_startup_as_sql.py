@@ -88,6 +88,7 @@ def test_a_standalone_database(tmp_path, of_session, is_disk):
         assert outcomes(con, PROBES) == of_session
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_disk", [False, True])
 def test_a_cluster(tmp_path, of_session, is_disk):
     with nodes(tmp_path, (1, 1), SCRIPT, is_disk=is_disk) as cluster:
@@ -110,6 +111,7 @@ def test_routines_may_call_functions_that_are_registered_later():
         assert outcomes(con, probes) == [[("a", "a")], [("b",)], None, [("a",)]]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("is_disk", [False, True])
 @pytest.mark.parametrize(
     ("text", "sqlstate"),
@@ -153,6 +155,7 @@ def test_a_default_keeps_the_time_of_the_creation(tmp_path):
     assert default() == default()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("is_disk", "had_cluster"), [(False, False), (True, False), (False, True)])
 @pytest.mark.parametrize("ranks", [(1,), (1, 1, 1)])
 def test_no_cluster_is_founded_on_a_refused_schema(tmp_path, ranks, is_disk, had_cluster):

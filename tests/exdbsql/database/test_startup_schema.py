@@ -48,12 +48,32 @@ def run(schema, *statements, **options):
         return [session.execute(sql).rows for sql in statements][-1]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("newline", ["\n", "\r\n", "\r"])
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "latin1"])
 def test_statements_run_in_file_order(tmp_path, encoding, newline):
     path = tmp_path / "dump.sql"
     path.write_text(SCRIPT.replace("UTF8", "LATIN1") if encoding == "latin1" else SCRIPT, encoding, newline=newline)
     assert run(path, READ_CUPS) == CUPS
+
+
+@pytest.mark.parametrize(
+    ("start", "value"),
+    [
+        ("SET", "Ã©"),
+        ("SET\n   ", "Ã©"),
+        ("-- a\n\\restrict b\n/* c */ SET lock_timeout = 0; SET", "Ã©"),
+        ("CREATE ROLE r;\nALTER ROLE r\n  SET", "é"),
+        ("/*\nSET client_encoding = 'LATIN1'; */ -- SET", "é"),
+        ("\ufeffSET", "é"),
+        ("\ufeff\nSET", "é"),
+        ("-- SET", "é"),
+    ],
+)
+def test_a_declared_encoding_applies_unless_the_file_has_a_mark(tmp_path, start, value):
+    path = tmp_path / "dump.sql"
+    path.write_bytes(f"{start} client_encoding = 'LATIN1';\nCREATE TABLE t AS SELECT 'é' AS a;".encode())
+    assert run(path, "TABLE t") == [(value,)]
 
 
 def test_sequences_and_row_ids_continue_after_the_seed_rows():

@@ -21,6 +21,7 @@ def random_rows(seed, extra=()):
     return ", ".join(f"({', '.join(row)})" for row in cells)
 
 
+@pytest.mark.slow
 @pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(2))
 @pytest.mark.parametrize("template", ["INSERT INTO forms (i, s, b, n, d) VALUES {} RETURNING *", "VALUES {}"])

@@ -17,7 +17,6 @@ from exdbsql.schema.extensions.manifests import manifests
 from exdbsql.schema.types import codec
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import SqlType, type_of_value
-from exdbsql.schema.values.array import Array
 from local_cluster import EXDBSQL
 
 from .. import real_nodes
@@ -84,8 +83,6 @@ def test_the_codec(name):
         ):
             assert (copy, hash(copy), str(copy)) == (value, hash(value), str(value))
         assert type_of_value(value).coerce(value) == value
-        for_released_driver = codec.pack_for_client([value, Array([value])], codec.PLAIN_FORMS)
-        assert codec.unpack(for_released_driver) == [str(value), Array([str(value)])]
 
 
 @pytest.mark.parametrize("data", [b"nothing\0", b"int4\0\0\0\0\1", b"varbit\0\0\0\0\x09\xff", b"\xff\0", b""])

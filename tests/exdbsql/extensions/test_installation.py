@@ -7,12 +7,11 @@ import pytest
 import exdbsql
 from exdbsql.api import load_dictionary
 from exdbsql.database.database import Database
-from exdbsql.engine.compat.clients import dictionary_for_client
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.bound.dump_script import DumpScript
 from exdbsql.schema.ddl.files import canonical
-from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
+from exdbsql.schema.dictionary_wire import dictionary_for_client, dictionary_from_wire, dictionary_to_wire
 
 SCHEMA = """
 CREATE SCHEMA ext;

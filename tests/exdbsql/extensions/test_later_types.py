@@ -1,10 +1,9 @@
-"""The types that release 0.4.0 lacks leave its programs their names, and reach its clients as text."""
+"""The types that release 0.4.0 lacks leave its programs their names."""
 
 import re
 
+import frozen
 import pytest
-import released
-from typed_samples import SAMPLES
 
 import exdbsql
 from exdbsql.schema.types.type_names import LATEST_TYPE_NAMES
@@ -36,40 +35,42 @@ PROGRAMS = {
         ("c!", "a!!", "d!"),
     ),
 }
-STORE = """
-with exdbsql.connect(sys.argv[1]) as connection:
-    connection.autocommit = True
-    for statement in sys.argv[2].split(";")[:-1]:
-        connection.execute(statement)
-"""
-CLIENT = """
-with exdbsql.connect(sys.argv[1]) as con:
-    for name in sys.argv[2:]:
-        for count in (1, 500):
-            a, b = con.execute(f"SELECT a, b FROM t_{name}, generate_series(1, {count})").fetchall()[-1]
-            print(a, *b)
-"""
 
 
 def named(text, name):
     return re.sub(r"(?<![A-Z])N\b", name, text)
 
 
-@pytest.mark.parametrize("by_release", [False, pytest.param(True, marks=pytest.mark.slow)])
-@pytest.mark.parametrize("kind", PROGRAMS)
-def test_the_objects_of_a_user_keep_their_names(kind, by_release, tmp_path):
-    schema, query, expected = PROGRAMS[kind]
-    refused = ("macaddr", "money", "xml") if by_release and kind in ("enum", "domain") else ()
-    names = [name for name in NAMES if name not in refused]
-    script = "".join(named(schema, name) for name in names)
-    if by_release:
-        released.run(STORE, tmp_path / "db", script, commit=released.LEVEL_4_COMMIT)
-    else:
-        with exdbsql.connect(tmp_path / "db") as con:
-            for statement in re.sub(r"\(('[ac]')\)", r"(\1::text)", script).split(";")[:-1]:
-                con.execute(statement)
-    with exdbsql.connect(tmp_path / "db") as con:
+def statements(kind, names):
+    return "".join(named(PROGRAMS[kind][0], name) for name in names).split(";")[:-1]
+
+
+def check(folder, kind, names):
+    _, query, expected = PROGRAMS[kind]
+    with exdbsql.connect(folder) as con:
         assert [con.execute(named(query, name)).fetchone() for name in names] == [expected] * len(names)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", PROGRAMS)
+def test_the_objects_of_a_user_keep_their_names(kind, tmp_path):
+    with exdbsql.connect(tmp_path) as con:
+        for statement in statements(kind, NAMES):
+            con.execute(re.sub(r"\(('[ac]')\)", r"(\1::text)", statement))
+    check(tmp_path, kind, NAMES)
+
+
+def accepted_names(kind):
+    return [name for name in NAMES if kind not in ("enum", "domain") or name not in ("macaddr", "money", "xml")]
+
+
+STORED = {kind: frozen.Directory(f"later-{kind}", "0.4.0", statements(kind, accepted_names(kind))) for kind in PROGRAMS}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", PROGRAMS)
+def test_stored_objects_keep_their_names(kind, tmp_path):
+    check(STORED[kind].unpack(tmp_path), kind, accepted_names(kind))
 
 
 @pytest.mark.parametrize("name", ["path", "line", "macaddr8", "cube", "cid"])
@@ -88,19 +89,3 @@ def test_a_call_with_a_row_means_its_field(con, name):
 def test_an_internal_type_has_no_values(con, sql):
     with pytest.raises(exdbsql.NotSupportedError, match=r"the type (cid|gtsvector|tsm_handler) "):
         con.execute(sql)
-
-
-@pytest.mark.slow
-def test_released_clients_get_text(tmp_path):
-    names = sorted(LATEST_TYPE_NAMES & SAMPLES.keys())
-    with released.running(tmp_path, "", upgraded={0, 1, 2}) as cluster:
-        with cluster.connect(0) as con:
-            con.autocommit = True
-            con.execute("CREATE EXTENSION earthdistance CASCADE")
-            for name in names:
-                con.execute(
-                    f"CREATE TABLE t_{name} AS SELECT a, ARRAY[a] b FROM (SELECT ?::{name} a) s", SAMPLES[name][:1]
-                )
-        for commit in (released.COMMIT, released.LEVEL_2_COMMIT, released.LEVEL_4_COMMIT):
-            lines = released.run(CLIENT, f"exdb://{cluster.address(0)}/", *names, commit=commit).splitlines()
-            assert lines == [f"{SAMPLES[name][0]} {SAMPLES[name][0]}" for name in names for _ in range(2)]

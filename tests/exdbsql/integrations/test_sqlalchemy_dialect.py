@@ -52,6 +52,14 @@ def scalar(engine, sql):
         return result.scalar() if result.returns_rows else None
 
 
+def scalar_of_new_engine(url, sql, **options):
+    engine = sa.create_engine(url, **options)
+    try:
+        return scalar(engine, sql)
+    finally:
+        engine.dispose()
+
+
 def test_the_memory_database_belongs_to_the_engine():
     engine = sa.create_engine("exdbsql://")
     with engine.connect() as other:
@@ -68,17 +76,16 @@ def test_the_memory_database_belongs_to_the_engine():
 
 def test_a_directory_is_durable(tmp_path):
     for sql, expected in (("CREATE TABLE a AS SELECT 1 AS n", None), ("SELECT n FROM a", 1)):
-        assert scalar(sa.create_engine(f"exdbsql:///{tmp_path}", poolclass=sa.NullPool), sql) == expected
+        assert scalar_of_new_engine(f"exdbsql:///{tmp_path}", sql) == expected
 
 
 def test_an_archived_directory(tmp_path):
     def select(query="", **arguments):
         url = f"exdbsql:///{tmp_path / 'db'}{query}"
-        return scalar(sa.create_engine(url, poolclass=sa.NullPool, connect_args=arguments), "SELECT 1")
+        return scalar_of_new_engine(url, "SELECT 1", connect_args=arguments)
 
     assert select(f"?archive={tmp_path / 'archive'}") == select(archive=exdbsql.ArchiveParams(tmp_path / "archive"))
-    with pytest.raises(sa.exc.OperationalError, match="names no archive"):
-        select()
+    assert select() == 1  # The folder has recorded its archive.
     assert select("?without_archive=pause") == select(without_archive="end") == select()
     with pytest.raises(sa.exc.ArgumentError, match="without a directory does not accept archive"):
         sa.create_engine(f"exdbsql://?archive={tmp_path}").connect()
@@ -121,13 +128,14 @@ def test_transaction_modes_end_with_the_checkout(with_engine):
 def test_a_lost_connection_is_replaced(with_engine, database, pre_ping):
     @partial(with_engine, pool_pre_ping=pre_ping)
     def _(engine):
-        scalar(engine, "SELECT 1")
-        (session,) = (engine.dialect._memory or database).sessions()
+        with engine.connect() as connection:
+            (session,) = (engine.dialect._memory or database).sessions()
+            if not pre_ping:
+                session.end(10)
+                with pytest.raises(sa.exc.DBAPIError) as caught:
+                    connection.exec_driver_sql("SELECT 1")
+                assert caught.value.connection_invalidated
         session.end(10)
-        if not pre_ping:
-            with pytest.raises(sa.exc.DBAPIError) as caught:
-                scalar(engine, "SELECT 1")
-            assert caught.value.connection_invalidated
         with pytest.raises(sa.exc.DataError) as caught:
             scalar(engine, "SELECT 1 / 0")
         assert not caught.value.connection_invalidated

@@ -10,9 +10,10 @@ import pytest
 from http_client import get, metric, readiness
 
 import exdbsql
-from exdbsql import Database, Dictionary
+from exdbsql import Dictionary
 from exdbsql.api import open_durable
 from exdbsql.backup.information import ScheduleStatus
+from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.log import wal
 from exdbsql.metrics import serve_http

@@ -4,7 +4,8 @@ from dataclasses import asdict
 
 import advisory_failures
 
-from exdbsql import Database, Dictionary
+from exdbsql import Dictionary
+from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.txn.system.transaction_ids import current_ids
 from exdbsql.metrics.prometheus import exposition

@@ -128,6 +128,7 @@ def test_a_cluster_with_a_released_member(tmp_path):
             cluster.wait_ready(node)
         eventually(lambda: members(0, "lag_entries") == members(1, "lag_entries") == [0, 0, 0])
         assert members(0, "version") == members(1, "version") == [VERSION, VERSION, LATEST_VERSION]
+        assert f"version {LATEST_VERSION}" in run(cluster.address(2)).stdout
         eventually(lambda: [*map(bool, members(1, "round_trip_s"))] == [True, False, True])
 
         cluster.pause(2)

@@ -190,6 +190,21 @@ def test_settings_without_effect_are_checked_and_shown(pg):
     assert outcome(pg, "SET tcp_keepalives_count = -1") == outcome(pg, "SET log_statement = most") == "22023"
 
 
+@pytest.mark.parametrize("word", ["session", "local", "transaction", "constraints", "role"])
+def test_the_name_of_a_custom_setting_can_begin_with_a_keyword(conninfo, word):
+    shown = f"SHOW {word}.x"
+    with psycopg.connect(conninfo, autocommit=True) as con:
+        assert outcome(con, f"SET {word}.x TO 'kept'", shown) == "kept"
+        assert outcome(con, "BEGIN", f"SET LOCAL {word}.x = 'brief'", shown) == "brief"
+        assert outcome(con, "COMMIT", shown) == "kept"
+        assert outcome(con, f"SET {word}") == outcome(con, "SET") == "42601"
+
+
+def test_session_characteristics_need_a_mode(conninfo):
+    with psycopg.connect(conninfo, autocommit=True) as con:
+        assert outcome(con, "SET SESSION CHARACTERISTICS AS TRANSACTION") == "42601"
+
+
 def test_settings_of_a_role_in_one_database(conninfo):
     def shown(database):
         with psycopg.connect(conninfo, dbname=database) as connection:

@@ -40,7 +40,7 @@ def remote(service):
     [
         ("SELECT 1", -PAGE_ROWS, True),
         ("DELETE FROM t", -PAGE_ROWS, True),
-        ("SELECT 1", PAGE_ROWS, False),
+        ("SELECT 1", PAGE_ROWS, True),
         ("SELECT generate_series(1, 3)", -2, False),
         ("SELECT generate_series(1, 100)", -PAGE_ROWS, False),
         ("SELECT repeat('x', 3000000) FROM generate_series(1, 2)", -PAGE_ROWS, False),

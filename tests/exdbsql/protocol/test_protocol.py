@@ -10,6 +10,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from exdbsql.common.result import ColumnInfo, Shape
+from exdbsql.protocol import login_messages
 from exdbsql.protocol import messages as protocol
 from exdbsql.schema import errors
 from exdbsql.schema.errors import Error, OperationalError, ProtocolError
@@ -42,7 +43,7 @@ def test_garbage_is_a_protocol_error_or_a_message(body: bytes) -> None:
         message = protocol.decode(body)
     except ProtocolError:
         return
-    for check in (protocol.check_hello, protocol.check_request):
+    for check in (login_messages.check_hello, protocol.check_request):
         try:
             check(message)
         except ProtocolError:
@@ -60,12 +61,12 @@ def test_garbage_is_a_protocol_error_or_a_message(body: bytes) -> None:
 )
 def test_a_stranger_is_refused(message: list[Any]) -> None:
     with pytest.raises(ProtocolError):
-        protocol.check_hello(message)
+        login_messages.check_hello(message)
 
 
 @pytest.mark.sampled
 def test_the_handshake_passes_and_a_refusal_is_raised_at_the_client() -> None:
-    assert protocol.check_hello(protocol.hello("test", "db", None))["database"] == "db"
+    assert login_messages.check_hello(login_messages.hello("test", "db", None))["database"] == "db"
     assert protocol.check_welcome(protocol.welcome({"limit": 7}))["limit"] == 7
     with pytest.raises(ProtocolError, match="SQL port"):
         protocol.check_welcome([0, 0, None])

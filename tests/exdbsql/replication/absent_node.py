@@ -33,15 +33,16 @@ class Cluster:
         snapshots = snapshots or [self.snapshot()]
         for _, chunks in snapshots:
             self.machine.restore(iter(chunks))
-        self.machine.use_level(self.log.nodes[0].feature_level)
+        self.machine.use_level(self.witness.replication.log.level)
         for index, entry in list(enumerate(self.log.entries, 1))[snapshots[-1][0] :]:
             self.machine.apply(index, *entry)
         self.log.nodes.append(self.node)
         self.absent.replication.synchronised()
 
-    def limit_level(self, highest):
+    def use_level(self, level):
+        """Apply the following entries as those of a log at this feature level."""
         for node in self.log.nodes:
-            node.supports_level = lambda level: level <= highest
+            node.replication.log.use_level(level)
 
     def saved(self):
         return "".join(path.read_text() for path in self.folder.glob("*.sql"))

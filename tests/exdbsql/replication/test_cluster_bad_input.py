@@ -14,6 +14,7 @@ import msgpack
 import pytest
 
 import exdbsql as exdb
+from exdbsql.cluster.features import SUPPORTED_LEVEL
 from exdbsql.cluster.host.admission import MANY_LINES, MANY_REASONS
 from exdbsql.cluster.transport.frames import CONTROL, DISCOVER, EXCHANGE, HELLO, REFUSED
 from exdbsql.cluster.transport.handshake import MAGIC, PROTOCOL_VERSION
@@ -54,6 +55,8 @@ def hello(**more: Any) -> list[Any]:
         "dictionary": "",
         "digests": [],
         "lineage": [],
+        "dials": -1,
+        "level": SUPPORTED_LEVEL,
     }
     return list((values | more).values())
 

@@ -76,6 +76,7 @@ def disconnect_holder(cluster, sql):
     return holder
 
 
+@pytest.mark.slow
 def test_a_session_that_lost_a_table_lock_cannot_commit(cluster):
     holder = disconnect_holder(cluster, "BEGIN; LOCK c")
     with pytest.raises(exdbsql.OperationalError, match="lost a table lock"):

@@ -5,7 +5,6 @@ import pytest
 import exdbsql as exdb
 from exdbsql.cluster.parameters import ModeMask
 from exdbsql.replication.cluster_seed import ClusterSeed
-from exdbsql.replication.replicator import Replication
 from waiting import eventually
 
 from ..real_nodes import nodes
@@ -110,7 +109,7 @@ GRANTED = "SELECT pg_has_role('ann', 'pg_monitor', 'USAGE'), has_column_privileg
 
 
 @pytest.mark.parametrize("in_schema", [False, True])
-def test_a_new_cluster_applies_the_grants_of_level_4(tmp_path, caplog, in_schema):
+def test_a_new_cluster_applies_grants_of_columns_and_predefined_roles(tmp_path, in_schema):
     with nodes(tmp_path, (1, 1), DDL + GRANTS * in_schema, start=False) as cluster:
         cluster.start(0)
         cluster.start(1)
@@ -119,11 +118,3 @@ def test_a_new_cluster_applies_the_grants_of_level_4(tmp_path, caplog, in_schema
                 con.execute(sql)
         cluster.ready()
         assert rows(cluster, 0, GRANTED) == [(True, True)]
-    assert "ALTER CLUSTER UPGRADE" not in caplog.text
-
-
-def test_skipped_grants_are_reported_once(tmp_path, caplog, monkeypatch):
-    monkeypatch.setattr(Replication, "_has_level", lambda _, level: level < 4)
-    with nodes(tmp_path, (1,), DDL + GRANTS) as cluster:
-        assert rows(cluster, 0, GRANTED) == [(False, False)]
-    assert caplog.text.count("ALTER CLUSTER UPGRADE") == 1

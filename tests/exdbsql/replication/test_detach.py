@@ -574,6 +574,7 @@ def test_an_attach_may_bring_other_parameters(tmp_path: Path, capfd: pytest.Capt
         assert "exdbsql.cluster" not in capfd.readouterr().err, "and it is traced no more"
 
 
+@pytest.mark.slow
 def test_calls_that_need_the_cluster_say_that_the_node_is_detached(tmp_path: Path) -> None:
     with nodes(tmp_path) as made:
         b = made.connect(1)

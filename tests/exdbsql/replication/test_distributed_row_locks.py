@@ -138,6 +138,7 @@ def test_a_write_waits_for_an_incoming_row_of_merged_columns(merging, sql, rows)
     assert con.execute("SELECT a, b FROM job WHERE id = 1").fetchall() == rows
 
 
+@pytest.mark.slow
 def test_the_parent_of_an_incoming_row_can_change_but_not_go(merging):
     con = merging.connect(SITE)
     run(merging.connect(HUB), "INSERT INTO step VALUES (1, 2)")

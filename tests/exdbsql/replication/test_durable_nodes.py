@@ -59,6 +59,7 @@ def check(made: Nodes) -> None:
         assert con.execute("SELECT * FROM l").fetchall() == [(200,)]
 
 
+@pytest.mark.slow
 def test_all_nodes_end_and_come_back_with_their_rows(tmp_path: Path) -> None:
     with nodes(tmp_path, ranks=(1, 1, 1), is_disk=True) as made:
         fill(made)
@@ -145,6 +146,7 @@ def test_what_a_scatter_brought_stays(tmp_path: Path) -> None:
             assert con.execute("GATHER x FROM ALL").fetchall() == []
 
 
+@pytest.mark.slow
 def test_a_node_that_joins_keeps_what_it_was_given(tmp_path: Path) -> None:
     with nodes(tmp_path, ranks=(1, 1, 1), start=False, is_disk=True) as made:
         for node_id in (0, 1):
@@ -166,6 +168,7 @@ def test_a_node_that_joins_keeps_what_it_was_given(tmp_path: Path) -> None:
         assert len(digests(made)) == 1
 
 
+@pytest.mark.slow
 def test_a_node_that_was_away_long_takes_over_the_state_of_others(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -352,6 +355,7 @@ def test_a_disk_with_a_log_does_not_start_outside_of_the_cluster(tmp_path: Path)
         made.ready()
 
 
+@pytest.mark.slow
 def test_rows_of_its_own_before_and_behind_a_sweep_of_tombstones(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -497,6 +501,7 @@ def test_own_rows_of_a_node_that_took_over_a_state_and_waits_for_others(tmp_path
             assert con.execute("SELECT * FROM l ORDER BY id").fetchall() == [(1,), (2,)]
 
 
+@pytest.mark.slow
 def test_a_node_that_starts_outside_again_and_attaches(tmp_path: Path) -> None:
     """What it changed alone in a former life is no less worth a word; and what it has as a member afterwards stays."""
     outside = exdb.ModeMask.START_DETACHED
@@ -657,6 +662,7 @@ def test_a_commit_of_two_parts_is_proposed_when_the_disk_has_what_it_is_built_on
         assert proposed == [True]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_in_checkpoint", [False, True])
 def test_a_scatter_whose_verdict_a_target_has_not_carried_out_when_it_ends(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_in_checkpoint: bool

@@ -35,6 +35,7 @@ def test_a_site_evicts_across_restarts_and_without_a_quorum(tmp_path):
 def test_reinserts_into_a_partition_are_reported_after_crashes_and_an_offline_start(tmp_path):
     with nodes(tmp_path, (1, 0), is_disk=True) as made:
         with made.connect(1) as site:
+            site.execute("SET exdbsql.default_strict_conflicts = off")
             site.execute("CREATE DISTRIBUTED TABLE p (id int PRIMARY KEY, v int) PARTITION BY LIST (id)")
             site.execute("CREATE TABLE p1 PARTITION OF p DEFAULT")
             site.execute("INSERT INTO p VALUES (1, 500), (2, 500)")

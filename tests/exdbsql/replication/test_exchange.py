@@ -157,6 +157,7 @@ def test_an_exchange_that_waits_for_a_silent_node_can_be_cancelled(
         )
 
 
+@pytest.mark.slow
 def test_a_cancellation_that_comes_late_leaves_the_next_exchange_alone(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

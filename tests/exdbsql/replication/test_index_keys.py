@@ -10,6 +10,7 @@ from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.engine.query.prepare import Planner
 from exdbsql.engine.txn.certifying import claims
 from exdbsql.engine.txn.certifying.write_set import WriteSet
+from exdbsql.engine.upgrade.levels import use_level
 from exdbsql.schema.errors import IntegrityError
 from logged_ddl import apply_prepared, execute_ddl
 
@@ -31,7 +32,7 @@ class Engines:
         self.origin = self.all[0]
         for node, engine in enumerate(self.all if count > 1 else ()):
             engine.enter_cluster(node, 1)
-            engine.features.sends_keys = engine.certification.claims.are_required = True
+            engine.certification.claims.are_required = True
         for sql in ddl:
             self.commit(sql)
 
@@ -166,9 +167,12 @@ def test_no_session_sees_the_old_keys_of_an_entry_that_aborts(monkeypatch):
     assert seen == ["bb"]
 
 
-def test_an_entry_with_ddl_and_without_keys_is_compared_with_all_rows():
+def test_an_entry_with_ddl_and_without_keys_is_compared_with_all_rows(monkeypatch):
     engines = Engines(2, TABLE, "ALTER TABLE t ADD EXCLUDE (repeat(body, 2) WITH =) INITIALLY DEFERRED")
-    for engine in engines.all:
-        engine.features.sends_keys = engine.certification.claims.are_required = False
     engines.commit("INSERT INTO t VALUES (1, 'a')")
-    assert engines.apply(engines.prepare("CREATE TABLE u (id int)", "INSERT INTO t VALUES (2, 'a')")) == "23P01"
+    for engine in engines.all:
+        use_level(engine, 2)
+    monkeypatch.setattr("exdbsql.engine.ddl.ddl_commits.verify_index_keys", lambda *_: {})
+    prepared = engines.prepare("CREATE TABLE u (id int)", "INSERT INTO t VALUES (2, 'a')")
+    assert [table.keys for table in prepared.write_set.tables] == [None]
+    assert engines.apply(prepared) == "23P01"

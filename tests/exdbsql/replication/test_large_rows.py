@@ -103,15 +103,6 @@ def test_entries_and_snapshot_chunks_stay_short(tmp_path, sent, monkeypatch):
         assert max(sent) <= LONG
 
 
-def test_feature_level_3_has_no_pieces(tmp_path, sent, monkeypatch):
-    monkeypatch.setattr("exdbsql.cluster.features.SUPPORTED_LEVEL", 3)
-    monkeypatch.setattr(large_rows, "PIECE_BYTES", None)
-    with nodes(tmp_path, ranks=(1,)) as made:
-        made.connect(0).execute(writes(2 * LONG)[1])
-        assert made.node(0).feature_level == 3
-        assert max(map(len, made.databases[0].replication.log.snapshot())) > 2 * LONG
-
-
 def test_a_write_set_that_is_mostly_one_value():
     rows = {key: (key, bytes(2 << 20 if key == 250 else 1)) for key in range(300)}
     data = WriteSet(1, (TableWrites(7, "shape", rows),)).to_bytes()

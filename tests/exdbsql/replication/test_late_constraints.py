@@ -3,13 +3,10 @@
 import pytest
 
 import exdbsql as exdb
-from exdbsql.engine.compat.clients import dictionary_for_client
-from exdbsql.engine.compat.level_4 import level_5_forms
 from exdbsql.engine.ddl.node_local_rows import successors
 from exdbsql.engine.txn.large.spilling import spill_table
-from exdbsql.schema.dictionary_wire import dictionary_from_wire
+from exdbsql.schema.dictionary_wire import dictionary_for_client, dictionary_from_wire
 from exdbsql.schema.threads.steps import run_steps
-from logged_ddl import execute_ddl
 from waiting import eventually
 
 from .absent_node import Cluster
@@ -312,7 +309,7 @@ def test_a_table_needs_a_quarantine(cluster, statement):
 def test_other_changes_that_depend_on_rows_are_refused(cluster, statement):
     run(cluster.origin, "CREATE DOMAIN size AS int", "ALTER TABLE v ADD size size")
     error = error_of(cluster.origin, statement)
-    assert error.sqlstate == "0A000" and "CREATE TABLE" in error.hint
+    assert error.sqlstate == "0A000" and ("Add a column" if " TYPE " in statement else "CREATE TABLE") in error.hint
 
 
 def test_changes_that_no_row_can_break_leave_no_mark(cluster):
@@ -321,12 +318,12 @@ def test_changes_that_no_row_can_break_leave_no_mark(cluster):
     assert not cluster.absent.dictionary.tables["v"].has_late_constraints
 
 
-def test_clients_and_start_up_schemas_do_not_see_the_mark(migrated):
+def test_the_mark_is_no_difference_from_a_start_up_schema(migrated):
     dictionary = migrated.hub.dictionary
     declared = exdb.load_dictionary(dictionary.to_sql())
     assert dictionary.difference(declared) == []
-    sent = dictionary_from_wire(type(dictionary), dictionary_for_client(dictionary)).tables["v"]
-    assert sent.on_error == "quarantine" and not sent.has_late_constraints
+    sent = dictionary_from_wire(type(dictionary), dictionary_for_client(dictionary))
+    assert sent.tables["v"].has_late_constraints and sent.difference(declared) == []
 
 
 def test_the_view_needs_the_right_to_read(migrated):
@@ -334,20 +331,6 @@ def test_the_view_needs_the_right_to_read(migrated):
     assert run(migrated.away, "SET ROLE clerk", "TABLE exdb_violations") == []
     run(migrated.origin, "GRANT SELECT ON v TO clerk")
     assert listed(migrated.away) == BROKEN
-
-
-def test_it_needs_feature_level_5(cluster):
-    assert [*level_5_forms_of(cluster, CONSTRAINTS[0])] == ["a new constraint on an existing DISTRIBUTED table"]
-    assert not [*level_5_forms_of(cluster, "ALTER TABLE v ADD more int NOT NULL DEFAULT 1")]
-
-
-def level_5_forms_of(cluster, statement):
-    transaction = cluster.hub.engine.begin()
-    try:
-        execute_ddl(transaction, statement)
-        return [*level_5_forms(transaction.catalog)]
-    finally:
-        transaction.rollback()
 
 
 @pytest.mark.slow

@@ -118,6 +118,7 @@ def test_a_transfer_that_does_not_happen_is_cancelled_or_fails(tmp_path, monkeyp
         assert refusal(con, f"{TRANSFER} 1") == ("55000", "node 1 did not become the leader within 0.3 s")
 
 
+@pytest.mark.slow
 def test_the_first_available_preferred_node_leads(tmp_path):
     with nodes(tmp_path, (1, 1, 1), is_disk=True) as made:
         run(made.connect(0), f"{TRANSFER} 0; ALTER CLUSTER PREFER LEADER 2, 1, 2")

@@ -7,7 +7,6 @@ from paused_node import drop_lock_channel, paused
 
 import exdbsql
 from exdbsql.cluster.locks.server import LockServer
-from exdbsql.cluster.replica.replica import Replica
 from exdbsql.session.locking.lock_owner import LockOwner
 from waiting import eventually
 
@@ -122,11 +121,6 @@ def test_the_lock_of_a_drawn_key_does_not_cover_a_stored_row(cluster):
     run(leader, "BEGIN; INSERT INTO numbered VALUES (100, nextval('numbered_id_seq'))")
     assert state_of(leader, "DELETE FROM numbered WHERE id = 1") == "55P03"
     borrower.execute("COMMIT")
-
-
-def test_a_cluster_below_level_5_has_no_borrowers(cluster, monkeypatch):
-    monkeypatch.setattr(Replica, "feature_level", 4)
-    eventually(lambda: not server_of(cluster).loans.far_nodes)
 
 
 def test_a_borrowed_lock_excludes_other_nodes(cluster, requests):

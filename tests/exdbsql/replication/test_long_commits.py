@@ -49,7 +49,6 @@ def prolong_next_commit(made, node_id, table):
 def test_no_node_falls_sick_and_the_leader_stays(tmp_path, monkeypatch, table, origin, slow):
     """`origin` and `slow` count from the leader."""
     with nodes(tmp_path, ranks=(1, 1, 1)) as made, ThreadPoolExecutor() as threads:
-        made.databases[0].replication.prefer_level(4)
         made.connect(0).execute("CREATE TABLE other (n int)")
         made.databases[0].replication.wait_applied_everywhere()
         before, sick, adopt = made.node(0).status(), {}, Health.adopt
@@ -71,7 +70,6 @@ def test_one_step_needs_room_on_every_member(tmp_path, monkeypatch):
     spilled, spill = [], costs.spill_table
     monkeypatch.setattr(costs, "spill_table", lambda txn, store: spilled.append(store.name) or spill(txn, store))
     with nodes(tmp_path, ranks=(1, 0), is_disk=True) as made:
-        made.databases[0].replication.prefer_level(4)
         con, engine, service = made.connect(0), made.databases[1].engine, made.databases[1].replication._builds
 
         def is_prepared(text):
@@ -81,8 +79,8 @@ def test_one_step_needs_room_on_every_member(tmp_path, monkeypatch):
             return bool(spilled)
 
         assert not is_prepared("INSERT INTO t SELECT generate_series(1, 200)")
-        older_release = service, "answer", service._fallback.answer
-        for lack in (engine.placement, "spill_bytes", 100), (engine.memory, "allowed_growth", 0), older_release:
+        unanswered = service, "answer", service._fallback.answer
+        for lack in (engine.placement, "spill_bytes", 100), (engine.memory, "allowed_growth", 0), unanswered:
             with monkeypatch.context() as patch:
                 patch.setattr(*lack)
                 assert is_prepared("UPDATE t SET name = 'a'"), lack
@@ -99,7 +97,6 @@ def test_one_step_needs_room_on_every_member(tmp_path, monkeypatch):
 
 def test_the_wait_for_a_silent_member_can_be_cancelled(tmp_path, monkeypatch):
     with nodes(tmp_path, ranks=(1, 0)) as made, monkeypatch.context() as patch:
-        made.databases[0].replication.prefer_level(4)
         con, send = made.connect(0), made.node(0).send_to_peer
 
         def cancel_instead(node_id, arguments):

@@ -115,6 +115,20 @@ def test_local_rows_are_guarded_too(cluster, connect):
     assert [outcome(holder, "COMMIT"), outcome(other, "COMMIT")] == ["40001", "done"]
 
 
+def test_a_lock_from_a_new_server_outlasts_the_doubt_about_the_former(cluster, connect, monkeypatch):
+    holder, runtime = connect(1), cluster.node(1)._runtime
+    epoch = runtime.locks.service.epoch
+    with monkeypatch.context() as late_timer:
+        late_timer.setattr(runtime, "_refresh", lambda: None)
+        take_all_locks(cluster, connect(0))
+        eventually(lambda: runtime.locks.service.epoch != epoch, "a new epoch")
+        with ThreadPoolExecutor() as pool:
+            locking = pool.submit(outcome, holder, "SELECT pg_advisory_lock(7)")
+            eventually(lambda: any(lock.space[0] == "advisory" for lock in listing(cluster) if lock.granted), "a grant")
+            late_timer.undo()
+    assert [locking.result(), outcome(holder, "SELECT pg_advisory_unlock(7)")] == ["done", "done"]
+
+
 def test_a_holder_keeps_its_locks_over_a_dropped_connection(cluster, connect, monkeypatch):
     monkeypatch.setattr("exdbsql.cluster.locks.server.RECONNECT_S", DEADLINE_S)
     monkeypatch.setattr("exdbsql.cluster.locks.server.GRACE_S", DEADLINE_S)
@@ -139,8 +153,12 @@ def test_a_holder_waits_briefly_for_its_quorum(cluster, connect, monkeypatch, re
     assert outcome(holder, "COMMIT") == state
 
 
+def listing(cluster):
+    return cluster.databases[1].locks.listing()
+
+
 def is_waiting(cluster):
-    return not all(lock.granted for lock in cluster.databases[1].locks.listing() if lock.space[0] == "advisory")
+    return not all(lock.granted for lock in listing(cluster) if lock.space[0] == "advisory")
 
 
 def test_a_long_routine_holds_all_its_locks(cluster, connect):

@@ -6,6 +6,7 @@ import pytest
 from long_runs import soak_after
 
 import exdbsql as exdb
+from exdbsql.cluster.features import SUPPORTED_LEVEL
 from exdbsql.schema.threads.steps import run_steps
 
 from .. import real_nodes
@@ -57,9 +58,9 @@ def test_older_versions_that_arrive_during_a_replay_do_not_replace_kept_rows(clu
 REPLACE_NOTE = "ALTER TABLE {0} DROP note; ALTER TABLE {0} ADD note text"
 
 
-@pytest.mark.parametrize("level", [2, 3])
+@pytest.mark.parametrize("level", [2, SUPPORTED_LEVEL])
 def test_a_replay_does_not_apply_ddl_to_rows_that_were_written_after_it(cluster, level):
-    cluster.limit_level(level)
+    cluster.use_level(level)
     run(cluster.origin, REPLACE_NOTE.format("scratch"))
     cluster.away.execute("INSERT INTO scratch VALUES (1, 'later')")
     cluster.leave()
@@ -127,7 +128,7 @@ def test_writes_of_a_commit_in_doubt_are_converted(cluster, own_ddl, replays):
 WRITES = "UPDATE {0} SET note = 'new' WHERE id = 1; DELETE FROM {0} WHERE id = 2; INSERT INTO {0} VALUES (3, 'added')"
 
 
-@pytest.mark.parametrize("level", [2, 3])
+@pytest.mark.parametrize("level", [2, SUPPORTED_LEVEL])
 @pytest.mark.parametrize(("table", "dropped"), [("scratch", "id"), ("d", "CONSTRAINT d_pkey")])
 def test_a_prepared_commit_outlives_the_primary_key(cluster, monkeypatch, table, dropped, level):
     engine = cluster.absent.engine
@@ -140,7 +141,7 @@ def test_a_prepared_commit_outlives_the_primary_key(cluster, monkeypatch, table,
         assert set(engine.tables[table].rows_at()) < set(engine.tables[table].reserved.keys)
         return prepared
 
-    cluster.limit_level(level)
+    cluster.use_level(level)
     cluster.away.execute(f"INSERT INTO {table} VALUES (1, 'old'), (2, 'old')")
     run(cluster.away, f"BEGIN; INSERT INTO t (id) VALUES (1); {WRITES.format(table)}")
     monkeypatch.setattr(engine, "prepare_commit", prepare_before_ddl)
@@ -177,7 +178,7 @@ def test_a_node_local_table_gets_no_other_primary_key(cluster, actions):
 
 
 def test_writes_of_a_commit_in_doubt_that_fit_no_table_are_saved(cluster):
-    cluster.limit_level(2)
+    cluster.use_level(2)
     resolve = commit_in_doubt(cluster, "INSERT INTO scratch VALUES (1, 'mine')")
     cluster.origin.execute("ALTER TABLE scratch RENAME note TO old")
     cluster.come_back()
@@ -195,13 +196,13 @@ def test_writes_of_a_commit_in_doubt_that_fit_no_table_are_saved(cluster):
     ],
 )
 def test_ddl_below_level_3_is_reported(cluster, caplog, action, rows, report, is_upgraded):
-    cluster.limit_level(2)
+    cluster.use_level(2)
     cluster.away.execute("INSERT INTO scratch VALUES (1, 'mine')")
     cluster.leave()
     cluster.origin.execute(f"ALTER TABLE scratch {action}")
     assert not any(b"layouts" in chunk for chunk in cluster.snapshot()[1])
     if is_upgraded:
-        cluster.limit_level(3)
+        cluster.use_level(SUPPORTED_LEVEL)
         cluster.origin.execute("CREATE INDEX ON scratch (id)")
     cluster.come_back()
     assert cluster.away.execute("TABLE scratch").fetchall() == rows
@@ -210,11 +211,11 @@ def test_ddl_below_level_3_is_reported(cluster, caplog, action, rows, report, is
 
 
 def test_tables_from_before_level_3_are_converted_exactly(cluster, caplog):
-    cluster.limit_level(2)
+    cluster.use_level(2)
     cluster.origin.execute("ALTER TABLE scratch ADD n integer")
     cluster.away.execute("INSERT INTO scratch VALUES (1, 'mine', 2)")
     cluster.leave()
-    cluster.limit_level(3)
+    cluster.use_level(SUPPORTED_LEVEL)
     run(cluster.origin, REPLACE_NOTE.format("scratch"))
     cluster.come_back()
     assert cluster.away.execute("TABLE scratch").fetchall() == [(1, 2, None)]

@@ -50,13 +50,11 @@ def test_restart_and_rebuild(tmp_path, monkeypatch):
                 assert con.execute("SELECT sum(length(repeat)) FROM wide").fetchone() == (3_200_000,)
 
 
-def test_an_older_cluster_gets_no_references(tmp_path, caplog):
+def test_an_older_cluster_gets_no_references(tmp_path):
     storage = NodeStorage(tmp_path, 0, exdbsql.load_dictionary("CREATE TABLE t (id integer)"))
     Replication(storage.engine, 0, storage=storage).log.use_level(2)
     storage.start(detached=True)
     assert storage.engine.tables["t"].is_on_disk and storage.choose_saved_tables() is None
-    storage.choose_saved_tables()
-    assert caplog.text.count("run ALTER CLUSTER UPGRADE") == 1
     storage.close()
     assert not any(tmp_path.glob("*.tables"))
 

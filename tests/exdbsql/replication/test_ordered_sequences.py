@@ -2,12 +2,10 @@
 
 import itertools
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
 
 import pytest
 
 import exdbsql
-from exdbsql.cluster.features import SUPPORTED_LEVEL
 from exdbsql.cluster.locks import messages
 from exdbsql.cluster.locks.server import LockServer
 from exdbsql.session.transactions.consistency import Consistency
@@ -49,11 +47,8 @@ def leader_of(made):
     return next(one for one in made.databases if made.node(one).status().role == "leader")
 
 
-@contextmanager
 def cluster(folder, count=3, **options):
-    with nodes(folder, (1,) * count, **options) as made:
-        made.node(0).require_level(SUPPORTED_LEVEL, "the test")
-        yield made
+    return nodes(folder, (1,) * count, **options)
 
 
 @pytest.fixture(scope="module")

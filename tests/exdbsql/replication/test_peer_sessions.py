@@ -189,7 +189,7 @@ def test_a_late_reply_does_not_reach_the_next_connection(is_lost):
 
 
 def test_a_confined_site_neither_asks_nor_is_asked(tmp_path, monkeypatch):
-    with confined_chain(tmp_path) as chain:
+    with confined_chain(tmp_path, setup=["GRANT SELECT ON t TO sites"]) as chain:
         answered, answer = [], PeerSessions.answer
         monkeypatch.setattr(PeerSessions, "answer", lambda *given: answered.append(given) or answer(*given))
         cons = [connect(chain, 0), connect(chain, 1)]

@@ -227,3 +227,31 @@ def test_a_statement_is_repeated_while_an_exchange_holds_its_rows(chain, monkeyp
     monkeypatch.setattr(MergeTarget, "reserve", reserve)
     assert [kept for _, _, kept in run(hub, "QUARANTINE RETRY ALL")] == [1, 1, 1]
     assert not holds
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("has_checkpoints", [False, True])
+def test_the_delete_of_a_moved_row_waits_across_restarts(tmp_path, has_checkpoints):
+    def restart(node):
+        if has_checkpoints:
+            run(made.connect(node), "CHECKPOINT")
+        made.crash(node)
+        made.start(node)
+        made.ready()
+        return made.connect(node)
+
+    schema = f"{SCHEMA} CREATE DISTRIBUTED TABLE guest (email text); CREATE TABLE moves (n int);"
+    with nodes(tmp_path, (1, 0), schema, is_disk=True) as made:
+        run(made.connect(1), f"INSERT INTO guest VALUES ('b'); INSERT INTO customer VALUES (1, 'a'); {SEND}")
+        run(made.connect(0), "INSERT INTO customer VALUES (2, 'b'), (4, 'd')")
+        run(made.connect(1), "UPDATE customer SET id = 5, email = 'd'")
+        move = "DELETE FROM guest; INSERT INTO customer VALUES (3, 'b'); INSERT INTO moves VALUES (1)"
+        run(made.connect(1), f"BEGIN; {move}; COMMIT")
+        restart(1)
+        run(restart(1), SEND)
+        hub = restart(0)
+        assert run(hub, "QUARANTINE RETRY ALL")[:2] == [("customer", 0, 3), ("guest", 0, 1)]
+        assert run(hub, "QUARANTINE DISCARD customer WHERE id > 1") == [("customer", 3, 0), ("guest", 1, 0)]
+        site = made.connect(1)
+        assert run(site, f"{SEND}; GATHER ALL FROM 0; SELECT id FROM customer ORDER BY 1") == [(1,), (2,), (4,)]
+        assert run(site, "TABLE guest") == run(hub, "TABLE guest") == [("b",)]

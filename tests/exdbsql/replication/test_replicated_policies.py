@@ -2,7 +2,6 @@
 
 import pytest
 
-from exdbsql.replication import replicator
 from exdbsql.schema.errors import Error
 from waiting import eventually
 
@@ -123,10 +122,3 @@ def test_concurrent_ddl_conflicts(tmp_path):
         second.execute("ALTER TABLE x ENABLE ROW LEVEL SECURITY")
         first.execute("COMMIT")
         assert first.execute("SELECT tablename FROM pg_tables WHERE rowsecurity").fetchall() == [("y",)]
-
-
-def test_policies_need_the_feature_level(tmp_path, monkeypatch):
-    with nodes(tmp_path) as cluster:
-        monkeypatch.setattr(replicator, "LEVEL_3_DDL", 99)
-        with pytest.raises(Error, match="row-level security of table t requires feature level"):
-            cluster.connect(0).execute("ALTER TABLE t ENABLE ROW LEVEL SECURITY")

@@ -21,20 +21,25 @@ CREATE TABLE item (id serial PRIMARY KEY, name text);
 CREATE DISTRIBUTED TABLE sale (id serial PRIMARY KEY, note text);
 CREATE LOCAL TABLE memo (id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY);
 """
-SETUP = ["GRANT ALL ON sale TO sites", "INSERT INTO item (name) VALUES ('tea')", "CREATE TYPE mood AS ENUM ('a')"]
+SETUP = [
+    "GRANT ALL ON sale TO sites",
+    "GRANT SELECT ON item TO sites",
+    "INSERT INTO item (name) VALUES ('tea')",
+    "CREATE TYPE mood AS ENUM ('a')",
+]
 HUB, SITE = 0, 1
 SELL = "INSERT INTO sale DEFAULT VALUES"
 FORBIDDEN = """
 INSERT INTO item (name) VALUES ('x'); UPDATE item SET name = ''; TRUNCATE item; SELECT * FROM item FOR UPDATE;
 LOCK item; CREATE TABLE t (a int); DROP TABLE memo; CREATE ROLE r; GRANT ALL ON item TO site1; CREATE DATABASE d;
 SELECT nextval('item_id_seq'); SELECT setval('sale_id_seq', 5); SELECT pg_advisory_lock(1); SELECT lo_create(0);
-SELECT pg_current_xact_id(); ALTER CLUSTER STOP; ALTER CLUSTER UPGRADE; ALTER CLUSTER NODE 1 RANK 1;
+ALTER CLUSTER STOP; ALTER CLUSTER UPGRADE; ALTER CLUSTER NODE 1 RANK 1;
 ALTER CLUSTER TRANSFER LEADERSHIP TO NODE 0; ALTER CLUSTER PREFER LEADER 0; ALTER CLUSTER PREFER LEADER NONE;
 ALTER CLUSTER REMOVE NODE 0; ALTER CLUSTER ADMIT SITE 1 AS sites; ALTER CLUSTER FORCE RECOVERY
 """
 ALLOWED = f"""
 {SELL}; INSERT INTO memo DEFAULT VALUES; SELECT * FROM sale FOR UPDATE; LOCK memo; TRUNCATE memo; NOTIFY news;
-CREATE TEMP TABLE t AS TABLE item; SELECT xmin FROM item;
+CREATE TEMP TABLE t AS TABLE item; SELECT xmin FROM item; SELECT pg_current_xact_id();
 SELECT nextval('sale_id_seq'); TABLE pg_sequences; TABLE pg_locks; SCATTER sale TO 0; GATHER sale FROM 0
 """
 
@@ -43,6 +48,14 @@ SELECT nextval('sale_id_seq'); TABLE pg_sequences; TABLE pg_locks; SCATTER sale 
 def chain(tmp_path):
     with confined_chain(tmp_path, SCHEMA, setup=SETUP) as made:
         yield made
+
+
+@pytest.fixture(params=["commands", "results"])
+def gets_commands(request, monkeypatch):
+    """Below feature level 6, a site gets the commands themselves. Request this fixture before `chain`."""
+    if request.param == "commands":
+        monkeypatch.setattr("exdbsql.replication.state_machine.SiteLog", lambda engine: None)
+    return request.param == "commands"
 
 
 def in_listener(chain, node, action):
@@ -109,7 +122,7 @@ def test_the_backup_of_a_hub_replaces_that_of_a_site_only_when_asked(chain, tmp_
         assert hub.backup(path, replace=True).nodes == hub.backup(path).nodes == (HUB,)
 
 
-def test_notifications_do_not_cross_the_gate(chain, monkeypatch):
+def test_notifications_do_not_cross_the_gate(gets_commands, chain, monkeypatch):
     monkeypatch.setattr(replicator, "ENTRY_BYTES", 2000)
     notify, long = "NOTIFY n, 'private row'", "UPDATE item SET name = repeat('x', 3000)"
     with chain.connect(HUB) as at_hub, chain.connect(SITE) as at_site:
@@ -123,12 +136,14 @@ def test_notifications_do_not_cross_the_gate(chain, monkeypatch):
         assert [one.payload for one in at_site.notifies(timeout=0)] == ["own"]
     assert chain.run(SITE, "SELECT length(name) FROM item") == [(3000,)]
     logs = [chain.node(node)._runtime.replica.core.log for node in (HUB, SITE)]
-    shared = range(logs[SITE].base_index + 1, logs[SITE].last_index + 1)
-    sent, got = (b"".join(log.entry(index).data for index in shared) for log in logs)
-    assert (sent.count(b"private row"), got.count(b"private row"), len(got)) == (4, 0, len(sent))
+    sent, got = (b"".join(entry.data for entry in log.entries_from(log.base_index + 1)) for log in logs)
+    assert (sent.count(b"private row"), got.count(b"private row")) == (4, 0)
+    if gets_commands:  # Their sizes count in certification.
+        sizes = [[len(entry.data) for entry in log.entries_from(logs[SITE].base_index + 1)] for log in logs]
+        assert sizes[HUB] == sizes[SITE]
 
 
-def test_a_site_cannot_read_the_events_of_the_change_stream(chain, monkeypatch):
+def test_a_site_cannot_read_the_events_of_the_change_stream(gets_commands, chain, monkeypatch):
     monkeypatch.setattr(replicator, "ENTRY_BYTES", 2000)
     hub, site = (chain.made.databases[node].engine for node in (HUB, SITE))
     hub.placement.spill_bytes = 50_000
@@ -141,11 +156,10 @@ def test_a_site_cannot_read_the_events_of_the_change_stream(chain, monkeypatch):
     assert str(chain.run(HUB, "SELECT pg_logical_slot_get_changes('s', NULL, NULL)")).count("private row") == 6
     chain.everywhere("SELECT 1")
     logs = [chain.node(node)._runtime.replica.core.log for node in (HUB, SITE)]
-    shared = range(logs[SITE].base_index + 1, logs[SITE].last_index + 1)
-    sent, got = ([log.entry(index).data for index in shared] for log in logs)
+    sent, got = ([entry.data for entry in log.entries_from(log.base_index + 1)] for log in logs)
     keys = [key for key, _ in map(split_event_key, sent) if key]
     assert len(keys) == 3 and not any(secret in b"".join(got) for secret in (b"private row", *keys))
-    assert site.history.applied() == hub.history.applied()
+    assert not gets_commands or site.history.applied() == hub.history.applied()
 
 
 def test_the_log_carries_no_node_local_rows(chain, monkeypatch):
@@ -191,7 +205,7 @@ def test_a_site_cannot_use_up_a_sequence(chain):
     assert 200_000_000 < chain.run(SITE, f"{SELL} RETURNING id")[0][0] < 250_000_000
     numbers = [sale.id, 1, 1, 1, 1, 1]
     for wrong in (5, [], ["take", 1, 1], [RANGES, {}], [RANGES, [*numbers, [[1e999, 1]], []]], [RANGES, "12345678"]):
-        assert SiteCommands(engine).admit(1, msgpack.packb(wrong)) is None
+        assert SiteCommands(engine, None).admit(1, msgpack.packb(wrong)) is None
 
 
 def test_bad_frames_cost_a_site_only_its_connection(chain, caplog):

@@ -198,6 +198,7 @@ def test_other_wider_types(cluster, migrate):
 def test_changes_that_rows_could_violate_are_refused(cluster, actions):
     create = f"CREATE DISTRIBUTED TABLE c (id int PRIMARY KEY, parent int, n int, {KEY})"
     run(cluster.origin, f"BEGIN; {create}; CREATE UNIQUE INDEX ON c ((n >> 32)); COMMIT")
+    cluster.away.execute("INSERT INTO c (id) VALUES (1)")
     with pytest.raises(exdb.DdlNotSupportedError):
         run(cluster.origin, f"BEGIN; ALTER TABLE c {actions}")
 

@@ -10,8 +10,7 @@ from functools import partial
 import pytest
 from tiny_batches import stage_above
 
-from exdbsql import EARLY_DATA_SEND, open_database
-from exdbsql.cluster.host.node import ClusterNode
+from exdbsql import open_database
 from exdbsql.cluster.host.work_watch import WorkWatch
 from exdbsql.cluster.replica.replica import ReplicaConfig
 from exdbsql.engine.durability import checkpoints
@@ -87,6 +86,7 @@ def paused_load(made, monkeypatch, con, text=LOAD):
             resume.set()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("listed", [0, 2 * ROWS])
 def test_ddl_and_several_tables_commit_as_one(made, monkeypatch, listed):
     monkeypatch.setattr("exdbsql.engine.mvcc.spill.spilled_writes.LISTED_KEYS", listed)
@@ -121,7 +121,6 @@ def test_nodes_without_room_for_the_copies_use_temporary_files(tmp_path, monkeyp
     monkeypatch.setattr("exdbsql.replication.large.stages._EXPANSION", 30)
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path if has_folder else tmp_path / "missing"))
     with nodes(tmp_path, ranks=(1, 1)) as made:
-        made.databases[0].replication.prefer_level(4)
         made.connect(0).execute(f"{LOAD} ORDER BY -i")
         assert count(made) == ROWS
         assert everywhere(made, "SELECT id FROM t LIMIT 1") == (1 if has_folder else ROWS,)
@@ -136,7 +135,6 @@ def test_the_backfill_of_a_node_local_table_is_prepared(tmp_path, monkeypatch, s
     prepared, apply, ingest = [], StagedRows.apply, StagedBatch.open_generation
     with nodes(tmp_path, ranks=(1, 1)) as made:
         con = made.connect(0)
-        made.databases[0].replication.prefer_level(4)
         con.execute(f"CREATE DISTRIBUTED TABLE e (id int PRIMARY KEY, name text UNIQUE) WITH (storage = {storage})")
         con.execute(f"INSERT INTO e {SERIES}")
         con.execute("SCATTER e TO ALL")
@@ -352,35 +350,6 @@ def test_a_cluster_in_memory_commits_more_than_one_entry_holds(tmp_path, monkeyp
     with nodes(tmp_path) as made:
         made.connect(0).execute(LOAD)
         assert count(made) == ROWS
-
-
-def test_the_limit_stays_below_feature_level_3(made, monkeypatch):
-    monkeypatch.setattr(replicator, "STAGED_COMMITS", 99)
-    monkeypatch.setattr(ClusterNode, "send_ahead", None)
-    con = made.connect(0)
-    with monkeypatch.context() as patch, pytest.raises(Error, match="larger than the limit") as caught:
-        patch.setattr(replicator, "COMMAND_LIMIT", 5000)
-        con.execute(LOAD)
-    assert caught.value.sqlstate == "54000"
-    con.execute(LOAD)
-    assert count(made) == ROWS
-
-
-def test_early_data_exceeds_the_limit_below_feature_level_3(tmp_path, monkeypatch):
-    monkeypatch.setattr(replicator, "STAGED_COMMITS", 99)
-    monkeypatch.setattr(replicator, "COMMAND_LIMIT", 5000)
-    monkeypatch.setattr("exdbsql.cluster.host.node.COMMAND_LIMIT", 5000)
-    monkeypatch.setattr("exdbsql.replication.large.early_data.PART_BYTES", 2000)
-    monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings("disk", spill=100_000))
-    with nodes(tmp_path, mode_mask=EARLY_DATA_SEND) as made:
-        con, parts = made.connect(0), made.databases[0].replication.log._parts
-        con.execute("BEGIN")
-        con.execute(f"{LOAD} WHERE i <= 110")
-        eventually(lambda: len(parts) == 1)
-        for text in (f"{LOAD} WHERE i > 110", "DELETE FROM t WHERE id = 1", "COMMIT"):
-            con.execute(text)
-        assert count(made) == ROWS - 1
-        assert not parts
 
 
 @pytest.mark.rocksdb

@@ -7,7 +7,6 @@ from unittest.mock import MagicMock, Mock
 
 import pytest
 
-from exdbsql.cluster.features import RELAYED_BUILDS
 from exdbsql.cluster.replica.status import ReplicaStatus
 from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.engine.builds import builder
@@ -29,8 +28,6 @@ NEVER = float("inf")
 
 class Hub:
     """Stands for the leader and its clock. By node id, a site has a round trip and a time for each part."""
-
-    feature_level = RELAYED_BUILDS
 
     def __init__(self, monkeypatch, sites, voters=()):
         self.now, self.sites, self.voters = 100.0, sites, frozenset({0, *voters})
@@ -77,7 +74,6 @@ class Hub:
 class Site:
     """Stands for an origin that is linked only to the hub."""
 
-    feature_level = RELAYED_BUILDS
     place = property(lambda self: self.hub.place)
 
     def __init__(self, hub, trip_s):
@@ -193,7 +189,7 @@ def test_a_stage_waits_after_each_part_only_beside_other_commits(others_commit, 
 def test_a_preparation_waits_for_working_sites_for_a_limited_time(monkeypatch):
     hub = Hub(monkeypatch, dict.fromkeys((2, 3, 4)), voters=(1,))
     hub.states = {2: [False, 5, 10], 4: [True, 10, 10]}
-    announcement, began = Announcement(hub, b"key", 0, b"plan"), hub.now
+    announcement, began = Announcement(hub, b"key", 0), hub.now
     announcement.poll()
 
     def awaited_after(seconds):
@@ -223,14 +219,14 @@ def test_both_waits_together_take_twice_the_own_time(monkeypatch):
     sender._send = send
     sender.send_rows(b"token", Mock(own_builds=lambda: builds), MagicMock(tables={}))
     assert hub.now - began > 19
-    preparations._wait_for_members(Announcement(hub, b"key", 0, b"plan"), Mock(), builds)
+    preparations._wait_for_members(Announcement(hub, b"key", 0), Mock(), builds)
     assert hub.now - began == pytest.approx(30, abs=0.1)
 
 
 @pytest.mark.parametrize("count", [1, SITES_PER_POLL, 10 * SITES_PER_POLL])
 def test_all_sites_are_polled_at_a_limited_total_rate(monkeypatch, count):
     hub = Hub(monkeypatch, dict.fromkeys(range(1, count + 1)))
-    announcement = Announcement(hub, b"key", 0, b"plan")
+    announcement = Announcement(hub, b"key", 0)
     for _ in range(200):
         announcement.poll()
         hub.now += SITE_POLL_S / 10
@@ -243,7 +239,7 @@ def test_confined_and_lost_sites_are_neither_asked_nor_awaited(monkeypatch):
     hub.lost, hub.confined = {2}, {3}
     hub.send_part(0.1)
     SiteLag(hub).wait()
-    Announcement(hub, b"key", 0, b"plan").poll()
+    Announcement(hub, b"key", 0).poll()
     assert hub.calls == [1, 1]
 
 
@@ -253,14 +249,6 @@ def test_the_own_time_includes_earlier_preparations_but_not_the_time_between(mon
     OnlineBuilder(builds, threading.Lock()).run("statement", 2, (1, 1))
     OnlineBuilder(builds, threading.Lock()).run("commit", 1, (1,))
     assert builds.elapsed_s == 7
-
-
-def test_nodes_of_the_previous_level_get_only_requests_that_they_know(monkeypatch):
-    hub = Hub(monkeypatch, {2: (0, 0)}, voters=(1,))
-    hub.feature_level, hub.send_to_peer = RELAYED_BUILDS - 1, Mock()
-    SiteLag(hub).wait()
-    Announcement(hub, b"key", 0, b"plan").poll()
-    hub.send_to_peer.assert_called_once_with(1, ["start builds", b"key", 0, b"plan"])
 
 
 @pytest.fixture

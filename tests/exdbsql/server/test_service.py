@@ -13,6 +13,7 @@ from exdbsql.client.remote_session import connect_remote
 from exdbsql.common.address import Address
 from exdbsql.database.database import Database
 from exdbsql.dbapi.connection import Connection
+from exdbsql.protocol import login_messages
 from exdbsql.protocol import messages as protocol
 from exdbsql.protocol.messages import LENGTH
 from exdbsql.scheduling import scheduler
@@ -43,7 +44,7 @@ def raw(service: SqlService, *, greet: bool = True) -> Iterator[tuple[socket.soc
             return messages.pop(0)
 
         if greet:
-            client.sendall(protocol.encode(protocol.hello("test", None, None)))
+            client.sendall(protocol.encode(login_messages.hello("test", None, None)))
             assert receive()[0] == "welcome"
         yield client, receive
 

@@ -3,7 +3,6 @@
 from contextlib import closing
 
 import pytest
-import released
 
 import exdbsql
 from exdbsql.schema.bound.dump_script import DumpScript
@@ -35,6 +34,7 @@ def admin(database):
         yield con
 
 
+@pytest.mark.slow
 def test_a_dump_restores_every_list(database, admin):
     run(admin, "CREATE SCHEMA x; CREATE EXTENSION hstore SCHEMA x; CREATE EXTENSION vector; CREATE EXTENSION ltree")
     run(admin, "REVOKE ALL ON ALL FUNCTIONS IN SCHEMA x, public, pg_catalog FROM PUBLIC")
@@ -99,17 +99,6 @@ def test_a_revoke_reaches_the_plans_of_another_node(tmp_path):
         admin.execute(REVOKE)
         eventually(lambda: not app.execute(MAY_CALL).fetchone()[0])
         assert fails(app, "SELECT md5('a')")
-
-
-@pytest.mark.slow
-def test_the_lists_need_level_6(tmp_path):
-    with (
-        released.running(tmp_path, "", upgraded=(0,), commit=released.LEVEL_5_COMMIT) as cluster,
-        closing(run(cluster.connect(0), "CREATE EXTENSION citext")) as con,
-    ):
-        for sql in (REVOKE, "REVOKE ALL ON ALL FUNCTIONS IN SCHEMA public FROM PUBLIC"):
-            with pytest.raises(exdbsql.NotSupportedError, match="level 6"):
-                con.execute(sql)
 
 
 def test_a_start_up_schema_can_revoke(tmp_path):

@@ -23,11 +23,12 @@ def held_up(made: Nodes, node_id: int) -> Iterator[Callable[[], None]]:
     """This node's listener does nothing until the block ends, or what this gives is called."""
     replication = made.databases[node_id].replication
     assert replication is not None
-    begun, gate = threading.Event(), threading.Event()
+    begun, gate, expired = threading.Event(), threading.Event(), threading.Event()
 
     def hold(request: Request) -> None:
         begun.set()
-        gate.wait(DEADLINE_S)
+        if not gate.wait(DEADLINE_S):
+            expired.set()
 
     replication.node._listener.put(Request(hold))
     assert begun.wait(DEADLINE_S)
@@ -35,6 +36,7 @@ def held_up(made: Nodes, node_id: int) -> Iterator[Callable[[], None]]:
         yield gate.set
     finally:
         gate.set()
+    assert not expired.is_set(), "the block has waited for the listener"
 
 
 class InThread:

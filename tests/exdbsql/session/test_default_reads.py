@@ -99,6 +99,7 @@ def test_statements_see_the_commits_that_have_returned(made, con):
         assert after(made, f"INSERT INTO t VALUES ({number})", lambda s=sql: con.execute(s).fetchall()) == [(number,)]
 
 
+@pytest.mark.slow
 def test_a_statement_that_cannot_be_planned_catches_up(made, con):
     after(made, "CREATE LOCAL TABLE fresh (a integer)", lambda: con.execute("INSERT INTO fresh VALUES (1)"))
     con.commit()

@@ -61,6 +61,7 @@ def failure(con, *statements):
     return None
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("locks", ["wait", "optimistic"])
 @pytest.mark.parametrize("is_early", [False, True])
 @pytest.mark.parametrize(("write", "change"), HARMLESS)
@@ -70,6 +71,7 @@ def test_a_violation_that_has_ended_is_ignored(begin, other, locks, is_early, wr
     assert failure(con, *((SET, write) if is_early else (write, SET)), "COMMIT") is None
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("is_early", [False, True])
 @pytest.mark.parametrize("end", ["COMMIT", "ROLLBACK"])
 @pytest.mark.parametrize(
@@ -85,6 +87,7 @@ def test_a_check_waits_for_an_open_deletion(database, begin, other, is_early, en
         assert result.result(DEADLINE_S) == (None if end == "COMMIT" else (statements[1], state))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("level", ["REPEATABLE READ", "SERIALIZABLE"])
 @pytest.mark.parametrize("locks", ["wait", "optimistic"])
 @pytest.mark.parametrize(
@@ -131,6 +134,7 @@ def test_a_conflict_precedes_a_violation_by_a_newer_row(begin, other, level, wri
     assert failure(con, SET) == (SET, "40001")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("rest", "state"),
     [

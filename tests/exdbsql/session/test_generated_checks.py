@@ -85,6 +85,7 @@ def history(seed, in_cluster, generated):
     return results
 
 
+@pytest.mark.slow
 @pytest.mark.sampled
 @pytest.mark.parametrize("in_cluster", [False, True])
 @pytest.mark.parametrize("seed", [*range(3), *(pytest.param(seed, marks=pytest.mark.soak) for seed in range(3, 30))])

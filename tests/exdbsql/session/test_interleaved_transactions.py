@@ -116,6 +116,7 @@ def two() -> Iterator[Two]:
         yield made
 
 
+@pytest.mark.slow
 def test_a_serializable_transaction_ends_while_another_is_validated(two: Two) -> None:
     """The older one takes with it the note of a commit, while the younger one goes through those of later ones."""
     older: list[Transaction] = []

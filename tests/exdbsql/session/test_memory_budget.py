@@ -11,7 +11,7 @@ import pytest
 
 import exdbsql as exdb
 from exdbsql.daemon.config import load_config
-from exdbsql.daemon.serve import open_configured
+from exdbsql.daemon.node import open_configured
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.threads.cancellation import Cancellation
 from exdbsql.session.limits import memory_budget, watchdog

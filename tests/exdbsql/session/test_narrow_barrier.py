@@ -215,6 +215,7 @@ UNKNOWN_ENTRIES = {
 CASES = KNOWN_TABLES | UNKNOWN_TABLES | UNKNOWN_ENTRIES
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("name", CASES)
 def test_a_statement_waits_for_what_it_could_see(lagging, con, name):
     change, sql, expected = CASES[name]

@@ -32,6 +32,7 @@ def other(connect):
     return other
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("function", FUNCTIONS)
 @pytest.mark.parametrize("isolation", ["REPEATABLE READ", "SERIALIZABLE"])
 def test_the_lock_renews_a_snapshot_whose_reads_are_unchanged(con, other, function, isolation):
@@ -49,6 +50,7 @@ def test_the_lock_renews_a_snapshot_whose_reads_are_unchanged(con, other, functi
             con.commit()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("function", FUNCTIONS)
 @pytest.mark.parametrize("read", ["TABLE t", "SELECT name FROM t WHERE id = 1", "DO $$ BEGIN PERFORM FROM t; END $$"])
 def test_the_lock_fails_and_is_not_held_if_a_read_is_outdated(con, other, function, read):

@@ -2,7 +2,7 @@
 
 import pytest
 
-from exdbsql.schema.errors import Error, NotSupportedError
+from exdbsql.schema.errors import Error
 from exdbsql.schema.lexer.stored_names import stored_name
 from exdbsql.schema.threads.cancellation import StatementCancelled
 
@@ -263,13 +263,3 @@ def test_what_has_no_effect_gives_a_warning(admin):
         "ALTER DEFAULT PRIVILEGES GRANT USAGE ON TYPES TO PUBLIC",
     ):
         assert [notice.partition(":")[0] for notice in admin.execute(sql).notices] == ["WARNING"], sql
-
-
-def test_a_language_keeps_its_privileges_beside_older_nodes(database, admin, monkeypatch):
-    def refuse(level, feature):
-        raise NotSupportedError(f"{feature} needs feature level {level}")
-
-    monkeypatch.setattr(database, "require_level", refuse)
-    before = database.dictionary
-    (notice,) = admin.execute("REVOKE USAGE ON LANGUAGE sql FROM PUBLIC").notices
-    assert notice.startswith("WARNING") and database.dictionary is before

@@ -55,6 +55,7 @@ def state_of(connection, sql, values=()):
     return caught.value.sqlstate
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("autocommit", [True, False])
 @pytest.mark.parametrize(
     ("sql", "values", "count"),

@@ -94,6 +94,7 @@ def test_interrupt_while_another_thread_works(con: Connection, database: Databas
     con.commit()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("expression", "expected"), AMBIGUOUS.items())
 def test_an_ambiguous_pattern_has_a_result(con, expression, expected):
     assert con.execute(f"SELECT {expression}").fetchall() == [(expected,)]

@@ -112,6 +112,7 @@ def history(folder, seed):
         return [*results, contents(connection)]
 
 
+@pytest.mark.slow
 @pytest.mark.sampled
 @pytest.mark.parametrize(
     "seed",

@@ -4,6 +4,7 @@ import pytest
 
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.log.features import EntryRules
 from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.errors import ProgrammingError
 
@@ -94,7 +95,7 @@ def test_ddl_that_arrives_in_a_snapshot(script, has_ids, is_kept):
     permanent, _, temporary = SETUP.partition("CREATE TEMP")
     with Database("db", Engine(Dictionary())) as source, Database("db", Engine(Dictionary())) as target:
         for database in (source, target):
-            database.engine.features.records_layouts = has_ids
+            database.engine.features.rules = EntryRules(records_layouts=has_ids)
             run(database.connect(), f"{permanent} ALTER TABLE s.two DROP a, ADD a int DEFAULT 3")
         con = target.connect()
         run(con, f"CREATE TEMP {temporary}")
@@ -143,13 +144,3 @@ def test_definitions_keep_their_objects(owner, connect, query, definition, scrip
     run(owner, f"CREATE FUNCTION s.f(numeric) RETURNS int RETURN 1; CREATE SEQUENCE s.n; {definition}")
     run(owner if is_own else connect(), script)
     assert query(owner, use) == [(1,)]
-
-
-@pytest.mark.parametrize("script", KEEPING[8:11])
-def test_a_view_follows_renames_that_change_oids(script):
-    with Database("db", Engine(Dictionary())) as database:
-        database.engine.features.before_ddl = lambda: False  # The answer of a cluster at an earlier feature level.
-        run(con := database.connect(), SETUP)
-        run(database.connect(), f"BEGIN; {script}; COMMIT")
-        assert not database.engine.dictionary.oids
-        assert con.execute("TABLE w").fetchall() == ROWS

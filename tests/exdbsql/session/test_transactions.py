@@ -6,6 +6,7 @@ from unittest.mock import Mock
 
 import pytest
 
+import exdbsql
 from exdbsql.commands.syntax.control import parse_control
 from exdbsql.dbapi.connection import Connection
 from exdbsql.schema.errors import (
@@ -212,12 +213,31 @@ def test_the_level_that_is_set_before_the_first_transaction_stays_when_that_is_r
 
 def test_what_was_set_before_autocommit_is_no_part_of_a_later_transaction(con: Connection, query: Query) -> None:
     con.execute("SET application_name = 'mine'")
-    con.execute("SET TRANSACTION READ ONLY")
     con.autocommit = True
-    con.execute("INSERT INTO t (id) VALUES (1)")
     con.execute("BEGIN")
     con.execute("ROLLBACK")
     assert query(con, "SHOW application_name") == [("mine",)]
+
+
+@pytest.mark.parametrize("sql", ["SET LOCAL ROLE pg_monitor", "SET TRANSACTION READ ONLY"])
+def test_a_setting_of_the_transaction_begins_it(con: Connection, sql: str) -> None:
+    con.execute(sql)
+    for call in lambda: con.run_transaction(bool), lambda: setattr(con, "autocommit", True):
+        with pytest.raises(exdbsql.ProgrammingError) as caught:
+            call()
+        assert caught.value.sqlstate == "25001"
+
+
+def test_a_retry_keeps_the_role_that_was_set_before(con: Connection, query: Query) -> None:
+    def work(con: Connection) -> None:
+        roles.extend(query(con, "SELECT current_user"))
+        if len(roles) == 1:
+            raise exdbsql.OperationalError("once more", retryable=True)
+
+    roles: list[Any] = []
+    con.execute("SET ROLE pg_monitor")
+    con.run_transaction(work)
+    assert roles == [("pg_monitor",)] * 2
 
 
 def test_a_transaction_that_became_read_only_behind_a_savepoint_goes_back(con: Connection) -> None:

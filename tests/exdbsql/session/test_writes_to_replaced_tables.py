@@ -28,6 +28,7 @@ def sessions(request, tmp_path):
         yield writer, other
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("read", READS)
 @pytest.mark.parametrize("ddl", ["TRUNCATE t", "ALTER TABLE t DROP spare", "ALTER TABLE t ADD n int DEFAULT 1"])
 def test_ddl_after_the_write(sessions, ddl, read):
@@ -39,6 +40,7 @@ def test_ddl_after_the_write(sessions, ddl, read):
         print(writer.execute(read).fetchall())
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("read", READS)
 def test_a_write_between_the_version_of_ddl_and_its_dictionary(sessions, read, monkeypatch):
     writer, other = sessions

@@ -82,6 +82,7 @@ TRANSACTIONS = {
 }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("script", TRANSACTIONS)
 def test_a_transaction(outbox, script):
     run(outbox, f"BEGIN; {script}; COMMIT")
@@ -235,6 +236,23 @@ def test_all_voters_send_the_same(tmp_path, mode):
         assert brief(cluster.connect(0), slot="n") == "B I1 D1 I2 D2 C " * 2 + "B Mn C"
         with pytest.raises(exdbsql.ClusterError, match="detached"):
             run(cluster.connect(2), f"ALTER CLUSTER DETACH; {EMIT}(true, 'p', 'a')")
+
+
+def test_each_node_local_change_has_its_own_lsn_under_the_rules_of_an_older_log(tmp_path):
+    """An upgraded site keeps those rules while it is offline."""
+    with nodes(tmp_path, (1,), f"CREATE LOCAL TABLE l (k int PRIMARY KEY); {OUTBOX}", is_disk=True) as cluster:
+        features = cluster.databases[0].engine.features
+        features.rules = features.rules._replace(weighs_commits=False)
+        run(con := cluster.connect(0), CREATE.replace("'s'", "'c'"))
+        run(con, f"SET replication_slot_scope = node; {CREATE}")
+        run(con, "INSERT INTO l VALUES (1), (2)")
+        run(con, "INSERT INTO o SELECT generate_series(1, 1000)")
+        run(con, "INSERT INTO l VALUES (3)")
+        assert brief(con) == "B I1 I2 C B I3 C"
+        shared = run(
+            con, "SELECT lsn - '0/0' FROM pg_logical_slot_peek_changes('c', NULL, NULL, 'format-version', '2')"
+        )
+        assert shared == sorted(shared) and (len(shared), len(set(shared))) == (1002, 2)
 
 
 def test_a_slot_of_the_cluster_refuses_a_publication_that_it_cannot_serve(tmp_path):

@@ -39,7 +39,7 @@ class Chain(Nodes):
         schedules = chain.folder / "schedules.toml"
         schedules.write_text('[[scatter]]\nnodes = [0]\ninterval = "1d"\n')
         options = ["--nodes", len(layout.voters), "--sites", ",".join(f"site{node}" for node in layout.sites)]
-        options += ["--confined", "--schedules", schedules, "--sql-port", port, "--cluster-port", port + size]
+        options += ["--schedules", schedules, "--sql-port", port, "--cluster-port", port + size]
         forked.run(chain.cli("init", chain.folder / "chain", *options)).check_returncode()
         for path in sorted(chain.folder.glob("chain/*/node.toml")):
             text = path.read_text().partition("\n[[")[0]

@@ -250,6 +250,8 @@ class Generator(random.Random):
         node, table = self._place(self._connected(self._layout.sites))
         condition = self.choice([f"id = {self._key(node, table)}", f"id % 2 = {self.randrange(2)}"])
         cascade = self.choice(["", " CASCADE"])
+        if any(one.has_counter for one in self._tables if one is table or (cascade and one.parent)):
+            return  # Rows with counters cannot be evicted.
         yield f"{node}: EVICT {table.name} WHERE ({condition}) RECEIVED BY {listed(self._layout.voters)}{cascade}"
 
     def reload(self):

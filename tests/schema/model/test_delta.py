@@ -14,8 +14,6 @@ from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_w
 from exdbsql.schema.errors import ConflictError, Error, ProtocolError
 from exdbsql.schema.model.delta import apply_delta, apply_deltas, delta_between, delta_from_wire, delta_to_wire
 from exdbsql.schema.model.entries import dependencies
-from exdbsql.schema.model.statements.ddl_statements import AccessChange
-from exdbsql.schema.structures.copies import replace
 
 BASE = """
 CREATE ROLE ann; CREATE ROLE bob; CREATE ROLE cy; CREATE ROLE dee;
@@ -126,9 +124,7 @@ def role_of(text):
 def run(dictionary, text):
     for one in filter(str.strip, text.split(";")):
         (statement,) = parse_ddl(one if "AS ROLE" in one else f"AS ROLE exdb {one}", dictionary.types)
-        made = dictionary.with_ddl(
-            replace(statement, is_basic=False) if isinstance(statement, AccessChange) else statement
-        )
+        made = dictionary.with_ddl(statement)
         check_expressions(dictionary, made)
         dictionary = made
     return dictionary
@@ -168,6 +164,7 @@ def conflicts(first, second):
     return False
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("text", STATEMENTS)
 def test_a_delta_gives_its_own_result_and_current_lookups(text):
     after, delta = outcome(text)

@@ -3,6 +3,7 @@
 import pytest
 
 import exdbsql
+from exdbsql.database.database import Database as OpenDatabase
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.ddl.parser import parse_ddl
@@ -187,7 +188,7 @@ def test_differences_are_told_in_lines() -> None:
 def test_every_dictionary_has_the_public_class():
     statements = parse_ddl("CREATE TABLE added (n int)")
     loaded = exdbsql.load_dictionary("CREATE TABLE t (n int)")
-    with exdbsql.Database("test", Engine(loaded)) as database:
+    with OpenDatabase("test", Engine(loaded)) as database:
         current = database.dictionary
     for one in (exdbsql.Dictionary(), loaded, current, dictionary_from_wire(Dictionary, dictionary_to_wire(loaded))):
         made = one.with_all(statements)

@@ -5,16 +5,17 @@ from contextlib import closing
 import pytest
 
 import exdbsql
+from exdbsql.commands.definitions import ddl
 from exdbsql.database.database import Database
-from exdbsql.engine.compat.clients import dictionary_for_client
-from exdbsql.engine.compat.inventories.gate import newer_forms
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.ddl import transactional
 from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.dictionary_wire import dictionary_from_wire
+from exdbsql.schema.dictionary_wire import dictionary_for_client, dictionary_from_wire
 from exdbsql.schema.errors import ConflictError
 from exdbsql.schema.model.delta import apply_delta, delta_between, delta_from_wire, delta_to_wire
 from exdbsql.schema.model.entries.oids import derived_oid
+from exdbsql.schema.structures.copies import replace
 
 CREATE = "CREATE TABLE a (x int);"
 RENAME = CREATE + "ALTER TABLE a RENAME TO b;"
@@ -63,14 +64,14 @@ def test_a_renamed_database_keeps_its_objects(con):
         assert session.run("TABLE s.t")[1] == [("s.t", "s", "NO")]
 
 
-def test_a_rename_records_nothing_below_feature_level_3(con):
-    con.session.engine.features.before_ddl = lambda: False
-    con.execute("ALTER TABLE a RENAME TO b")
-    assert not con.session.dictionary.oids
+def test_a_rename_of_an_older_log_records_nothing():
+    assert not Dictionary().with_all(replace(one, keeps_oids=False) for one in parse_ddl(RENAME)).oids
 
 
-def test_feature_level_3_has_only_the_seeds_that_its_release_maintains(con):
-    con.session.engine.features.has_level_4 = lambda: False
+def test_a_block_keeps_a_label_that_was_renamed_without_history(con, monkeypatch):
+    """Level 3 recorded neither the renames of labels nor the order of unique keys."""
+    for module in (ddl, transactional):
+        monkeypatch.setattr(module, "with_history", lambda statement: statement)
     con.execute("ALTER TABLE a ADD UNIQUE (x)")
     con.execute("ALTER TABLE a ADD PRIMARY KEY (x)")
     con.execute("CREATE TYPE e AS ENUM ('old')")
@@ -83,12 +84,10 @@ def test_feature_level_3_has_only_the_seeds_that_its_release_maintains(con):
 
 
 @pytest.mark.parametrize("kind", ["regclass[]", '"char"', "information_schema.yes_or_no"])
-def test_new_column_types_need_feature_level_3(kind):
+def test_a_client_reads_columns_with_the_types_of_the_catalogs(kind):
     made = after(f"CREATE TABLE t (c {kind})")
-    assert list(newer_forms(Dictionary(), made))
     packed = dictionary_for_client(made)
     assert dictionary_from_wire(Dictionary, packed).tables == made.tables
-    assert not list(newer_forms(Dictionary(), dictionary_from_wire(Dictionary, packed | {"newer": {}})))
 
 
 def test_the_driver_takes_names_or_oids_and_returns_strings(con):

@@ -104,13 +104,6 @@ def test_lower_bounds_survive_each_encoding(text, kind) -> None:
     assert [kind.format(one) for one in (*copies, kind.coerce(array))] == [text] * 4
 
 
-@pytest.mark.parametrize("forms", [codec.PLAIN_FORMS, codec.BASIC_FORMS, codec.TYPED_FORMS])
-def test_released_clients_get_only_the_elements(forms) -> None:
-    array = Array([[1, 2]]).with_bounds(0, 5)
-    assert array == [[1, 2]]
-    assert codec.pack_for_client(array, forms) == codec.pack(Array([[1, 2]]))
-
-
 @given(st.lists(st.none() | st.text(), max_size=5))
 def test_any_text_survives_in_an_array(elements: list[str | None]) -> None:
     value = TEXTS.coerce(elements)

@@ -100,6 +100,12 @@ def test_quit(bench):
         bench.run(".exit")
 
 
+@pytest.mark.parametrize("name", ["describe", "views", "sequences", "expanded", "sqlhelp"])
+def test_removed_aliases(bench, name):
+    assert bench.run(f"\\{name}") is Outcome.FAILED
+    assert "unknown command" in bench.complaints()
+
+
 def test_the_cluster(bench):
     bench.run("\\nodes")
     assert "127.0.0.1:5601" in bench.written()

@@ -78,7 +78,8 @@ def test_a_column_keeps_its_values(load, values, sql_type, stored):
         "Report\na,b\n1,é\n\n2,y\n\n",
         "a,b,,\n1,é,,\n2,y\n",
         "a,b\n1,é,\n2,y,\n",
-        *("a,b\n1,é\n2,y\n".encode(name) for name in ("utf-8-sig", "utf-16", "utf-16-be", "utf-32", "cp1252")),
+        *("a,b\n1,é\n2,y\n".encode(name) for name in ("utf-8-sig", "utf-16")),
+        "\ufeffa,b\n1,é\n2,y\n".encode("utf-16-be"),
         pytest.param(gzip.compress("a,b\n1,é\n2,y\n".encode()), id="gzip"),
     ],
 )
@@ -91,21 +92,24 @@ def test_layouts_give_the_same_table(load, data):
     [
         ("cp1252", "Größe 5 € à Besançon"),
         ("cp1250", "Zażółć gęślą jaźń, właśnie że książka była dłuższa"),
-        ("cp1252", "it’s naïve"),
-        ("cp1252", "½ ¼"),
-        ("cp1252", "Città di San Marino"),
-        ("cp1254", "İstanbul Şanlıurfa Muğla"),
-        ("cp1250", "Győr Hódmezővásárhely"),
-        ("cp1257", "Šiauliai Panevėžys Klaipėda"),
-        ("cp1251", "Съешь ещё этих мягких французских булок да выпей чаю"),
+        ("latin1", "é\x80"),
+        ("utf-16-be", "é"),
+        ("utf-32", "é"),
         ("cp932", "東京都の天気は晴れです。これは日本語の文章です"),
     ],
 )
-def test_a_guessed_encoding_is_reported(load, encoding, text):
-    found = load(column(text).encode(encoding))
-    assert found.rows == [("1", text)]
-    assert f"{encoding} is a guess" in found.notes
-    assert load(column(text).encode(encoding), encoding=encoding).notes == ""
+def test_another_encoding_must_be_named(load, encoding, text):
+    data = column(text).encode(encoding)
+    with pytest.raises(DataError, match="invalid byte") as caught:
+        load(data)
+    assert "--encoding" in caught.value.hint
+    found = load(data, encoding=encoding)
+    assert (found.rows, found.notes) == ([("1", text)], "")
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+def test_a_byte_order_mark_overrides_the_named_encoding(load, encoding):
+    assert load(column("é").encode(encoding), encoding="cp1252").rows == [("1", "é")]
 
 
 @pytest.mark.parametrize(
@@ -132,8 +136,9 @@ def test_a_guessed_encoding_is_reported(load, encoding, text):
         ("a,b,c\nAnn Lee,2,3\nBob Ray,5\n", {}, "line 3.*found 2"),
         ("a,b\nx,y,z\nu,v,w\n", {}, "line 2.*found 3"),
         ('"Title\na,b\n1,2\n1,2,3\n', {"skip_lines": 1}, "line 4, column 3"),
-        ("a\nGenève\nTromsø\n".encode("cp1252"), {}, "in cp1252 can also be.*--encoding"),
-        ("a\nAhuachapán\nCabañas\nCuscatlán\nMorazán\nLa Unión\nUsulután\n".encode("cp1252"), {}, "can also be"),
+        ("a\nx\nGenève\n".encode("cp1252"), {}, "line 3, column 1: invalid byte 0xe8.*--encoding cp1252 for Excel"),
+        ('{"a": 1}'.encode("utf-16-le"), {"name": "a.json"}, "line 1: invalid byte 0x00.*utf-16-le"),
+        ("a\nx\n".encode("utf-16-be"), {"encoding": "utf-16"}, "no byte order mark.*utf-16-be"),
         ("a\nx,\ny\nz\n", {}, "line 2.*found 2"),
         ("\n", {}, "the file is empty"),
         ("a\n1\n", {"skip_lines": 9}, "no rows after the 9 skipped lines"),
@@ -183,7 +188,7 @@ def test_options_and_existing_types_decide(load, value, options, stored):
     ids=["en_US", "de_DE"],
 )
 def test_a_sheet_as_libreoffice_saved_it(load, data):
-    assert load(data).rows == [
+    assert load(data, encoding="cp1252" if b"WAHR" in data else None).rows == [
         ('Müller; "Jo",\nKöln', "01234", "1234.50", "2024-03-14", "17:05:00", "true"),
         ("Zoë", "98765", "-0.25", "2024-01-02", "09:30:00", "false"),
     ]

@@ -69,7 +69,6 @@ LOSSES = [
     ("csv", "id,v\n1,31/12/99\n", "guesses"),
     ("csv", "Ann,Rome\nBob,Oslo\n", "guesses"),
     ("csv", "1,2\n3,4\n", "guesses"),
-    ("csv", "id,name\n1,Müller\n".encode("cp1252"), "guesses"),
     ("csv", "id,v\n1,2\n3,4\nTotal,6\n", "rows"),
     ("csv", "id,v,w\n1,2,3\n# 5,6\n7,8,9\n", "rows"),
     ("json", '{"owner": "ann", "rows": [{"id": 1}]}', "rows"),

@@ -51,6 +51,13 @@ def test_names_follow_the_search_path(script, table):
     assert query(f"TABLE {table}") == [(1, "a")]
 
 
+@pytest.mark.parametrize("name", ["local.tenant", "session.tenant"])
+def test_a_setting_whose_name_begins_like_a_scope(name):
+    insert = f"INSERT INTO t (name) VALUES (current_setting('{name}', true));"
+    run(f"{TABLE}SET {name} = 'a'; {insert} RESET ALL; {insert}", "--strict")
+    assert query("SELECT coalesce(name, '') FROM t ORDER BY id") == [("a",), ("",)]
+
+
 def test_a_sequence_is_set_where_the_script_does_it():
     run(f"{TABLE}SELECT setval('t_id_seq', 7); INSERT INTO t (name) VALUES ('a'); SET search_path = '';", "--strict")
     assert query("SELECT id, nextval('t_id_seq') FROM t") == [(8, 9)]

@@ -5,7 +5,6 @@ from unittest.mock import patch
 from exdbsql.cluster.exchange.operations import Operation
 from exdbsql.cluster.exchange.scatter import Scatter
 from exdbsql.cluster.exchange.tasks import Tasks
-from exdbsql.engine.compat import text_changes
 from exdbsql.engine.distributed import installation
 from exdbsql.engine.distributed.exchange_log import ExchangeLog
 from exdbsql.engine.distributed.installation import Installation
@@ -17,6 +16,7 @@ from exdbsql.engine.mvcc.dots.dot_moves import DotsMove
 from exdbsql.engine.mvcc.memory.store import MemoryStore
 from exdbsql.engine.mvcc.staged_batch import StagedBatch
 from exdbsql.engine.txn.reading.reads import Reads
+from exdbsql.engine.upgrade import text_changes
 
 
 def _nothing(*arguments):

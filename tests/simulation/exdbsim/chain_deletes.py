@@ -24,7 +24,7 @@ class ChainDeletes(Chain):
             "CREATE DISTRIBUTED TABLE stock (id int PRIMARY KEY, n int NOT NULL) WITH (counters = 'n')",
             "CREATE DISTRIBUTED TABLE sale (id int PRIMARY KEY) WITH (on_error = quarantine)",
             "CREATE DISTRIBUTED TABLE line (id int PRIMARY KEY, sale int REFERENCES sale"
-            f" ON DELETE {self.rng.choice(('CASCADE', 'SET NULL'))})",
+            f" ON DELETE {self.rng.choice(('CASCADE', 'SET NULL'))}) WITH (strict_conflicts = false)",
             "GRANT SELECT, UPDATE ON t, sale TO sites",
             "GRANT ALL ON stock, line TO sites",
             voters=VOTERS,

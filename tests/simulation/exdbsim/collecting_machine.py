@@ -11,7 +11,6 @@ from random import Random
 from tempfile import mkdtemp
 
 from exdbsim.engine_machine import SCHEMA, EngineMachine, Work
-from exdbsql.cluster.features import LEVEL_3_DDL
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.errors import ConflictError, DataError
 from logged_ddl import execute_ddl
@@ -33,14 +32,10 @@ class CollectingMachine(EngineMachine):
 
     def __init__(self, node_id: int) -> None:
         super().__init__(node_id)
-        self.use_level(LEVEL_3_DDL)
         self._saved = Path(mkdtemp(dir=self.folder))
         self.replication.save_rows_in(self._saved, {0})
         self._writers: list[tuple[Transaction, int, int]] = []
         self._collected: list[int] = []
-
-    def use_level(self, level: int) -> None:
-        super().use_level(LEVEL_3_DDL)
 
     def _works(self) -> tuple[Work, ...]:
         return (self._transfer if self.node_id else self._migrate,)

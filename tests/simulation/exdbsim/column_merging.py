@@ -36,7 +36,7 @@ class ColumnMerging(PartialReplicas):
     def __init__(self, seed):
         super().__init__(seed)
         self.has_counter, self.has_quarantine, self.switches = seed % 3 == 0, seed % 13 > 8, seed % 17 > 12
-        self.policy, self.evicts_tombstones = "newest_column", True
+        self.policy = "newest_column"
         self.had = defaultdict(set)  # numbers by node, key and column
         self.last = {}  # by key and column, the greatest stamp with its number
         self.added = defaultdict(int)  # by key

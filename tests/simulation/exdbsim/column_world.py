@@ -8,7 +8,6 @@ from column_workload import EXTENSIONS, TYPES, contents, statements
 
 from exdbsim.engine_machine import SCHEMA, EngineMachine, Work
 from exdbsim.world import World
-from exdbsql.cluster.features import COLUMN_BATCHES
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.types import column_batches
 from logged_ddl import execute_ddl
@@ -24,11 +23,7 @@ class ColumnMachine(EngineMachine):
 
     def __init__(self, node_id: int) -> None:
         super().__init__(node_id)
-        self.use_level(COLUMN_BATCHES)
         self.replication.log.bound_chunks(3 * LARGE_ROWS, 3000)
-
-    def use_level(self, level: int) -> None:
-        super().use_level(COLUMN_BATCHES)
 
     def _works(self) -> tuple[Work, ...]:
         return (self._change,)

@@ -22,6 +22,8 @@ class Consensus(World):
         return self.timing | {"hub_only": not node.rank, "confined": not node.rank}
 
     def equip(self, node):
+        """Sites get every heartbeat, which the chosen seeds of rare exchanges depend on. `ConfinedStar` has rare ones."""
+        node.replica.core.sites.is_quiet = lambda node_id: False
         node.replica.core.sites.confined = frozenset(one.id for one in self.nodes if not one.rank)
         self._callbacks[node.id] = {}
 

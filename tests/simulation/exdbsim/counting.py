@@ -23,7 +23,6 @@ class Counting(PartialReplicas):
     def __init__(self, seed):
         super().__init__(seed)
         self.has_edits, self.has_quarantine = seed % 8 > 1, seed % 8 > 3
-        self.evicts_tombstones = True
         self.added = defaultdict(int)  # by key
 
     def create(self, node):

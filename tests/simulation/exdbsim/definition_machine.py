@@ -17,7 +17,6 @@ from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error, IntegrityError
 from exdbsql.schema.model.objects.access import SUPERUSER
 from exdbsql.schema.types import codec
-from logged_ddl import text_entry
 
 PARENTS = 5
 ALTERATIONS = (
@@ -127,7 +126,7 @@ class RoleMachine(DefinitionMachine):
         return f"AS ROLE {SUPERUSER} {rng.choice(ACCESS_CHANGES)}"
 
     def command(self, rng: Random) -> bytes | None:
-        return text_entry(self._statement(rng)) if rng.random() < 0.4 else super().command(rng)
+        return self.ddl_command(self._statement(rng), rng) if rng.random() < 0.4 else super().command(rng)
 
     def _works(self) -> tuple[Work, ...]:
         return *super()._works(), self._change_access, self._change_access

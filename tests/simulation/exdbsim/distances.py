@@ -18,8 +18,7 @@ from exdbsql.cluster.transport.channels import ChannelSelector
 class FarLeases(Leases):
     """The faults and checks of `Leases`, with a delay for each link that changes now and then.
 
-    A measurement is right, missing or arbitrary. In one seed of four, some nodes never grant long leases, like those
-    that have not applied the activation of the feature level.
+    A measurement is right, missing or arbitrary.
     """
 
     timing = Leases.timing | {"lease_ms": LEASE_MS}
@@ -40,10 +39,6 @@ class FarLeases(Leases):
     def deliver_later(self, sender, to, message):
         self.counts[type(message).__name__] += 1
         self.at(self.delay_ms(sender, to), partial(super().deliver_later, sender, to, message))
-
-    def equip(self, node):
-        super().equip(node)
-        node.replica.core.grants.allows_long = self.seed % 16 < 12 or node.id % 2 == 0
 
     def tick(self, node, incarnation):
         if node.up:
@@ -84,7 +79,6 @@ class Regions(World):
     """
 
     timing = HEALTH | {"lease_ms": LEASE_MS}
-    allows_long = True
 
     def __init__(self, round_trips_ms, *, measures=True, seed=1, breaker=None, disks=True, **settings):
         super().__init__(seed, breaker, ranks=[1] * len(round_trips_ms), lazy=True, disks=disks, machine=Bytes)
@@ -147,8 +141,8 @@ class Regions(World):
             core = node.replica.core
             if self.measures:
                 core.round_trips.measured_ms = {peer: self.round_trip_ms(node.id, peer) for peer in core.present}
-            core.grants.allows_long = self.allows_long
             node.replica.tick(self.now)
+            self.activate_level(node)
             self.turn(node)
             self.at(20, partial(self.tick, node, incarnation))
 
@@ -167,6 +161,8 @@ class Regions(World):
 
 class LockingRegions(Regions):
     """Also runs the lock protocol. `packets` counts the packets by sender, receiver and number."""
+
+    activates_level = True
 
     def __init__(self, *arguments, **options):
         self.hosts, self.packets = {}, Counter()

@@ -27,6 +27,7 @@ from exdbsql.engine.mvcc.dots.version_vectors import Dot, covers
 from exdbsql.engine.mvcc.tables.commit_dots import TableDots
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.commits import Changes
+from exdbsql.schema.distribution.hybrid_clock import is_timestamp
 
 BASE = 2
 """A row is known by its first columns: others come and go by ALTER TABLE, which gives no dot."""
@@ -231,13 +232,24 @@ class DotLedger:
                     f"node {node} has {self.dot(there)} of {change.key!r} in {store.name}, though its vector covers "
                     f"{self.dot(dot)}, which replaced it"
                 )
-            if not any(
-                later.row is None and (other == dot or dot in later.replaced) for other, later in changes.items()
-            ):
+            last = [other for other, later in changes.items() if other == there or later.row is None]
+            if dot not in self._represented(table, last, changes):
                 raise Violation(
                     f"the vector of {store.name} on node {node} covers {self.dot(dot)}, and the change is not there: "
                     f"{change.key!r} should be {change.row}, and has {self.dot(there)}"
                 )
+
+    def _represented(self, table: int, dots: Iterable[Dot], covered: Mapping[Dot, Change]) -> set[Dot]:
+        """These changes, and all that they have replaced. A timestamp also replaces earlier dots of an equal row."""
+        found, pending = set(), list(dots)
+        while pending:
+            if (dot := pending.pop()) not in found:
+                found.add(dot)
+                change = self._changes[table, dot]
+                pending += change.replaced
+                if is_timestamp(dot[1]):
+                    pending += [one for one, other in covered.items() if other.row == change.row and one[1] <= dot[1]]
+        return found
 
 
 def _touched(changes: Changes, dots: Sequence[TableDots]) -> dict[StoredTable, dict[Key, None]]:

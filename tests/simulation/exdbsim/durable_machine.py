@@ -10,7 +10,7 @@ from random import Random
 from types import SimpleNamespace
 from typing import cast
 
-from exdbsim.engine_machine import Work
+from exdbsim.engine_machine import EngineMachine, Work
 from exdbsim.exchange_machine import ExchangeMachine
 from exdbsql.cluster.replica.machine import CountedMachine
 from exdbsql.cluster.replica.replica import Replica
@@ -30,21 +30,17 @@ class Proposed(BaseException):
 class SimulatedNode:
     """The cluster node of a `Replication`, as far as that needs it here."""
 
+    feature_level = EngineMachine.first_level
+
     def __init__(self, replica: Replica, begin_anew: Callable[[], None]) -> None:
         self.replica = replica
         self.begin_anew = begin_anew
+        self.exchange = SimpleNamespace(voters=lambda: replica.core.configuration.ids(), announced=dict)
         self.proposed: tuple[bytes, Unheard | None] = b"", None
 
     def submit(self, command: bytes, *, unheard: Unheard | None = None, locks=None) -> object:
         self.proposed = command, unheard
         raise Proposed
-
-    @property
-    def feature_level(self) -> int:
-        return self.replica.feature_level
-
-    def supports_level(self, level: int) -> bool:
-        return True
 
     def status(self):
         return self.replica.status()

@@ -8,6 +8,9 @@ into a ledger. What must hold after every entry:
 1. The ledger has one row for each transaction that took effect, and none for the others.
 2. The accounts' sum never changes; codes are unique; somebody is on duty (write skew would leave nobody).
 3. The digests of all replicated tables and of the dictionary are equal at equal positions (the world's checks).
+
+The engine has the rules of the newest feature level from the first entry on, as in a new cluster. A machine with a lower
+`first_level` follows the activations in its log, and stands in for the releases that wrote those levels.
 """
 
 import marshal
@@ -17,6 +20,7 @@ from functools import cache
 from random import Random
 from zlib import crc32
 
+from exdbsql.cluster.features import SUPPORTED_LEVEL
 from exdbsql.cluster.replica.applier import SpoolWithHead
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.engine.database import Database
@@ -34,6 +38,7 @@ from exdbsql.schema.errors import Error
 from exdbsql.schema.model.objects.table import TableKind
 from exdbsql.schema.model.printing.difference import Sides
 from exdbsql.schema.types import codec
+from logged_ddl import execute_ddl, text_entry
 
 ACCOUNTS, PEOPLE, EACH = 6, 3, 100
 SCHEMA = """
@@ -62,6 +67,7 @@ def dictionary_of(schema: str) -> Dictionary:
 class EngineMachine:
     """One node's engine, as the simulator sees it."""
 
+    first_level = SUPPORTED_LEVEL
     schema = SCHEMA
     opening = (*OPENING,)
     ddl: tuple[str, ...] = EXTRA
@@ -79,6 +85,9 @@ class EngineMachine:
         )
         self.planner = Planner(self.engine)
         self.replication = Replication(self.engine, node_id, max_rows=8, storage=storage)
+        self.use_level(self.first_level)
+        if self.first_level < SUPPORTED_LEVEL:
+            self.engine.features.check_ddl = lambda dictionary, statement: None
         if node_id not in self.preparing_on_arrival:
             self.replication.log._preparation_of = lambda *_: nullcontext()
         self.node_id = node_id
@@ -98,7 +107,7 @@ class EngineMachine:
         """The next step of some client of this node: a transaction to propose, or None."""
         kind = rng.random()
         if kind < self.ddl_share:
-            return codec.pack(["ddl", rng.choice(self.ddl)])
+            return self.ddl_command(rng.choice(self.ddl), rng)
         if self._open and kind < 0.45:
             return self._commit(self._open.pop(rng.randrange(len(self._open))))
         transaction = self._work(rng)
@@ -110,6 +119,22 @@ class EngineMachine:
         if len(self._open) > 4:
             self._open.pop(0).rollback()
         return None
+
+    def ddl_command(self, text: str, rng: Random) -> bytes | None:
+        """The entry of one DDL statement in the form of the current level, or None if this node refuses it."""
+        if (level := self.replication.log.level) < 2:
+            return text_entry(text) if level else codec.pack(["ddl", text])
+        transaction = self.engine.begin()
+        try:
+            execute_ddl(transaction, text)
+            self._enter_in_ledger(transaction, rng)
+        except Error:
+            transaction.rollback()
+            return None
+        return self._commit(transaction)
+
+    def _enter_in_ledger(self, transaction: Transaction, rng: Random) -> None:
+        self._run(transaction, f"INSERT INTO ledger VALUES ({self.node_id}, {rng.getrandbits(40)})")
 
     def _work(self, rng: Random) -> Transaction | None:
         isolation = rng.choice(self.isolations)
@@ -123,7 +148,7 @@ class EngineMachine:
                     self._run(transaction, text)
             else:
                 work(transaction, rng)
-            self._run(transaction, f"INSERT INTO ledger VALUES ({self.node_id}, {rng.getrandbits(40)})")
+            self._enter_in_ledger(transaction, rng)
         except Error:
             transaction.rollback()
             return None
@@ -255,7 +280,7 @@ class EngineMachine:
         self._look()
 
     def use_level(self, level: int) -> None:
-        self.replication.log.use_level(level)
+        self.replication.log.use_level(max(level, self.first_level))
 
     def dictionary_text(self) -> str:
         return self.replication.log.dictionary_text()

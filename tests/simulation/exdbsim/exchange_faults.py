@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING
 from exdbsim.exchange_machine import RENAMINGS
 from exdbsim.faults import Faults
 from exdbsql.cluster.core.phases import NORMAL
-from exdbsql.schema.types import codec
 
 if TYPE_CHECKING:
     from exdbsim.exchange_world import ExchangeWorld
@@ -56,8 +55,9 @@ class ExchangeFaults(Faults):
         able = [n for n in there if n.replica.core.phase == NORMAL and not n.replica.core.membership.leaving]
         if able and world.faults:
             node, text = world.rng.choice(able), world.rng.choice(RENAMINGS)
-            node.waiting[node.replica.submit(codec.pack(["ddl", text]))] = world.now
-            world.turn(node)
+            if (command := node.machine.ddl_command(text, world.rng)) is not None:
+                node.waiting[node.replica.submit(command)] = world.now
+                world.turn(node)
 
     def _cut_off(self) -> None:
         ids = {node.id for node in self.world.nodes}

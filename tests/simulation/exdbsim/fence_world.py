@@ -15,7 +15,6 @@ from exdbsim.machine import Model, command
 from exdbsim.table_lock_world import TableLockWorld, TableSession, conflict
 from exdbsql.cluster.core.entries import Append
 from exdbsql.cluster.core.phases import IN_CLUSTER
-from exdbsql.cluster.features import LOCK_EPOCHS
 from exdbsql.cluster.locks.client import CommitLocks
 from exdbsql.cluster.locks.table import LockRequest
 from exdbsql.cluster.replica.lock_epochs import NO_EPOCH
@@ -50,7 +49,7 @@ class FenceSession(TableSession):
 
     def enter_epoch(self):
         client = self.service.client
-        if not self.world.hosts[self.node.id].has_epochs():
+        if self.world.lacks_level(self.node):
             self.later(self.end)
         elif client.epoch == NO_EPOCH or client.has_ended(client.epoch):
             round_trip = LockRequest(self.owner, ("round trip",), set(), modes.ACCESS_SHARE_LOCK)
@@ -106,8 +105,6 @@ class Witness(Model):
 
 
 class FenceWorld(TableLockWorld):
-    level = LOCK_EPOCHS
-
     def __init__(self, seed, trace=False, **options):
         super().__init__(seed, trace, machine=partial(Witness, self), **options)
         self.proposed, self.last_commits = {}, {}
@@ -131,8 +128,6 @@ class FenceWorld(TableLockWorld):
             self.start(node)
         self.heal()
         assert self.run_until(20_000, self.all_ready)
-        self.nodes[0].replica.submit_feature_level(self.level)
-        assert self.run_until(40_000, lambda: all(host.has_epochs() for host in self.hosts.values()))
         self.faults = True
         self.at(10, self.client)
         self.at(300, self.outage)

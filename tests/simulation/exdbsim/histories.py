@@ -12,7 +12,6 @@ from random import Random
 from unittest.mock import patch
 
 from exdbsim.checks import Violation
-from exdbsim.durable_machine import DurableMachine
 from exdbsim.placed_exchanges import PlacedExchanges
 from exdbsim.staged_exchanges import StagedDurableExchanges
 from exdbsql.engine.database import Database
@@ -23,8 +22,6 @@ from exdbsql.engine.history.reader import HistoryGapError, Reader
 from exdbsql.engine.history.recorder import ARCHIVE, History
 from exdbsql.engine.history.segments import SegmentFiles
 from exdbsql.engine.query.dictionary import new_dictionary
-from exdbsql.replication.durability.node_storage import NodeStorage
-from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import BusyError
 from exdbsql.schema.model.objects.table import REPLICATED, TableKind
 
@@ -63,18 +60,6 @@ def _contents(store):
     return rows, store.distributed and store.distributed.get_many(sorted(rows))
 
 
-class ResolvingMachine(DurableMachine):
-    """Logs the result of DDL, as nodes do at the feature level of the history."""
-
-    ddl_share = 0
-
-    def _works(self):
-        return *super()._works(), *[self._define] * 2
-
-    def _define(self, transaction, rng):
-        transaction.execute_ddl(*parse_ddl(rng.choice(self.ddl)))
-
-
 class Histories(StagedDurableExchanges):
     """See the module. The history is written only in ticks and checkpoints."""
 
@@ -86,18 +71,19 @@ class Histories(StagedDurableExchanges):
 
     def run(self):
         def sync(_, path):
-            self._synced[path.with_suffix("") if path.suffix == ".new" else path] = path.stat().st_size
+            self._synced[path] = path.stat().st_size
+
+        def create(files, name, pieces, create=SegmentFiles.create):
+            sync(files, path := create(files, name, pieces))
+            return path
 
         with (
-            patch("exdbsim.durable_exchanges.DurableMachine", ResolvingMachine),
             patch("exdbsql.engine.durability.checkpoint_schedules.thread_time", float),
             patch.object(History, "_work", lambda _: None),
             patch.object(History, "close", lambda _: None),
             patch.object(SegmentFiles, "sync", sync),
+            patch.object(SegmentFiles, "create", create),
             patch.object(writer, "SEGMENT_BYTES", 8000),
-            patch.object(NodeStorage, "_saves_disk", lambda _: True),  # This world activates no feature level.
-            patch("exdbsql.replication.state_machine.LEVEL_5_FORMS", 0),  # Its commits have weights all the same.
-            patch("exdbsql.replication.replicator.LEVEL_5_FORMS", 0),
         ):
             super().run()
 

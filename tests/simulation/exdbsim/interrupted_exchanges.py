@@ -12,7 +12,6 @@ from functools import partial
 from exdbsim.exchange_machine import ADDED
 from exdbsim.staged_exchanges import StagedDurableExchanges
 from exdbsql.schema.distribution.shipment import Phase
-from exdbsql.schema.types import codec
 
 CHECKPOINT_CHANCE = 0.3
 """For each step that follows a logged piece."""
@@ -64,14 +63,16 @@ class InterruptedExchanges(StagedDurableExchanges):
             self._die(node)
 
     def _alter(self, node):
-        """Propose DDL for a table that is being installed, and return the number of the proposal."""
+        """Propose DDL for a table that is being installed, and return the number of the proposal, or None."""
         table = self.rng.choice(sorted(node.machine.engine.installing, key=lambda store: store.name)).definition
         name, value = self.rng.choice(list(ADDED.items()))
         is_there = any(column.name == name for column in table.columns)
         action = f"DROP COLUMN {name}" if is_there else f"ADD COLUMN {name} int NOT NULL DEFAULT {value}"
+        if (command := node.machine.ddl_command(f"ALTER TABLE {table.name} {action}", self.rng)) is None:
+            return None
         self.say(f"{node.id} pauses an installation for {action} of {table.name}")
         self.counts["alterations"] += 1
-        number = node.replica.submit(codec.pack(["ddl", f"ALTER TABLE {table.name} {action}"]))
+        number = node.replica.submit(command)
         node.waiting[number] = self.now
         self.at(0, partial(self.turn, node))
         return number

@@ -11,7 +11,6 @@ from functools import partial
 from exdbsim.fence_world import FenceSession, FenceWorld
 from exdbsim.lock_world import KEYS, SimulatedHost
 from exdbsql.cluster.core.entries import Append
-from exdbsql.cluster.features import LEVEL_5_FORMS
 from exdbsql.cluster.locks.overlap import ALL
 from exdbsql.cluster.locks.table import LockRequest
 from exdbsql.schema.isolation import lock_modes as modes
@@ -55,7 +54,6 @@ class LoanSession(FenceSession):
 
 
 class LoanWorld(FenceWorld):
-    level = LEVEL_5_FORMS
     session = LoanSession
 
     def __init__(self, seed, trace=False):

@@ -4,8 +4,7 @@ With faults, a lock may be lost and certification aborts the loser. Without faul
 commit under a lock aborts, every session makes progress, and no lock remains at the end. That phase begins with an
 orderly change of leader, which must preserve the locks.
 
-Most commits release their locks on the leader. Some sessions act as those of release 9c5b04e6: they take no lock, and
-commit only if it is free. Some request all their locks in one message.
+Most commits release their locks on the leader. Some sessions request all their locks in one message.
 """
 
 from functools import partial
@@ -17,7 +16,6 @@ from exdbsim.world import World
 from exdbsql.cluster.core.phases import ENDED, IN_CLUSTER
 from exdbsql.cluster.features import MemberLevels
 from exdbsql.cluster.host.lock_host import NodeLockHost
-from exdbsql.cluster.locks import messages
 from exdbsql.cluster.locks.client import CommitLocks
 from exdbsql.cluster.locks.overlap import ALL
 from exdbsql.cluster.locks.table import DEADLOCK, GRANTED, LockRequest
@@ -29,7 +27,6 @@ SPACE = ("row", 1)
 KEYS = (10, 11, 12)
 SESSIONS = 2
 TRANSACTIONS = 4
-REFUSED = object()
 
 
 class SimulatedHost(NodeLockHost):
@@ -50,7 +47,6 @@ class SimulatedHost(NodeLockHost):
 class Session:
     space = SPACE
     origin = None
-    postponed = ()
 
     def __init__(self, world, node, number):
         self.world, self.node, self.owner = world, node, (node.id, number + 1)
@@ -79,7 +75,7 @@ class Session:
         self.is_idle = not (world.faults or (world.is_strict and self.commits < TRANSACTIONS))
         if not self.is_idle:
             self.make_plan(world.rng)
-            self.later(self.commit_if_free if world.rng.random() < 0.3 else self.step)
+            self.later(self.step)
 
     @property
     def has_committed(self):
@@ -89,11 +85,6 @@ class Session:
     @property
     def relies_on_locks(self):
         return self.origin is None or not self.has_committed
-
-    def commit_if_free(self):
-        self.snapshot = self.node.replica.core.applied
-        self.postponed = [LockRequest(self.owner, self.space, {key}, mode) for key, mode in self.plan]
-        self.commit()
 
     def make_plan(self, rng):
         self.plan = [(rng.choice(KEYS), rng.choice([SHARED, EXCLUSIVE]))] * rng.randrange(2)
@@ -148,43 +139,18 @@ class Session:
         if core.phase not in IN_CLUSTER or core.membership.leaving:
             self.end()
             return
-        is_void = not self.postponed and self.world.rng.random() < 0.1
-        self.expects_abort = is_void
-        data = command(self.key, -100 if is_void else self.snapshot, 0)
-        if self.postponed:
-            number = self.propose_conditionally(data)
-        elif self.world.rng.random() < 0.8:
+        self.expects_abort = self.world.rng.random() < 0.1
+        data = command(self.key, -100 if self.expects_abort else self.snapshot, 0)
+        if self.world.rng.random() < 0.8:
             number = self.world.hosts[self.node.id].submit(data, CommitLocks(self.owner))
         else:
             number = self.node.replica.submit(data)
-        if number:
-            self.origin = Origin(self.node.id, self.incarnation, number)
-            self.world.committing[self.incarnation, number] = self
-        else:
-            self.decided(REFUSED)
-
-    def propose_conditionally(self, data):
-        """Send the command in a lock message. Only a retry sends the read mark that has its number."""
-        replica, epoch = self.node.replica, self.service.epoch
-        core, outbox = replica.core, replica._outbox
-        replica._route_proposals()
-        if epoch is None or epoch[0] != core.term or outbox._sent_up_to < outbox.next_number - 1:
-            return 0
-        if core.leader == core.id and not core.leading.accepts():
-            return 0  # A leader retries nothing. In a real cluster, only the followers of that release send it these.
-        number = outbox._sent_up_to = replica.submit_read_mark()
-        proposal = (core.cluster, core.incarnation, number, outbox._low(), data)
-        self.service.client._send(
-            (messages.COMMIT_IF_FREE, tuple(map(messages.to_wire, self.postponed)), proposal), True
-        )
-        return number
+        self.origin = Origin(self.node.id, self.incarnation, number)
+        self.world.committing[self.incarnation, number] = self
 
     def decided(self, result):
-        """A session commits again under its locks, or takes the locks that it has postponed."""
-        postponed, self.postponed = self.postponed, ()
-        if postponed and result is None and not self.has_committed:
-            result = REFUSED
-        if result is not None and (postponed or self.expects_abort):
+        """After an expected abort, a session commits again under its locks."""
+        if result is not None and self.expects_abort:
             self.origin = None
             self.later(self.step, 30)
         else:
@@ -198,12 +164,14 @@ class Session:
         self.later(self.end, 2)
 
     def end(self):
-        self.held, self.pending, self.origin, self.postponed = {}, None, None, ()
+        self.held, self.pending, self.origin = {}, None, None
         self.service.client.release(self.owner)
         self.begin()
 
 
 class LockWorld(World):
+    activates_level = True
+
     def __init__(self, seed, trace=False, ranks=(1, 1, 1), **options):
         super().__init__(seed, trace=trace, gentle=True, ranks=ranks, **options)
         self.hosts, self.committing, self.sessions = {}, {}, []
@@ -267,7 +235,7 @@ class LockWorld(World):
     def deliver_lock_frame(self, sender, target, ends, frame):
         if target.up and ends == (sender.incarnation, target.incarnation) and (sender.id, target.id) not in self.cut:
             self.say(f"{sender.id}→{target.id} locks {frame[1:]}")
-            self.hosts[target.id].service.receive(sender.id, frame[1:])
+            self.hosts[target.id].receive(sender.id, frame[1:])
             self.turn(target)
 
     def settle(self, forced=False):
@@ -312,9 +280,6 @@ class EscalatingSession(Session):
         """Like SKIP LOCKED, a session that has passed all holders does not wait for them later."""
         self.skips = (self.skips and ALL in self.held) or not super().may_wait()
         return not self.skips
-
-    def commit_if_free(self):
-        self.step()
 
     def excludes(self, key, mode):
         return key in self.held
@@ -366,8 +331,6 @@ class AdvisorySession(Session):
                 raise Violation(f"session {self.owner} did not notice that it lost its lock")
             periods.append((self.since, until))
         self.committed(None)
-
-    commit_if_free = step
 
     def begin(self):
         self.is_idle = False

@@ -28,6 +28,7 @@ from exdbsql.replication import commit_ids
 from exdbsql.replication.commit_ids import BoundCommitId, CommitRegistry, refusal
 from exdbsql.replication.state_machine import transaction_command
 from exdbsql.schema.errors import Error, NoQuorumError
+from exdbsql.schema.types import codec
 
 FEW = 4
 STALE = 0.1
@@ -39,6 +40,8 @@ LATE = 0.1
 
 class _Asked:
     """The cluster node of a `Replication`, as far as the question needs it."""
+
+    feature_level = EngineMachine.first_level
 
     def __init__(self, node: SimNode, rng: Random) -> None:
         self._node = node
@@ -106,8 +109,8 @@ class NamingMachine(EngineMachine):
 
     def apply(self, index: int, origin: Origin, command: bytes) -> object:
         result = super().apply(index, origin, command)
-        if command[:1] == b"T":
-            name = command[1 : 1 + commit_ids.NAME_BYTES]
+        if self._is_transaction(command):
+            name = command[1 : 1 + commit_ids.NAME_BYTES] if command[:1] == b"T" else codec.unpack(command)[1]
             if origin.node_id == self.node_id and name[: commit_ids.SESSION_BYTES] in self._requests:
                 self._idle.append(name[: commit_ids.SESSION_BYTES])
             took_effect = not isinstance(result, Exception)

@@ -50,7 +50,6 @@ class PartialReplicas(Scenario):
         self.has_restores, self.storage = seed % 5 < 2, "disk" if seed % 7 == 6 else "memory"
         self.versions, self.live = count(1), {}
         self.evicted = defaultdict(set)  # versions by node and key
-        self.evicts_tombstones = seed >= 1000  # A site does so in a sweep, from feature level 3 on.
         self.is_strict = seed % 11 > 7
         self.ancestors = defaultdict(set)  # by version
         self.winners = set()  # versions that a conflict has given a new dot

@@ -7,14 +7,12 @@ from unittest.mock import patch
 
 from exdbsim.durable_exchanges import DurableExchanges
 from exdbsim.staged_exchanges import StagedExchanges
-from exdbsql.engine.distributed.exchange_log import ExchangeLog
 from exdbsql.engine.distributed.prepared_exchange import PreparedExchange
 from exdbsql.engine.mvcc import moves
 from exdbsql.engine.mvcc.dots import dot_space
 from exdbsql.engine.placement import settings
 from exdbsql.engine.placement.placement import Placement
 from exdbsql.replication.detached.detachment import KeptTables
-from exdbsql.replication.durability.node_storage import NodeStorage
 from exdbsql.schema.model.objects.table import TableKind
 
 OPTIONS = ("disk", "auto", "memory")
@@ -62,17 +60,4 @@ class PlacedExchanges(StagedExchanges):
 
 
 class PlacedDurableExchanges(PlacedExchanges, DurableExchanges):
-    """The same with real data directories. With odd seeds, checkpoints take the forms of feature level 3."""
-
-    def run(self):
-        kept_records = ExchangeLog.kept_records
-
-        def in_either_form(exchange):
-            with patch.object(exchange._database.features, "sends_keys", self.seed % 2 == 1):
-                return kept_records(exchange)
-
-        with (
-            patch.object(NodeStorage, "_saves_disk", lambda _: self.seed % 2 == 1),
-            patch.object(ExchangeLog, "kept_records", in_either_form),
-        ):
-            super().run()
+    """The same with real data directories."""

@@ -16,7 +16,6 @@ from exdbsim.engine_machine import EngineMachine
 from exdbsim.scenario import Scenario
 from exdbsql.cluster.replica.replica import Replica
 from exdbsql.replication.logged_sequences import SET
-from exdbsql.replication.ranges.grants import SEQUENCE_RANGES
 from exdbsql.replication.ranges.own_ranges import OwnRanges
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.types import codec
@@ -51,6 +50,9 @@ class RangeMachine(EngineMachine):
         if (fields := codec.unpack(command))[0] == SET:
             self.world.floors[index] = abs(fields[2] - fields[3])
         return result
+
+    def _enter_in_ledger(self, transaction, rng):
+        """There is no ledger."""
 
     def _look(self):
         """The tables stay empty."""
@@ -94,7 +96,6 @@ class RangeWorld(Scenario):
         self.nodes = [Node(self.consensus, one, None if seed % 5 == 4 else Disk()) for one in range(3)]
 
     def run(self):
-        self.nodes[0].commit(SEQUENCE_RANGES, submit=Replica.submit_feature_level)
         self.consensus.begin_faults()
         common = [self.draw] * 8 + [self.ask, self.advance, self.renew] * 3
         faults = [self.crash, self.stop, self.wipe, self.fill_disk, self.return_to_copy, self.set_and_crash]
@@ -199,7 +200,9 @@ class RangeWorld(Scenario):
             self.draw(node, 30)
 
     def alter(self, node):
-        node.commit(codec.pack(["ddl1", f"ALTER SEQUENCE s INCREMENT {self.sign * self.rng.choice((1, 2, 3))}"]))
+        node.catch_up()
+        step = self.rng.choice([one for one in (1, 2, 3) if one != abs(node.sequence.increment)])
+        node.commit(node.machine.ddl_command(f"ALTER SEQUENCE s INCREMENT {self.sign * step}", self.rng))
 
     def lose_the_end_of_the_log(self):
         """Node 0 forces a recovery from an older log. The others keep their rows and disks, and join it."""

@@ -23,7 +23,6 @@ class ReplicaNetwork(ScenarioNetwork):
         con.session.engine.clock_us = lambda: EPOCH_US + 10 * (next(self.ticks) + skew)
         node = self.start(node_id, con.session.engine, lambda: None)
         node.con, node.folder = con, folder
-        node.engine.features.sends_keys = self.scenario.evicts_tombstones
         return node
 
     def copy(self, node):

@@ -18,7 +18,7 @@ from unittest.mock import patch
 
 from exdbsim.engine_machine import dictionary_of
 from exdbsim.scenario import Scenario
-from exdbsql.cluster.features import LEVEL_5_FORMS
+from exdbsql.cluster.features import SUPPORTED_LEVEL
 from exdbsql.cluster.host.peer_calls import PeerCalls
 from exdbsql.cluster.replica.status import ReplicaStatus
 from exdbsql.cluster.state_machine import Origin
@@ -38,7 +38,7 @@ LONG_ROWS = 60
 AMPLE_BYTES = 1 << 28
 ROW_OVERHEAD_BYTES = 200
 """An upper bound on what a row takes besides its text."""
-BAD_LINKS = "absent", "lost", "confined", "silent", "older"
+BAD_LINKS = "absent", "lost", "confined", "silent", "failing"
 LACKS = *BAD_LINKS, "on disk", "prefers disk", "pressure", "limit", "limit", "buffer", "buffer"
 
 
@@ -58,7 +58,7 @@ class Answer:
 class Member:
     """An engine, and what its `Replication` needs of a cluster node."""
 
-    feature_level = LEVEL_5_FORMS
+    feature_level = SUPPORTED_LEVEL
     reads = SimpleNamespace(is_current=lambda: True)
 
     def __init__(self, world, node_id):
@@ -103,7 +103,7 @@ class Member:
             return answer
         delay_s = world.rng.choice((0, 0.9)) * peer_builds.SILENCE_S
         answer, service = Answer(world, inf if peer.lack == "silent" else delay_s), peer.replication._builds
-        peer.calls.service = service._fallback if peer.lack == "older" else service
+        peer.calls.service = service._fallback if peer.lack == "failing" else service
         self.calls.call(node_id, arguments, answer.call.settle)
         return answer
 
@@ -129,7 +129,7 @@ class Member:
     def can_commit(self, *_):
         return True
 
-    supports_level = wants_clients = can_commit
+    wants_clients = can_commit
 
     def descriptors(self):
         return []
@@ -137,7 +137,7 @@ class Member:
     def _do_nothing(self, *_, **__):
         pass
 
-    require_quorum = require_level = read_mark = wait_ready = wait_applied_everywhere = _do_nothing
+    require_quorum = read_mark = wait_ready = wait_applied_everywhere = _do_nothing
     refuse_in_callback = stop = close = _do_nothing
 
 

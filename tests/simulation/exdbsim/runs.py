@@ -16,6 +16,7 @@ from exdbsim.cancelled_exchanges import CancelledDurableExchanges, CancelledExch
 from exdbsim.chain import Chain
 from exdbsim.chain_counters import ChainCounters
 from exdbsim.chain_deletes import ChainDeletes
+from exdbsim.chain_lagging import ChainLagging
 from exdbsim.checks import Excused
 from exdbsim.column_merging import ColumnChain, ColumnMerging
 from exdbsim.column_world import ColumnWorld
@@ -37,6 +38,7 @@ from exdbsim.locked_rows import LockedRows
 from exdbsim.long_snapshots import Backlogged, Cramped, MixedPlaces, Paced
 from exdbsim.machine import Machine, Model
 from exdbsim.migration_machine import MigrationMachine
+from exdbsim.moving_rows import MovingRows
 from exdbsim.newest_under_filters import NewestUnderFilters
 from exdbsim.partial_replicas import PartialReplicas
 from exdbsim.placed_exchanges import PlacedDurableExchanges, PlacedExchanges
@@ -127,6 +129,7 @@ KINDS: dict[str, Callable[[int, bool], Life]] = {
     "partial": lambda seed, trace: PartialReplicas(seed),
     "newest": lambda seed, trace: NewestUnderFilters(seed),
     "quarantine": lambda seed, trace: Quarantining(seed),
+    "moving-rows": lambda seed, trace: MovingRows(seed),
     "ways-out": lambda seed, trace: WaysOut(seed),
     "ways-out-by-column": lambda seed, trace: WaysOutByColumn(seed),
     "counters": lambda seed, trace: Counting(seed),
@@ -140,6 +143,7 @@ KINDS: dict[str, Callable[[int, bool], Life]] = {
     "chain": lambda seed, trace: Chain(seed),
     "chain-counters": lambda seed, trace: ChainCounters(seed),
     "chain-deletes": lambda seed, trace: ChainDeletes(seed),
+    "chain-lagging": lambda seed, trace: ChainLagging(seed),
     "aborts": lambda seed, trace: SiteAborts(seed),
     "policies": lambda seed, trace: PolicyWorld(seed),
     "ranges": lambda seed, trace: RangeWorld(seed),

@@ -65,18 +65,18 @@ class SequenceMachine(EngineMachine):
     def command(self, rng):
         return None
 
-    def use_level(self, level):
-        super().use_level(self.world.level)
-
     def apply(self, index, origin, command):
         result = super().apply(index, origin, command)
         history, entry = self.world.history_of(self.world.nodes[self.node_id]), codec.unpack(command)
         if entry[0] == SET:
             history.regions[entry[2] // REGION] = index
-        elif entry[0] == "ddl1":
+        elif entry[0] == "resolved" and result is None:
             history.increments[index] = self.sequence.increment
             self.world.counts["adapted blocks"] += self.values.has_values({self.sequence: 1})
         return index if result is None else result
+
+    def _enter_in_ledger(self, transaction, rng):
+        """There are no rows."""
 
     def _look(self):
         """There are no rows."""
@@ -125,7 +125,10 @@ class Session:
         self.host.service.client.call(wanted, lambda result: then(result[0]))
 
     def propose(self, entry, then):
-        self.world.loops[self.node.id].proposals.ask(partial(self.node.replica.submit, codec.pack(entry)), then)
+        self.submit(codec.pack(entry), then)
+
+    def submit(self, command, then):
+        self.world.loops[self.node.id].proposals.ask(partial(self.node.replica.submit, command), then)
 
     def draw(self):
         self.call(self.world.rng.choice((1, 1, 1, 5)), partial(self.drawn, self.history.floor, self.history.altered_at))
@@ -173,8 +176,7 @@ class Session:
 
     def set(self):
         value, step = next(self.world.regions) * REGION, self.machine.sequence.increment
-        distance = [step] * (self.world.level > 1)
-        self.propose([SET, self.machine.sequence.id, value + step, *distance], partial(self.was_set, value))
+        self.propose([SET, self.machine.sequence.id, value + step, step], partial(self.was_set, value))
 
     def was_set(self, value, index):
         if isinstance(index, int):
@@ -182,7 +184,8 @@ class Session:
         self.rest()
 
     def alter(self):
-        self.propose(["ddl1", f"ALTER SEQUENCE s INCREMENT {self.world.rng.choice(INCREMENTS)}"], self.was_altered)
+        step = self.world.rng.choice([one for one in INCREMENTS if one != self.machine.sequence.increment])
+        self.submit(self.machine.ddl_command(f"ALTER SEQUENCE s INCREMENT {step}", self.world.rng), self.was_altered)
 
     def was_altered(self, index):
         if isinstance(index, int):
@@ -191,12 +194,12 @@ class Session:
 
 
 class SequenceWorld(Leases):
+    activates_level = True
     peers_of, post_lock_frame = LockWorld.peers_of, LockWorld.post_lock_frame
 
     def __init__(self, seed, trace=False):
         ranks, machine = (1,) * (5 if seed % 5 == 4 else 3), partial(SequenceMachine, self)
         super().__init__(seed, trace=trace, gentle=True, machine=machine, ranks=ranks, disks=seed % 3 == 0)
-        self.level = 1 if seed % 4 == 3 else 2
         self.weights = (30, 4, self.rng.choice((0, 15)), self.rng.choice((0, 1)), self.rng.choice((0, 1, 3)))
         self.hosts, self.loops, self.regions, self.is_over = {}, {}, itertools.count(1), False
         self._histories, self._confirming, self._tokens = defaultdict(History), {}, itertools.count()
@@ -285,7 +288,7 @@ class SequenceWorld(Leases):
             super().settle(forced)
 
     def check_without_faults(self):
-        if self.level > 1 and len(self.alive()) > 1:
+        if len(self.alive()) > 1:
             self.count_across_a_transfer()
         if len(self.alive()) > 2:
             self.count_beside_a_paused_leader()

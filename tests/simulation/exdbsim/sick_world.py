@@ -16,7 +16,6 @@ from exdbsql.cluster.core.entries import REVOKE
 from exdbsql.cluster.core.health_states import DAMAGED, FULL
 from exdbsql.cluster.core.phases import LEADER
 from exdbsql.cluster.core.ready import HealthChanged
-from exdbsql.cluster.features import LOCK_EPOCHS
 from exdbsql.cluster.locks.table import LockRequest
 from exdbsql.cluster.replica.lock_epochs import EPOCH, NO_EPOCH
 
@@ -32,7 +31,6 @@ SHAPES = {
     "learner": (1, 1, 1, 0),
     "site": (1, 1, 1, 0),
     "one voter": (1, 0, 0),
-    "old peer": (1, 1, 1),
 }
 SICKNESSES = {
     "hung disk": {"sync_ms": FOREVER_MS},
@@ -87,7 +85,7 @@ class WaitingSession(FenceSession):
             if self.world.is_harmless:
                 raise Violation(f"session {self.owner} lost its locks without need")
             self.later(self.end)
-        elif self.node.replica.config.stall_ms and self.world.rng.random() < 0.3:  # an old peer knows no lost nodes
+        elif self.world.rng.random() < 0.3:
             self.world.hosts[self.node.id].wait_applied_everywhere(self.finish)
         else:
             self.finish()
@@ -109,8 +107,7 @@ class SickWorld(TimedWorld):
         """The nodes that must not be excluded."""
 
     def settings(self, node):
-        last = {"site": {"hub_only": True}, "old peer": {"stall_ms": 0, "leader_timeout_ms": 0}}
-        return self.timing | (last.get(self.shape, {}) if node is self.nodes[-1] else {})
+        return self.timing | {"hub_only": self.shape == "site" and node is self.nodes[-1]}
 
     def run(self):
         try:
@@ -123,8 +120,6 @@ class SickWorld(TimedWorld):
         for node in self.nodes:
             self.start(node)
         self.require(self.all_ready, "no cluster forms")
-        self.when_awake(self.nodes[0], partial(self.nodes[0].replica.submit_feature_level, LOCK_EPOCHS))
-        self.require(lambda: all(host.has_epochs() for host in self.hosts.values()), "the level is not activated")
         self.sessions = [WaitingSession(self, node, 0) for node in self.nodes]
         self.start_sessions()
         for node in self.nodes:
@@ -220,11 +215,8 @@ class SickWorld(TimedWorld):
         self.spared = {node.id for node in healthy}
         own = self.hosts[leader.id].condition
         has_resigned = leader.replica.core.health._deliveries._factor > 1  # it now allows more than the fault's delay
-        if own.builds_up or (own.bulk_ms and (has_resigned or self.shape == "old peer")):
+        if own.builds_up or (own.bulk_ms and has_resigned):
             self.observe_slow_leader(own, healthy)
-            return
-        if self.shape == "old peer" and 100 < own.sync_ms < FOREVER_MS:  # no quorum reports faster disks
-            self.observe_slow_work(healthy, 8 * own.sync_ms, elections=1)
             return
         self.observe(healthy, COMMIT_MS, lock_ms, elections=len(victims) * (leader in victims))
         if self.leader() in victims and self.shape != "one voter":
@@ -256,8 +248,6 @@ class SickWorld(TimedWorld):
                 self.cut.clear()
                 self.relink_all()
             self.run_until(self.now + 25 * sync_ms)
-            if self.shape == "old peer":  # its fixed timeouts interrupt each slow election
-                return
             self.require(
                 lambda: not any(one.service.client.has_ended(one.epoch) for one in self.sessions),
                 "a transaction that lost its locks at the onset takes too long",
@@ -291,7 +281,7 @@ class SickWorld(TimedWorld):
 
     def freeze_in_turn(self, sickness, rest_ms):
         """One node after another falls silent for longer than the usual timeouts."""
-        if self.shape in ("old peer", "site"):  # these nodes have fixed timeouts
+        if self.shape == "site":  # a site has fixed timeouts
             return
         self.is_harmless, self.spared = True, set(self.hosts)
         for host in self.hosts.values():

@@ -22,9 +22,6 @@ class SkippingSession(Session):
     def make_plan(self, rng):
         self.plan = [None]
 
-    def commit_if_free(self):
-        self.step()
-
     def step(self):
         if self.plan:
             self.plan, self.began = [], self.world.now

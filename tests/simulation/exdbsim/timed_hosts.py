@@ -17,7 +17,7 @@ from exdbsim.lock_world import SimulatedHost
 from exdbsim.reads import Leases
 from exdbsql.cluster.core.entries import Append
 from exdbsql.cluster.core.health_states import HEALTHY
-from exdbsql.cluster.core.messages import HealthReport, PreVote, PreVoteReply, SnapshotChunk
+from exdbsql.cluster.core.messages import PreVote, PreVoteReply, SnapshotChunk
 from exdbsql.cluster.host.apply_wait import ApplyWait
 from exdbsql.cluster.host.current_reads import LEASE_MS
 
@@ -134,6 +134,7 @@ class TimedHost(SimulatedHost):
         if self.condition.has_large_commit:
             self._core.health.expect_pauses()
         self._replica.tick(world.clock(self.node))
+        world.activate_level(self.node)
         if world.now >= self.status_at:
             self.status_at = world.now + STATUS_MS
             self.refresh()
@@ -155,7 +156,7 @@ class TimedHost(SimulatedHost):
     def peer_up(self, peer):
         config = peer.replica.config
         self.world.linked[self.node.id, peer.id] = peer.incarnation
-        self._replica.peer_connected(peer.id, peer.incarnation, config.hub_only, reports_health=config.stall_ms > 0)
+        self._replica.peer_connected(peer.id, peer.incarnation, config.hub_only)
         self.service.peer_lost(peer.id)
 
     def peer_down(self, peer):
@@ -208,8 +209,6 @@ class TimedWorld(FenceWorld, Leases):
         )
         if is_binding and getattr(message, "term", 0) > self.hosts[sender].saved_term:
             raise Violation(f"node {sender} names an unsaved term in {message}")
-        if isinstance(message, HealthReport) and not self.nodes[to].replica.config.stall_ms:
-            raise Violation(f"node {to} cannot decode a health report")
         self.carry(sender, to, partial(self.step, sender, message), isinstance(message, (Append, SnapshotChunk)))
 
     def step(self, sender, message, host):

@@ -24,6 +24,7 @@ from exdbsql.cluster.core.configuration import Member
 from exdbsql.cluster.core.messages import Message
 from exdbsql.cluster.core.phases import ENDED, IN_CLUSTER, LEFT, STOPPED
 from exdbsql.cluster.core.ready import Event, Ready
+from exdbsql.cluster.features import SUPPORTED_LEVEL
 from exdbsql.cluster.replica.replica import Replica
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.schema.errors import CommitOutcomeUnknownError
@@ -49,6 +50,8 @@ class World:
     """One cluster's life."""
 
     timing = TIMING
+    activates_level = False
+    """Whether the leader activates the newest feature level, as in a new cluster. A lock server needs that."""
 
     def __init__(
         self,
@@ -231,7 +234,14 @@ class World:
         return [n for n in self.nodes if n.up and n.replica.core.phase not in ENDED]
 
     def all_ready(self) -> bool:
-        return all(n.up and n.replica.status().ready for n in self.nodes)
+        return all(n.up and n.replica.status().ready and not self.lacks_level(n) for n in self.nodes)
+
+    def lacks_level(self, node: SimNode) -> bool:
+        return self.activates_level and node.replica.feature_level < SUPPORTED_LEVEL
+
+    def activate_level(self, node: SimNode) -> None:
+        if self.lacks_level(node) and node.replica.core.leading.accepts():
+            node.replica.submit_feature_level(SUPPORTED_LEVEL)
 
     def at_rest(self) -> bool:
         alive = self.alive()
@@ -297,6 +307,7 @@ class World:
     def tick(self, node: SimNode, incarnation: int) -> None:
         if node.up and node.incarnation == incarnation:
             node.replica.tick(self.clock(node))
+            self.activate_level(node)
             self.turn(node)
             self.at(self.rng.randrange(40, 60), lambda: self.tick(node, incarnation))
 

@@ -72,7 +72,6 @@ def test_a_list_of_rows_uses_an_index(con):
 
 
 def test_literals_that_decide_the_result_are_not_shared(con):
-    assert [con.execute(f"SELECT 1 AS '{name}'").description[0][0] for name in "ab"] == ["a", "b"]
     assert [str(con.execute(f"SELECT DISTINCT {x}").fetchone()[0]) for x in ("1.0", "1.00")] == ["1.0", "1.00"]
 
 

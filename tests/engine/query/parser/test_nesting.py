@@ -70,6 +70,7 @@ def test_deep_nesting(con: exdbsql.Connection, begin: str, inner: str, end: str,
     assert one(con, f"SELECT {begin * DEEP}{inner}{end * DEEP} FROM t WHERE a = 1") == value
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("form", "leaf", "value"),
     [

@@ -15,6 +15,7 @@ def sizes():
         yield sizes
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("sql", [line for line in SELECTIVE.splitlines() if line.endswith(";")])
 def test_rows_read_do_not_grow(sizes, sql):
     sizes.flat(sql)

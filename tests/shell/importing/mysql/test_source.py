@@ -307,7 +307,7 @@ def test_skipped_statements_and_unknown_clauses_are_listed(importer):
     ("statement", "message"),
     [
         (b"INSERT INTO t VALUES (1,'a'),\n('x','b');", r"line 3.*\bid\b"),
-        (b"INSERT INTO t VALUES (1,'a'),\n(2,'\xe9');", 'line 3, column "v".*--encoding'),
+        (b"INSERT INTO t VALUES (1,'a'),\n(2,'\xe9');", '(?s)line 3, column "v".*--encoding cp1252'),
         (b"INSERT INTO t VALUES (1,'a'),\n(2);", "line 3: expected a row of 2 constants, but found 1"),
         (b"INSERT INTO t VALUES (1,'a'),\n(2,password('a'));", 'line 3: column "v".*function password'),
         (b"INSERT INTO t VALUES (1,(SELECT count(*) FROM t));", "has a subquery"),

@@ -44,9 +44,15 @@ def test_consecutive_inserts_keep_text_that_looks_like_one(migration):
     assert migration.rows("TABLE t") == [(value,) for value in values]
 
 
-def test_escapes_and_invalid_text(migration):
-    migration.dump(b"CREATE TABLE t (a, b); INSERT INTO t VALUES (unistr('a\\u000a\\\\u0041'), '\xe4''');")
-    assert migration.rows("TABLE t") == [("a\n\\u0041", b"\xe4'")]
+def test_escapes_and_another_encoding(migration):
+    script = b"CREATE TABLE t (a, b);\nINSERT INTO t VALUES (unistr('a\\u000a\\\\u0041'),\n'\xe4''');"
+    with pytest.raises(exdbsql.DataError, match="line 3: invalid byte 0xe4") as caught:
+        migration.dump(script)
+    assert "--encoding cp1252" in caught.value.hint
+    with pytest.raises(exdbsql.DataError, match="line 1 or later: .*truncated"):
+        migration.dump(SCRIPT.encode("utf-16")[:-1])
+    migration.dump(script, encoding="cp1252")
+    assert migration.rows("TABLE t") == [("a\n\\u0041", "ä'")]
 
 
 @pytest.mark.parametrize(

@@ -1,1 +1,0 @@
-"""What the nodes of earlier feature levels understand, as recorded from the releases."""

@@ -1,0 +1,6 @@
+"""Alembic runs the migrations in the transaction of `database.migrate`."""
+
+from alembic import context
+
+context.configure(connection=context.config.attributes["connection"])
+context.run_migrations()

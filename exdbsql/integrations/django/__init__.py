@@ -1,0 +1,1 @@
+"""The Django backend ``exdbsql.integrations.django``: Django's own for PostgreSQL, on the folder in ``NAME``."""

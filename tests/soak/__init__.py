@@ -1,0 +1,1 @@
+"""`make soak`: the tests that are too long for CI, within a budget of time."""
