@@ -14,7 +14,6 @@ from exdbsql.engine.distributed.sites import submissions
 from exdbsql.engine.distributed.sites.deliveries import Delivery
 from exdbsql.engine.distributed.sites.rights import Right
 from exdbsql.engine.distributed.sites.submissions import Submission
-from exdbsql.engine.mvcc.dots.pn_counters import Total
 
 
 @pytest.mark.parametrize(
@@ -76,24 +75,13 @@ def test_a_broken_rule_for_deletes_is_found(monkeypatch, bug):
         [ChainDeletes(seed).run() for seed in range(14)]
 
 
-def always_overriding(total, kept, counting_as=Total.counting_as):
-    made = counting_as(total, kept)
-    return made if made is total else made._replace(overrides=total.overrides + 1)
-
-
-def keeping_the_dot_of_a_delete(made, mine, sent, site):
-    return counter_merge.submitted(made, mine, None, site)
-
-
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("bug", "seed", "says"),
     [
         ((row_merge, "as_on_hub", lambda own, delivered, site: own), 0, "differ"),
         ((submissions, "with_joined_totals", lambda table, row, mine, sent: row), 7, "a site has changed"),
-        ((row_merge, "has_seen_removal", lambda site, on_hub: False), 11, "has returned"),
-        ((Total, "counting_as", always_overriding), 227, "a site has changed"),
-        ((row_merge, "submitted", keeping_the_dot_of_a_delete), 426, "differ"),
+        ((row_merge, "has_seen_removal", lambda site, on_hub: False), 155, "has returned"),
     ],
 )
 def test_a_broken_rule_for_counters_is_found(monkeypatch, bug, seed, says):

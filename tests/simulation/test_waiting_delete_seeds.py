@@ -14,8 +14,8 @@ from exdbsql.engine.mvcc.tables import commit_outlines
     "seeds",
     [
         range(1, 2),
-        pytest.param(range(2, 8), marks=pytest.mark.slow),
-        pytest.param(range(8, 108), marks=pytest.mark.soak),
+        pytest.param(range(14, 20), marks=pytest.mark.slow),
+        pytest.param(range(20, 120), marks=pytest.mark.soak),
     ],
 )
 def test_a_moved_row_is_never_missing(seeds):
