@@ -25,15 +25,17 @@ Rows from a source S are merged at a target T by these rules (R10, version-vecto
 12. Each voter judges a site's change alone, so it can clash with another voter's rows. Between trusted nodes, a
     conflict or violation in which one row has a site as its author therefore goes to the quarantine, in any table.
 13. A reload gets all rows of S. T also takes those that it has evicted, and removes those that S has seen and lacks.
-14. One of several judging voters refuses a site's change that it cannot tell from a blind write while it lags. It refuses
-    no more, because a site that gathers from busy voters is always ahead of each. A sole judge refuses nothing,
-    because what it lacks may be lost for good.
+14. A site's change may continue a version that the voter lacks. The voter then cannot tell it from a blind write.
+    If another voter can bring that version, it refuses the change (40001). Otherwise the version may be lost for good,
+    so it takes the change and logs its own row as a loser. It judges all other changes, because a site that gathers
+    from busy voters is always ahead of each. If a relay passes on another node's version, and policies can hide rows
+    from it, the voter likewise takes that version and logs its own.
 
 Other commits run between the pieces. A decision to take a row stays valid because its key is reserved in the same step.
 A decision to skip one stays valid because T's knowledge only grows.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import cache, partial
 from typing import TYPE_CHECKING, Final, Protocol
@@ -102,6 +104,7 @@ from exdbsql.schema.distribution.shipment import (
 )
 from exdbsql.schema.errors import DataError, ProtocolError
 from exdbsql.schema.model.objects.conflict_policy import NEWEST_WINS
+from exdbsql.schema.model.row_security import may_see_reported_rows
 from exdbsql.schema.threads.steps import BYTES_PER_ROW, Steps
 from exdbsql.schema.types.codec import is_identical
 
@@ -154,8 +157,11 @@ class RowMerge:
         self._counting = CounterMerge(table, self._resolver, self._log_conflict) if table.counters else None
         self._columns: ColumnMerge | None = None
         self._states = states = row_states_of(self._store, database.dictionary, database.origin)
+        site = rights.admission(source)
+        self._relays_under_policies = bool(
+            site and site.relays and not may_see_reported_rows(database.dictionary, table.name, site.role)
+        )
         if table.merges_columns and states:
-            site = rights.admission(source)
             self._columns = ColumnMerge(database, states, keep, source if site and not site.relays else None)
         self._joined: dict[Key, Joined] = {}  # what a submission has judged of the present piece
         self._newest_wins = table.on_conflict == NEWEST_WINS and not table.counters
@@ -455,8 +461,9 @@ class RowMerge:
             return False
         stored = list(filter(None, own_dots := self._dots.get_many(changes.keys)))
         if self._columns is None:
-            # `_is_later` and `_may_hide` refute the vector of a site.
-            needs_times = bool(stored and self._submission and (self._newest_wins or changes.provenances))
+            # `_is_later` and `_skips` refute the vector of a site.
+            is_doubtful = self._newest_wins or changes.provenances or self._relays_under_policies
+            needs_times = bool(stored and self._submission and is_doubtful)
         elif self._submission:  # Its stamps are not verified yet.
             needs_times = bool(stored or changes.provenances)
         else:  # A site's row may have more than its dot tells (rule 7 of column_merge.py).
@@ -470,26 +477,32 @@ class RowMerge:
         needs_rows = bool(ours.knowledge.filtered or theirs.knowledge.filtered)
         taken: list[tuple[Key, Row | None, Dot]] = []
         absent: list[Dot] = []
-        must_catch_up = cache(lambda: self._voter_lags(ours) and self._exchanges.has_other_judges(self._store.name))
+        incomplete = cache(partial(self._keys_with_missing_versions, changes.keys, ours))
+
+        def is_undecidable(key: Key, dot: Dot, mine: Dot) -> bool:
+            is_relayed = node_of(dot[0]) != self._source
+            return is_relayed or (is_branch(dot) and dot[2:] != mine[2:] and key in incomplete())
+
         own_dots = self._target.dots_of(changes.keys)
         for key, row, dot, mine in zip(changes.keys, changes.rows, changes.dots(), own_dots, strict=True):
             if mine and mine[:2] == dot[:2]:
                 if self._is_reload and not is_identical(row, self._target.row_of(key)):
                     taken.append((key, row, dot))
                 continue
-            own_row = self._target.row_of(key) if mine and (needs_rows or is_other_provenance(dot, mine)) else None
+            skips = mine and self._skips(dot, mine)
+            needs_row = mine and (needs_rows or skips or is_other_provenance(dot, mine))
+            own_row = self._target.row_of(key) if needs_row else None
             if mine is None and self._has_dropped(ours, dot, row):
                 absent.append(dot)
             elif mine is None or (theirs.supersedes(dot, row, mine, own_row) and not self._is_later(mine, dot)):
-                if mine and (theirs.is_blind_write(dot, mine, own_row) or self._may_hide(dot, mine, own_row)):
-                    self._settle(key, Version(row, dot), mine, taken, blind=dot)
-                elif mine and self._continues_unseen(dot, mine, own_row) and must_catch_up():
-                    self._pending.rejections.refuse(
-                        self._source, self._store, {key: voter_lags_error(self._store, key)}
-                    )
-                else:
+                is_blind = mine and theirs.is_blind_write(dot, mine, own_row)
+                if mine is None or not (is_blind or (skips and own_row)):
                     taken.append((key, row, dot))
                     self._count += 1
+                elif not is_blind and is_undecidable(key, dot, mine):
+                    self._take_or_refuse(key, Version(own_row, mine), Version(row, dot), taken)
+                else:
+                    self._settle(key, Version(row, dot), mine, taken, blind=dot)
             elif not self._is_later(dot, mine) and (
                 dot in ours.knowledge.received or ours.supersedes(mine, own_row, dot, row)
             ):
@@ -502,18 +515,40 @@ class RowMerge:
                 taken[at] = key, row, (*dot[:2], branch_from(dot))
         return self._take(taken, absent, ours)
 
-    def _continues_unseen(self, dot: Dot, mine: Dot, own_row: Row | None) -> bool:
-        """Whether a confined site's change does not show that it descends from this node's row."""
-        return bool(self._submission and own_row and is_other_provenance(dot, mine)) and node_of(dot[0]) == self._source
+    def _skips(self, dot: Dot, mine: Dot) -> bool:
+        """Whether a site sends a version that does not show its descent from this node's, which may have been hidden.
 
-    def _may_hide(self, dot: Dot, mine: Dot, own_row: Row | None) -> bool:
-        """Whether a confined site has made a change without this row, which its policies must have hidden.
-
-        A lagging voter cannot tell that of an update, which may continue a later version of the row (rule 14).
+        A site begins a branch at each version of another node. An equal provenance thus shows only a common ancestor.
         """
-        if not (self._submission and self._continues_unseen(dot, mine, own_row)):
+        if self._submission is None:
             return False
-        return not (is_branch(dot) and self._submission.is_site_ahead)
+        is_same = dot[2:] == mine[2:]
+        if node_of(dot[0]) != self._source:
+            is_proven = len(dot) == 3 and not (is_same or is_other_provenance(dot, mine))
+            return self._relays_under_policies and dot[0] != mine[0] and not is_proven
+        return len(dot) == 3 and (is_other_provenance(dot, mine) or (is_same and node_of(mine[0]) != self._source))
+
+    def _keys_with_missing_versions(self, keys: Sequence[Key], ours: Causality) -> Container[Key]:
+        """Return the keys of which the submitting site may have fetched a version that this voter has not merged."""
+        if lacks_changes(ours.knowledge, self._theirs.knowledge, self._source):
+            return set(keys)
+        if not self._exchanges.has_other_judges(self._store.name):  # No other voter has accepted what waits here.
+            return ()
+        found = self._dots.conflicts.quarantine.search(
+            keys, among=lambda group: group.action != "dismissed" and node_of(group.origin) != self._source
+        )
+        return {one.key for entries in found for one in entries}
+
+    def _take_or_refuse(
+        self, key: Key, ours: Version, theirs: Version, taken: list[tuple[Key, Row | None, Dot]]
+    ) -> None:
+        """Apply rule 14."""
+        if self._waits_for_voters(self._source) and self._exchanges.has_other_judges(self._store.name):
+            self._pending.rejections.refuse(self._source, self._store, {key: voter_lags_error(self._store, key)})
+        else:
+            self._log_conflict(ours, theirs, EVICTED)
+            taken.append((key, *theirs))
+            self._count += 1
 
     def _previews(self) -> Preview | None:
         """Return the function with which a submission gets the merged rows. The merge then takes the same results."""
@@ -663,12 +698,14 @@ class RowMerge:
             return row
 
     def _voter_lags(self, ours: Causality) -> bool:
-        """Whether the voter of an exchange with a confined site lags (counter_merge.py). A relay can bring what it lacks."""
+        """Whether the voter of an exchange with a confined site lags (counter_merge.py)."""
         voter, site = (ours, self._theirs) if self._submission else (self._theirs, ours)
-        admission = self._rights.admission(site.node_id)
-        if self._pending.rejections.is_retry or admission is None or admission.relays:
-            return False
-        return lacks_changes(voter.knowledge, site.knowledge, site.node_id)
+        return self._waits_for_voters(site.node_id) and lacks_changes(voter.knowledge, site.knowledge, site.node_id)
+
+    def _waits_for_voters(self, site: int) -> bool:
+        """Whether this exchange can leave a change until the voters have exchanged. A relay brings what they lack."""
+        admission = self._rights.admission(site)
+        return not (self._pending.rejections.is_retry or admission is None or admission.relays)
 
     def _may_miss_delete(self, mine: Dot) -> bool:
         """Whether the source may have deleted this version, and has removed the tombstone."""

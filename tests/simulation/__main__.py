@@ -40,6 +40,7 @@ A mode can follow the seeds. Without one, soak runs every mode for each hundredt
   ways-out, ways-out-by-column: Large quarantines, their statements and wrong clocks on confined sites leave nothing stuck.
   moving-rows: A row that moves to another key or table is never missing, although voters refuse and discard moves.
   chain: Two voters exchange rows with confined sites, one of which forges its shipments.
+  chain-hidden: Its sites update rows whose later versions are hidden from them.
   chain-lagging: The voters of that hub refuse to judge while they lag.
   chain-deletes: The same hub meets refused cascades, old tombstones and counter rows that a site inserts again.
   chain-counters: Sites delete and insert counter rows with and without the rights, and the voters discard entries.

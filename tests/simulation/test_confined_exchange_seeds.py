@@ -5,6 +5,7 @@ import pytest
 from exdbsim.chain import Chain
 from exdbsim.chain_counters import ChainCounters
 from exdbsim.chain_deletes import ChainDeletes
+from exdbsim.chain_hidden import ChainHidden
 from exdbsim.chain_lagging import ChainLagging
 from exdbsim.checks import Violation
 from exdbsim.runs import counts_of
@@ -48,11 +49,42 @@ def test_a_broken_rule_is_found(monkeypatch, bug):
         [Chain(seed).run() for seed in range(30)]
 
 
+def taking_unlisted(merge, key, ours, theirs, taken):
+    taken.append((key, *theirs))
+
+
 @pytest.mark.slow
 def test_a_judge_that_ignores_its_lag_is_found(monkeypatch):
-    monkeypatch.setattr(row_merge.RowMerge, "_voter_lags", lambda self, ours: False)
+    monkeypatch.setattr(row_merge.RowMerge, "_take_or_refuse", taking_unlisted)
     with pytest.raises(Violation, match="lagged"):
         [ChainLagging(seed).run() for seed in range(60)]
+
+
+@pytest.mark.parametrize(
+    "seeds",
+    [pytest.param((2, 17, 23), marks=pytest.mark.slow), pytest.param(range(200), marks=pytest.mark.soak)],
+)
+def test_no_hidden_row_is_replaced_unlisted(seeds):
+    assert counts_of("chain-hidden", seeds)["evicted"]
+
+
+def trusting_equal_provenances(merge, dot, mine, skips=row_merge.RowMerge._skips):
+    return skips(merge, dot, mine) and not (len(dot) == 3 and dot[2:] == mine[2:])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "bug",
+    [
+        (row_merge.RowMerge, "_take_or_refuse", taking_unlisted),
+        (row_merge.RowMerge, "_skips", trusting_equal_provenances),
+        (row_merge, "may_see_reported_rows", lambda *arguments: True),
+    ],
+)
+def test_a_broken_rule_for_hidden_rows_is_found(monkeypatch, bug):
+    monkeypatch.setattr(*bug)
+    with pytest.raises(Violation, match="are lost"):
+        [ChainHidden(seed).run() for seed in (23, *range(60))]
 
 
 def trusting_relays(self, winning_deletes=Submission._winning_deletes):

@@ -163,13 +163,9 @@ class Submission:
 
         It may while the voter has gaps: the versions that a quarantined change replaces count as received.
         """
-        return bool(self._dots.knowledge.gaps) or self.is_site_ahead
-
-    @property
-    def is_site_ahead(self) -> bool:
-        """Whether the site has heard of changes of other nodes that this voter has not."""
         assert self._claimed is not None
-        return lacks_changes(self._dots.knowledge, self._claimed, self._site.node_id)
+        known = self._dots.knowledge
+        return bool(known.gaps) or lacks_changes(known, self._claimed, self._site.node_id)
 
     def _accepted(self, claimed: Knowledge) -> Knowledge:
         site, bound = self._site.node_id, claimed.bound

@@ -19,7 +19,7 @@ def net():
         yield net
 
 
-def test_a_delete_that_beats_a_merged_row_of_a_site_reaches_it_again(net):
+def test_a_site_gets_a_delete_again_that_has_beaten_its_merged_row(net):
     net.everywhere("GRANT ALL ON stock TO sites")
     for node in (0, 1):
         net.run(node, "UPDATE stock SET n = n - 1")
@@ -27,7 +27,7 @@ def test_a_delete_that_beats_a_merged_row_of_a_site_reaches_it_again(net):
     net.gather(1, 0)
     net.run(3, "DELETE FROM stock")
     net.gather(1, 3)
-    assert net.run(1, "TABLE stock") == [(1, 8)]
+    assert net.run(1, "TABLE stock") == [(1, 8)]  # The site keeps its merge until it has sent it.
     net.gather(3, 1)
     net.gather(1, 3)
     assert net.run(1, "TABLE stock") == net.run(3, "TABLE stock") == []

@@ -95,6 +95,15 @@ def test_a_hidden_row_conflicts_by_default(kind):
         assert net.run(1, "SELECT count(*) FROM t WHERE n = 5") == [(1,)]
 
 
+def test_a_hidden_row_conflicts_although_it_stems_from_a_change_of_the_site():
+    with chain("on_error = abort", *POLICY) as net:
+        net.run(1, "UPDATE t SET n = 11")
+        net.scatter(1, 0)
+        write_while_hidden(net, "update")
+        with pytest.raises(ConflictError, match="two rows"):
+            net.scatter(1, 0)
+
+
 @pytest.mark.parametrize("statement", ["INSERT INTO t VALUES (2, 'site1', {})", "UPDATE t SET n = {}"])
 def test_a_conflict_that_the_site_has_resolved_does_not_arise_again(statement):
     with chain("on_error = abort", *POLICY) as net:
@@ -156,27 +165,58 @@ def test_a_lagging_judge_sets_aside_only_what_it_cannot_judge(change):
         assert net.run(0, "TABLE t") == net.run(1, "TABLE t") and not net.run(0, "TABLE exdb_quarantine")
 
 
-@pytest.mark.parametrize("retries", [False, True])
-def test_a_change_that_waited_for_its_judge_replaces_no_hidden_row_unlisted(retries):
+def with_hidden_row(*, has_other_judges=True):
+    """Site 5 changes a row whose next version it cannot see. It has heard of more changes than voter 0."""
     policies = "CREATE POLICY low ON t FOR SELECT USING (n < 50)", "CREATE POLICY edit ON t FOR UPDATE USING (true)"
     table = TABLE.format("on_error = quarantine, on_conflict = newest")
-    with closing(
-        ConfinedNetwork(table, GRANT, "ALTER TABLE t ENABLE ROW LEVEL SECURITY", *policies, voters=(0, 3))
-    ) as net:
+    net = ConfinedNetwork(table, GRANT, "ALTER TABLE t ENABLE ROW LEVEL SECURITY", *policies, voters=(0, 3), sites=(5,))
+    net.hosts[0].engine.exchange.has_other_judges = lambda table: has_other_judges
+    net.run(3, "INSERT INTO t (id, n) VALUES (1, 1)")
+    net.gather(0, 3)
+    net.run(0, "UPDATE t SET n = 50")
+    net.gather(5, 0)
+    net.run(3, "INSERT INTO t (id, n) VALUES (2, 2)")
+    net.gather(5, 3)
+    net.run(5, "UPDATE t SET n = 3 WHERE id = 1")
+    return closing(net)
+
+
+@pytest.mark.parametrize(
+    ("sources", "relays", "has_other_judges", "rule"),
+    [((3, 5), False, True, "newest"), ((5,), True, True, "evicted"), ((5,), False, False, "evicted")],
+)
+def test_a_voter_that_does_not_wait_lists_the_hidden_row(sources, relays, has_other_judges, rule):
+    with with_hidden_row(has_other_judges=has_other_judges) as net:
+        net.admit(5, relays=relays)
+        assert net.gather(0, *sources).overruled
+        assert net.run(0, "SELECT n FROM t WHERE id = 1") == [(3,)] and net.run(0, LISTED) == [(rule, 50, 0)]
+
+
+def test_a_change_waits_for_its_quarantined_predecessor():
+    parameters = "on_error = quarantine, on_conflict = 'greatest(n)'"
+    with chain(parameters, "CREATE UNIQUE INDEX ON t (shop)", voters=(0, 3)) as net:
         net.hosts[0].engine.exchange.has_other_judges = lambda table: True
-        net.run(3, "INSERT INTO t (id, n) VALUES (1, 1)")
-        net.gather(0, 3)
-        net.run(0, "UPDATE t SET n = 50")
-        net.gather(1, 0)
-        net.run(3, "INSERT INTO t (id, n) VALUES (2, 2)")
+        net.run(3, "UPDATE t SET shop = 'b', n = 9")
         net.gather(1, 3)
-        net.run(1, "UPDATE t SET n = 3 WHERE id = 1")
+        net.run(0, "INSERT INTO t (id, shop) VALUES (2, 'b')")
+        assert net.gather(0, 3).quarantined
+        net.run(1, "UPDATE t SET shop = 'c', n = 8")
         assert net.scatter(1, 0).quarantined
+        net.run(0, "DELETE FROM t WHERE id = 2")
+        net.gather(0, 3)
+        net.scatter(1, 0)
+        assert net.run(0, "SELECT shop, n FROM t") == [("c", 8)] and not net.run(0, LISTED)
+
+
+@pytest.mark.parametrize("retries", [False, True])
+def test_a_change_that_waited_for_its_judge_replaces_no_hidden_row_unlisted(retries):
+    with with_hidden_row() as net:
+        assert net.scatter(5, 0).quarantined
         if retries:
             net.hosts[0].do("resolve_quarantined", {"t": None}, None, keep=None)
         else:
             net.gather(0, 3)
-            net.scatter(1, 0)
+            net.scatter(5, 0)
         assert net.run(0, "SELECT n FROM t WHERE id = 1") == [(3,)]
         assert [one[1:] for one in net.run(0, LISTED)] == [(50, 0)]
 

@@ -16,6 +16,7 @@ from exdbsim.cancelled_exchanges import CancelledDurableExchanges, CancelledExch
 from exdbsim.chain import Chain
 from exdbsim.chain_counters import ChainCounters
 from exdbsim.chain_deletes import ChainDeletes
+from exdbsim.chain_hidden import ChainHidden
 from exdbsim.chain_lagging import ChainLagging
 from exdbsim.checks import Excused
 from exdbsim.column_merging import ColumnChain, ColumnMerging
@@ -143,6 +144,7 @@ KINDS: dict[str, Callable[[int, bool], Life]] = {
     "chain": lambda seed, trace: Chain(seed),
     "chain-counters": lambda seed, trace: ChainCounters(seed),
     "chain-deletes": lambda seed, trace: ChainDeletes(seed),
+    "chain-hidden": lambda seed, trace: ChainHidden(seed),
     "chain-lagging": lambda seed, trace: ChainLagging(seed),
     "aborts": lambda seed, trace: SiteAborts(seed),
     "policies": lambda seed, trace: PolicyWorld(seed),
