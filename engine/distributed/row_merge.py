@@ -26,10 +26,10 @@ Rows from a source S are merged at a target T by these rules (R10, version-vecto
     conflict or violation in which one row has a site as its author therefore goes to the quarantine, in any table.
 13. A reload gets all rows of S. T also takes those that it has evicted, and removes those that S has seen and lacks.
 14. A site's change may continue a version that the voter lacks. The voter then cannot tell it from a blind write.
-    If another voter can bring that version, it refuses the change (40001). Otherwise the version may be lost for good,
-    so it takes the change and logs its own row as a loser. It judges all other changes, because a site that gathers
-    from busy voters is always ahead of each. If a relay passes on another node's version, and policies can hide rows
-    from it, the voter likewise takes that version and logs its own.
+    It refuses the change (40001) if other voters also accept the changes of sites. It judges all other changes, because
+    a site that gathers from busy voters is always ahead of each. An only or home voter, a retry and an exchange with a
+    relay cannot wait, so they take the change and log the voter's row as a loser. The same happens to another node's
+    version that a relay passes on, if policies can hide rows from the relay.
 
 Other commits run between the pieces. A decision to take a row stays valid because its key is reserved in the same step.
 A decision to skip one stays valid because T's knowledge only grows.
@@ -461,7 +461,7 @@ class RowMerge:
             return False
         stored = list(filter(None, own_dots := self._dots.get_many(changes.keys)))
         if self._columns is None:
-            # `_is_later` and `_skips` refute the vector of a site.
+            # A site's vector also covers rows that it has never seen, so each row needs a check.
             is_doubtful = self._newest_wins or changes.provenances or self._relays_under_policies
             needs_times = bool(stored and self._submission and is_doubtful)
         elif self._submission:  # Its stamps are not verified yet.
@@ -489,14 +489,14 @@ class RowMerge:
                 if self._is_reload and not is_identical(row, self._target.row_of(key)):
                     taken.append((key, row, dot))
                 continue
-            skips = mine and self._skips(dot, mine)
-            needs_row = mine and (needs_rows or skips or is_other_provenance(dot, mine))
+            may_be_hidden = mine and self._may_replace_hidden(dot, mine)
+            needs_row = mine and (needs_rows or may_be_hidden or is_other_provenance(dot, mine))
             own_row = self._target.row_of(key) if needs_row else None
             if mine is None and self._has_dropped(ours, dot, row):
                 absent.append(dot)
             elif mine is None or (theirs.supersedes(dot, row, mine, own_row) and not self._is_later(mine, dot)):
                 is_blind = mine and theirs.is_blind_write(dot, mine, own_row)
-                if mine is None or not (is_blind or (skips and own_row)):
+                if mine is None or not (is_blind or (may_be_hidden and own_row)):
                     taken.append((key, row, dot))
                     self._count += 1
                 elif not is_blind and is_undecidable(key, dot, mine):
@@ -515,34 +515,35 @@ class RowMerge:
                 taken[at] = key, row, (*dot[:2], branch_from(dot))
         return self._take(taken, absent, ours)
 
-    def _skips(self, dot: Dot, mine: Dot) -> bool:
-        """Whether a site sends a version that does not show its descent from this node's, which may have been hidden.
-
-        A site begins a branch at each version of another node. An equal provenance thus shows only a common ancestor.
-        """
+    def _may_replace_hidden(self, dot: Dot, mine: Dot) -> bool:
+        """Whether a version that a site sends may have been written without seeing this voter's row."""
         if self._submission is None:
             return False
         is_same = dot[2:] == mine[2:]
         if node_of(dot[0]) != self._source:
-            is_proven = len(dot) == 3 and not (is_same or is_other_provenance(dot, mine))
-            return self._relays_under_policies and dot[0] != mine[0] and not is_proven
-        return len(dot) == 3 and (is_other_provenance(dot, mine) or (is_same and node_of(mine[0]) != self._source))
+            descends = len(dot) == 3 and not (is_same or is_other_provenance(dot, mine))
+            return self._relays_under_policies and dot[0] != mine[0] and not descends
+        if len(dot) == 3 and is_same:
+            # A confined site starts a branch when it changes another node's version, so the provenances would differ.
+            # It starts none while it is trusted, but it then receives versions without a filter.
+            return node_of(mine[0]) != self._source and mine not in self._theirs.knowledge.received
+        return is_other_provenance(dot, mine)
 
     def _keys_with_missing_versions(self, keys: Sequence[Key], ours: Causality) -> Container[Key]:
         """Return the keys of which the submitting site may have fetched a version that this voter has not merged."""
         if lacks_changes(ours.knowledge, self._theirs.knowledge, self._source):
             return set(keys)
-        if not self._exchanges.has_other_judges(self._store.name):  # No other voter has accepted what waits here.
-            return ()
+        if not self._exchanges.has_other_judges(self._store.name):
+            return ()  # No site can have fetched a change that is quarantined here.
         found = self._dots.conflicts.quarantine.search(
             keys, among=lambda group: group.action != "dismissed" and node_of(group.origin) != self._source
         )
-        return {one.key for entries in found for one in entries}
+        return {one.key for entries in found for one in entries if self._theirs.has_seen(one.dot, one.written)}
 
     def _take_or_refuse(
         self, key: Key, ours: Version, theirs: Version, taken: list[tuple[Key, Row | None, Dot]]
     ) -> None:
-        """Apply rule 14."""
+        """Refuse a change that this voter cannot judge, or take it and log the replaced row (rule 14)."""
         if self._waits_for_voters(self._source) and self._exchanges.has_other_judges(self._store.name):
             self._pending.rejections.refuse(self._source, self._store, {key: voter_lags_error(self._store, key)})
         else:
@@ -703,7 +704,7 @@ class RowMerge:
         return self._waits_for_voters(site.node_id) and lacks_changes(voter.knowledge, site.knowledge, site.node_id)
 
     def _waits_for_voters(self, site: int) -> bool:
-        """Whether this exchange can leave a change until the voters have exchanged. A relay brings what they lack."""
+        """Whether a change can be postponed until the voters have exchanged. A relay can send the missing versions."""
         admission = self._rights.admission(site)
         return not (self._pending.rejections.is_retry or admission is None or admission.relays)
 

@@ -68,8 +68,8 @@ def test_no_hidden_row_is_replaced_unlisted(seeds):
     assert counts_of("chain-hidden", seeds)["evicted"]
 
 
-def trusting_equal_provenances(merge, dot, mine, skips=row_merge.RowMerge._skips):
-    return skips(merge, dot, mine) and not (len(dot) == 3 and dot[2:] == mine[2:])
+def trusting_equal_provenances(merge, dot, mine, original=row_merge.RowMerge._may_replace_hidden):
+    return original(merge, dot, mine) and not (len(dot) == 3 and dot[2:] == mine[2:])
 
 
 @pytest.mark.slow
@@ -77,7 +77,7 @@ def trusting_equal_provenances(merge, dot, mine, skips=row_merge.RowMerge._skips
     "bug",
     [
         (row_merge.RowMerge, "_take_or_refuse", taking_unlisted),
-        (row_merge.RowMerge, "_skips", trusting_equal_provenances),
+        (row_merge.RowMerge, "_may_replace_hidden", trusting_equal_provenances),
         (row_merge, "may_see_reported_rows", lambda *arguments: True),
     ],
 )

@@ -43,6 +43,6 @@ def lists_nothing_twice(database, table, skipped, keys_of=shipments.keys_of):
 def test_a_bug_is_found(monkeypatch, bug, says):
     monkeypatch.setattr(*bug)
     if bug[1] == "note_unseen":  # The voter would notice most of these conflicts too.
-        monkeypatch.setattr(RowMerge, "_may_hide", lambda *_: False)
+        monkeypatch.setattr(RowMerge, "_may_replace_hidden", lambda *_: False)
     with pytest.raises(Violation, match=says):
         [Visibility(seed).run() for seed in range(200)]

@@ -208,6 +208,40 @@ def test_a_change_waits_for_its_quarantined_predecessor():
         assert net.run(0, "SELECT shop, n FROM t") == [("c", 8)] and not net.run(0, LISTED)
 
 
+def test_a_change_does_not_wait_for_one_that_all_voters_have_refused():
+    table = TABLE.format("on_error = quarantine, on_conflict = 'greatest(n)'")
+    policies = (
+        "ALTER TABLE t ENABLE ROW LEVEL SECURITY",
+        "CREATE POLICY low ON t FOR SELECT USING (n < 50)",
+        "CREATE POLICY edit ON t FOR UPDATE USING (true) WITH CHECK (shop <> 'bad')",
+    )
+    with closing(ConfinedNetwork(table, GRANT, *policies, voters=(0, 3))) as net:
+        net.hosts[0].engine.exchange.has_other_judges = lambda table: True
+        net.run(3, "INSERT INTO t VALUES (1, 'good', 1)")
+        net.scatter(3, 0, 2)
+        net.run(2, "UPDATE t SET shop = 'bad'")
+        net.scatter(2, 0, 3)
+        net.run(0, "UPDATE t SET n = 50")
+        for voter in (0, 3):
+            net.gather(1, voter)
+        net.run(1, "UPDATE t SET n = 3")
+        assert not net.scatter(1, 0).quarantined
+        assert net.run(0, "SELECT n FROM t") == [(50,)] and net.run(0, LISTED) == [("greatest(n)", 3, 1)]
+
+
+def test_a_change_from_before_the_admission_of_its_site_is_no_conflict():
+    with closing(ConfinedNetwork(TABLE.format("on_error = abort"), GRANT, voters=(0, 1), sites=(2,))) as net:
+        net.run(2, "INSERT INTO t (id, n) VALUES (1, 10)")
+        net.scatter(2, 0)
+        net.gather(1, 0)
+        net.run(1, "UPDATE t SET n = 7")
+        net.everywhere("CREATE ROLE site1 IN ROLE sites")
+        net.admit(1)
+        net.gather(1, 0)
+        assert not net.scatter(1, 0).overruled
+        assert net.run(0, "SELECT n FROM t") == [(7,)]
+
+
 @pytest.mark.parametrize("retries", [False, True])
 def test_a_change_that_waited_for_its_judge_replaces_no_hidden_row_unlisted(retries):
     with with_hidden_row() as net:
