@@ -120,6 +120,7 @@ def test_each_benchmark_program_is_a_section_or_states_its_purpose(publish):
     assert listed | sections == programs - {"publish.py", "cluster_node.py"}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("program", ["faults.py", "regions.py"])
 def test_a_program_that_uses_the_folder_of_the_tests_still_finds_the_package(program):
     assert subprocess.check_output([sys.executable, ROOT / "benchmarks" / program, "--help"]).startswith(b"usage:")

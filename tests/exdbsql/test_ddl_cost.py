@@ -121,6 +121,7 @@ def test_the_work_of_alter_table_is_about_proportional_to_its_actions(database):
         assert cost("long", 40) < 5 * cost("short", 10)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("kind", "storage"), [("", "disk"), ("LOCAL", "disk"), ("DISTRIBUTED", "disk"), ("DISTRIBUTED", "memory")]
 )

@@ -157,6 +157,7 @@ def test_keys_follow_the_positions_of_their_labels(monkeypatch, kind, spill, alt
             assert len({key for batch in dots.batches_unknown_to({}) for key, _ in batch}) == 101
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("kind", ["", "LOCAL", "DISTRIBUTED", "TEMPORARY"])
 def test_truncate_removes_committed_and_spilled_rows(monkeypatch, kind):
     with connected(monkeypatch, "disk") as sql:
@@ -185,6 +186,7 @@ def test_no_statement_holds_the_table_in_memory(monkeypatch, in_transaction):
     assert {text: peak for text, peak in peaks.items() if peak > count * width * 32 / 2} == {}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("writes_at", [None, 0, 1, 2])
 def test_a_rewrite_runs_again_after_a_conflict_unless_the_client_has_written(monkeypatch, tmp_path, writes_at):
     statements = ["ALTER TABLE t ADD u uuid DEFAULT gen_random_uuid()", "ALTER TABLE t ALTER few TYPE text"]
@@ -203,6 +205,7 @@ def test_a_rewrite_runs_again_after_a_conflict_unless_the_client_has_written(mon
                 sql("COMMIT")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("dropped", ["one", "two"])
 def test_equal_indexes_of_a_bulk_load_outlive_each_other(monkeypatch, tmp_path, dropped):
     with connected(monkeypatch, "disk", tmp_path / "db") as sql:

@@ -78,6 +78,7 @@ def test_an_error_in_the_collection(command, tmp_path):
     assert "no_such_module" in output
 
 
+@pytest.mark.slow
 @on_linux
 def test_the_end_of_a_turn_ends_all_processes(command, tmp_path):
     with closing(launch(command, 1, HANGS, [], clock=lambda: len(hanging(tmp_path)))) as events:
@@ -87,6 +88,7 @@ def test_the_end_of_a_turn_ends_all_processes(command, tmp_path):
     assert (tmp_path / "torn down").exists()
 
 
+@pytest.mark.slow
 @on_linux
 def test_a_kill_of_the_run_ends_all_processes(command, tmp_path):
     program = f"from tests.soak.launching import launch; list(launch({command!r}, 600, {HANGS!r}, []))"
@@ -98,6 +100,7 @@ def test_a_kill_of_the_run_ends_all_processes(command, tmp_path):
     eventually(lambda: have_ended(tmp_path))
 
 
+@pytest.mark.slow
 @on_linux
 def test_ctrl_c_prints_the_summary_and_keeps_the_progress(command, tmp_path):
     kind = Kind("tiny", f"{command} -k 'passes or hangs'")

@@ -67,6 +67,7 @@ def beginning(made: Cluster) -> HeldBack:
     return held
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("call", ["scatter", "gather"])
 def test_an_exchange_waits_for_a_node_that_does_not_know_the_table_yet(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, call: str

@@ -239,6 +239,7 @@ def _as_client(hosted, work):
     return call
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("key", "value"), [("long", 1), ("large", "x" * 100_000)], ids=["DDL", "large"])
 def test_clients_are_served_while_a_long_command_is_applied(tmp_path, monkeypatch, key, value):
     apply, has_begun, may_end = KeyValueMachine.apply, threading.Event(), threading.Event()

@@ -202,6 +202,7 @@ def takes_before_resetting(self):
     return taken
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("target", "name", "fault"),
     [

@@ -135,6 +135,7 @@ def test_a_node_id_that_cannot_be_is_a_protocol_error(node_id: int) -> None:
         read_hello(frame)
 
 
+@pytest.mark.slow
 @given(st.lists(st.one_of(st.none(), st.integers(), st.text(), st.binary(), st.lists(st.integers())), max_size=16))
 def test_no_frame_breaks_the_readers(frame: list[Any]) -> None:
     for kind in (1, 2, 3):

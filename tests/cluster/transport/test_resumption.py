@@ -176,6 +176,7 @@ def test_histories_end_when_the_disk_lags(tmp_path, monkeypatch):
     assert len(waiting) == 1 and channel.connect().kept == 0
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("recovers", [True, False])
 def test_a_hung_disk_delays_only_the_frames_behind_a_kept_one(monkeypatch, recovers):
     reading, released, read_at = threading.Event(), threading.Event(), resumption.read_at

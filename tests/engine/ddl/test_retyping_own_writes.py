@@ -49,6 +49,7 @@ def test_commits_and_recovers(reopen, storage, columns, write):
         assert [v for (v,) in con.execute(f"SELECT v::text FROM t{number} ORDER BY id")] == WRITES[write]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("name", TYPES)
 def test_a_referenced_column(reopen, name):
     con = reopen()

@@ -220,7 +220,7 @@ STEPS = {
 
 def case(seed, moves):
     is_slow = seed < (2 if moves else 4)
-    return pytest.param(seed, moves, marks=() if not seed else pytest.mark.slow if is_slow else pytest.mark.soak)
+    return pytest.param(seed, moves, marks=pytest.mark.slow if is_slow else pytest.mark.soak)
 
 
 @pytest.mark.sampled

@@ -58,6 +58,7 @@ def assert_losses(space, pairs, blocks):
             space.get(key)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("key", [lambda n: n.to_bytes(4), lambda n: b"k" * 90 + b"%05d\0" % n], ids=["short", "long"])
 @pytest.mark.parametrize("places", [[0], [999], [300, 380, 700]])
 def test_only_the_damaged_blocks_are_lost(disk, key, places, caplog):
@@ -99,6 +100,7 @@ def test_a_compaction_reports_damage(disk):
     assert str(path) in disk.damage
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(3))
 def test_a_rebuild_keeps_concurrent_writes_and_frozen_states(disk, monkeypatch, seed):
     monkeypatch.setattr(jobs, "SLICE_S", 0)

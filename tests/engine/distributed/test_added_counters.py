@@ -84,6 +84,7 @@ def test_each_change_counts_once_on_either_side_of_the_alter(start, scripts, row
     assert not listed(net) or "INSERT" in "".join(scripts)  # A new row lists the one that it replaces.
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("order", [(1, 2), (2, 1)])
 def test_changes_that_have_conflicted_before_the_alter_are_listed(start, order):
     net = start()
@@ -132,6 +133,7 @@ def test_a_sum_that_breaks_a_check_waits_in_the_quarantine(start, keep, restocke
     assert not any(net.run(node, "TABLE exdb_quarantine") for node in net.hosts)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("policy", ["newest_column", "error"])
 def test_such_a_sum_fails_the_exchange_without_a_quarantine(start, policy):
     net = start(ALTER, f"ALTER TABLE t SET (on_error = abort, on_conflict = {policy})")

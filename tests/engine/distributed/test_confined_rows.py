@@ -65,6 +65,7 @@ def forge(net, site, change):
     exchange.read_changes = lambda *arguments: (change(piece) for piece in read(*arguments))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("key", ["id", "shop, id"])
 @pytest.mark.parametrize("is_pushed", [False, True])
 def test_a_site_follows_its_rows_and_hears_of_no_other_key(chain, key, is_pushed):
@@ -523,6 +524,7 @@ def test_a_child_that_the_site_has_written_returns_with_its_parent(chain):
     assert ids(net, 1, "line") == []
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("options", "grant", "relays"),
     [("", "SELECT, UPDATE", False), ("", "SELECT, UPDATE", True), ("WITH (counters = 'n')", "ALL", False)],
@@ -608,6 +610,7 @@ def test_a_site_corrects_a_row_that_a_voter_with_its_old_tombstone_has_quarantin
     assert net.run(0, "SELECT n FROM t WHERE id = 'a'") == [(8,)]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("action", ["CASCADE", "SET NULL"])
 @pytest.mark.parametrize("keep", [None, "discard"])
 def test_the_cascades_of_a_refused_delete_wait_with_it(chain, action, keep):
@@ -785,6 +788,7 @@ def test_a_large_shipment_waits_on_disk(chain, monkeypatch, tmp_path):
     assert [sum(one.values()) for one in (report.travelled, report.taken, report.quarantined)] == [3000, 2999, 1]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "value",
     [
@@ -854,6 +858,7 @@ def test_a_hub_with_many_sites_sweeps_less_often(chain, monkeypatch):
     assert left == [0, 1, 0]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("options", ["", "WITH (counters = 'n')"])
 def test_a_row_that_is_too_large_holds_back_only_itself(chain, options):
     net = chain(

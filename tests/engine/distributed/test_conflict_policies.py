@@ -136,6 +136,7 @@ def test_only_identical_rows_need_no_policy(start):
         a.pull(c)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("kind", "low", "high"),
     [

@@ -445,6 +445,7 @@ LARGE_CHANGES = (
 )
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("storage", ["memory", pytest.param("disk", marks=pytest.mark.rocksdb)])
 def test_a_large_commit_records_the_totals_of_its_replay_in_steps(tmp_path, monkeypatch, storage):
     monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings(storage))

@@ -109,6 +109,7 @@ def test_every_named_node_must_hold_the_row(start):
     assert evict(site, nodes=[0, 2]) == (2, 4) and ids(site) == [1, 2, 4, 6]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("nodes", "message"), [([], "at least one"), ([1], "its own"), ([2], "cannot be reached"), ([0], "in-memory")]
 )
@@ -207,6 +208,7 @@ def test_ddl_between_the_steps_ends_the_eviction(start, ddl):
     assert results[0].retryable and len(ids(site)) == 6 and not site.engine.snapshots
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("is_star", [False, True])
 def test_sites_that_send_only_to_the_hub_leave_no_tombstones(start, is_star):
     hub, site, other = start(3, is_star=is_star)
@@ -242,6 +244,7 @@ def test_members_need_not_be_online_together(start):
         assert swept(hub) == [left]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("second", [{"t": "even"}, {}])
 def test_a_delete_must_travel_by_every_filter_in_use(start, second):
     hub, site = start()

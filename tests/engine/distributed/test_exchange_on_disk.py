@@ -147,6 +147,7 @@ def test_a_target_moves_to_disk_beside_commits(start):
     assert source.state() == target.state()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("spills", [(1 << 30, 5000), (5000, 1 << 30)])
 def test_recovery_numbers_conflicts_alike_whether_or_not_it_spills(start, spills):
     source, target = start(spill=1 << 30), start(spill=spills[0])
@@ -157,6 +158,7 @@ def test_recovery_numbers_conflicts_alike_whether_or_not_it_spills(start, spills
     assert start(target, spill=spills[1]).state() == target.state()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "sql",
     [
@@ -192,6 +194,7 @@ def prepared_for_the_log(node):
     return transaction
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("is_first", [False, True])
 @pytest.mark.parametrize("writes", [{99: (99, None, None, "")}, {500: (500, 99, None, "")}, {0: (0, 0, 0, "new")}])
 def test_reservations_that_were_collected_ahead_exclude_others(start, monkeypatch, writes, is_first):

@@ -135,6 +135,7 @@ def test_the_refused_delete_of_another_site_is_no_lost_line():
         assert listed(net, 0) == [("line", 10, None)]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("deleter", [0, 1])
 def test_lines_whose_deletes_wait_are_listed_too(chain, deleter):
     net, payer = chain(), 1 - deleter

@@ -111,6 +111,7 @@ def test_a_key_that_is_inserted_after_its_eviction_replaces_the_row_with_a_warni
     assert net.run(0, "SELECT rule, losing_row ->> 'a' FROM exdb_conflicts") == [("reinsert", "0")]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "constraint",
     [
@@ -195,6 +196,7 @@ def test_a_table_switches_to_the_policy_and_back(start, is_confined, rule, also)
     assert agreed(net) == [(1, 4, 6, 3, 0)]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("also", ["", ", counters = n"])
 def test_a_site_changes_only_the_columns_that_its_role_may_update(start, also):
     columns = f"{COLUMNS}, n int NOT NULL DEFAULT 0"
@@ -223,6 +225,7 @@ def test_a_site_leaves_the_ungranted_columns_of_a_group_to_the_hub(start, voter)
     assert agreed(net) == [(1, 1, 0, 2)]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("finds_out", ["scatter", "gather"])
 def test_a_value_that_the_winning_site_has_only_heard_of_is_listed(start, finds_out):
     net = start()
@@ -240,6 +243,7 @@ def test_a_value_that_the_winning_site_has_only_heard_of_is_listed(start, finds_
     ]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("finds_out", ["scatter", "gather"])
 @pytest.mark.parametrize("change", ["UPDATE t SET a = 2", "DELETE FROM t"])
 def test_a_value_that_a_site_has_seen_and_replaced_is_not_listed(start, change, finds_out):

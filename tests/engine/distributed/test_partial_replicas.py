@@ -63,6 +63,7 @@ def tombstones_after(sweeps, host):
     return host.engine.exchange.tombstones("t")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("policy", ["error", "newest"])
 @pytest.mark.parametrize("abandoned", ["v > 2", None])
 def test_an_abandoned_filter_holds_tombstones_only_for_the_grace_period(start, abandoned, policy):
@@ -109,6 +110,7 @@ def test_one_old_row_of_a_site_holds_tombstones_only_for_the_grace_period(start,
         assert ids(site) == []
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("has_second_hub", [False, True])
 def test_a_wiped_hub_awaits_only_rows_that_still_exist(start, has_second_hub):
     hub, site, second = start(0), start(1), start(2)
@@ -135,6 +137,7 @@ def test_a_tombstone_that_fills_a_gap_during_a_sweep_is_swept_later(start):
     assert tombstones_after(1, site) == 0
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("first", [None, "v < 5"])
 def test_a_row_that_has_left_a_filter_is_not_passed_on_as_received(start, first):
     hub, site, outdated, new = map(start, range(4))
@@ -163,6 +166,7 @@ def test_a_moving_window_keeps_its_rows_current_and_spares_a_steady_filter(start
     assert ship(site, hub) == 1
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("policy", ["error", "newest"])
 def test_scattered_old_rows_reach_a_wiped_hub_and_can_be_evicted(start, policy):
     hub, site, second = (start(node, policy) for node in range(3))
@@ -203,6 +207,7 @@ def test_knowledge_travels_even_if_the_filter_empties_the_last_piece(start):
     assert hub.engine.tables["t"].distributed.vector == site.engine.tables["t"].distributed.vector
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("last", [6, 40])
 def test_a_relay_sweeps_the_tombstones_between_gaps(start, last):
     hub, relay, site = map(start, range(3))

@@ -48,6 +48,7 @@ def ids(net, node):
     return [one for (one,) in net.run(node, "SELECT id FROM job")]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("rule", ["newest", "newest_column", "'greatest(note)'", "error", "newest, counters = hours"])
 def test_a_second_discard_ends_a_row_that_the_site_has_edited(chain, rule):
     keep = "target" if rule == "error" else None
@@ -66,6 +67,7 @@ def test_a_second_discard_ends_a_row_that_the_site_has_edited(chain, rule):
     assert len(net.run(1, "SELECT rule FROM exdb_conflicts")) <= 1
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("rule", ["newest", "newest_column", "newest_column, counters = hours"])
 def test_a_gather_before_the_discard_does_not_renew_an_edited_row(chain, rule):
     net = chain(f"on_conflict = {rule}")
@@ -81,6 +83,7 @@ def test_a_gather_before_the_discard_does_not_renew_an_edited_row(chain, rule):
     assert ids(net, 1) == [1]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("change", ["ADD more int DEFAULT 1", "DROP note", "ALTER hours TYPE bigint"])
 def test_a_discard_after_ddl_undoes_the_change(chain, change):
     net = chain()
@@ -111,6 +114,7 @@ def test_a_hub_that_evicts_dismisses_an_entry_and_deletes_nothing(chain):
     assert not net.hosts[0].engine.tables["job"].distributed.conflicts.quarantine
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("rule", ["newest", "error", "'greatest(note)'"])
 def test_accepted_work_reaches_all_nodes_as_a_change_of_the_hub(chain, rule):
     net = chain(f"on_conflict = {rule}", voters=(0, 10))
@@ -132,6 +136,7 @@ def test_accepted_work_reaches_all_nodes_as_a_change_of_the_hub(chain, rule):
     assert [row[3] for row in rows] == ["done", "", ""]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("more", ["", ", counters = hours"])
 @pytest.mark.parametrize("is_earlier", [False, True])
 def test_accepted_columns_join_those_of_the_hub(chain, more, is_earlier):
@@ -199,6 +204,7 @@ def test_accept_tests_the_constraints_on_single_rows(chain):
     assert (resolve(net, "accept"), held(net)) == ((0, 1), ["23514"])
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("rule", ["newest", "newest_column"])
 def test_accepted_amounts_count_once_and_leave_the_other_columns(chain, rule):
     net = chain(f"on_conflict = {rule}, counters = hours", voters=(0, 10))
@@ -219,6 +225,7 @@ def set_clock(net, node, offset_us):
     net.hosts[node].engine.clock_us = lambda: net.hosts[0].engine.clock_us() + offset_us
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("rule", ["newest", "newest_column"])
 @pytest.mark.parametrize("more", ["", ", counters = hours"])
 def test_rows_flow_once_the_clock_is_corrected(chain, rule, more):
@@ -387,6 +394,7 @@ def test_a_discard_is_not_repeated_for_a_row_that_a_second_voter_changes(chain, 
     assert discarded == [1, 0, 0, 0]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("revoked", "action", "hours"),
     [("DELETE", "accept", 3), ("DELETE, UPDATE", "accept", 3), ("DELETE, UPDATE", "discard", 10)],

@@ -61,6 +61,7 @@ def value(host, key=1):
     return host.run("SELECT max(v) FROM t WHERE id = ?", (key,)).fetchone()[0]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("statements", "result"),
     [
@@ -113,6 +114,7 @@ def test_a_relay_that_never_had_the_row(start, is_reversed):
     assert (value(hub), value(relay), logged(hub) + logged(relay)) == (7, 7, [("reinsert", 500, 7)])
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("has_checkpoint", [False, True])
 def test_large_commits_restarts_moves_and_migrations(start, has_checkpoint):
     def restart(host):
@@ -137,6 +139,7 @@ def test_large_commits_restarts_moves_and_migrations(start, has_checkpoint):
     assert logged(hub) == [("reinsert", 500, 7)] * 5
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("policy", "keep", "entry"),
     [
@@ -161,6 +164,7 @@ def test_strict_conflicts_follow_the_policy(start, policy, keep, entry):
     assert logged(hub) + logged(site) == [entry, (entry[0], entry[2] - 1, entry[2] - 1)]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("change", "result"), [("UPDATE t SET v = v + 1", 8), ("DELETE FROM t", None)])
 @pytest.mark.parametrize(("is_strict", "spill_bytes"), [(False, 1), (True, 1 << 20)])
 def test_a_change_of_a_version_that_is_concurrent_with_the_evicted_one(start, change, result, is_strict, spill_bytes):

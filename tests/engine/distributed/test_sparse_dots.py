@@ -14,6 +14,7 @@ from exdbsql.engine.mvcc.dots.dot_moves import DotsMove, move_dots
 from exdbsql.engine.mvcc.dots.version_vectors import Dots, covers
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("order", [sorted, list, lambda counters: sorted(counters, reverse=True)])
 @pytest.mark.parametrize("limit", [700, 2**60])
 def test_counters_may_arrive_in_any_order(order, limit, monkeypatch):
@@ -39,6 +40,7 @@ def test_counters_may_arrive_in_any_order(order, limit, monkeypatch):
                 assert all(0 < len(block) <= 4 for log in dots.storage._logs.values() for block in log.values())
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("is_on_disk", [False, True])
 def test_timestamps_need_no_more_memory_than_consecutive_counters(is_on_disk):
     def memory(step):

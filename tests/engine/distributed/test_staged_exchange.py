@@ -239,6 +239,7 @@ def test_a_snapshot_sees_the_old_rows_of_ddl_that_completes_an_installation(pair
     run_steps(steps)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", soak_after(2, range(20)))
 def test_ddl_on_another_table_between_the_steps_survives_a_crash(pair, tmp_path, seed):
     source, target, twin, rng = pair[0], Node(3, tmp_path / "live"), Node(4), random.Random(seed)

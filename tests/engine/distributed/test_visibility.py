@@ -77,6 +77,7 @@ def test_a_reassigned_job_arrives_with_its_steps_and_evicted_rows_stay_away(star
     assert (ids(net, "job"), ids(net, "step")) == ([2], [20, 21])
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("forgets", [False, True])
 @pytest.mark.parametrize(
     "change", ["INSERT INTO shared VALUES (2)", "ALTER POLICY own ON job USING (owner = current_user OR id = 2)"]
@@ -199,6 +200,7 @@ def test_a_hidden_parent_does_not_return(start):
     assert "site2" not in repr(net.heard[1])
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("jobs", [20, 200])
 def test_the_cost_of_a_gather_follows_the_changes(start, monkeypatch, jobs):
     net, tested, allows = start(jobs=jobs), [], Right.allows
@@ -229,6 +231,7 @@ def test_a_policy_that_reads_a_view_follows_the_rows_that_the_site_cannot_see(st
         assert ids(net, "hint") == expected
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("limit", ["MAX_KEYS", "MAX_BYTES", None])
 def test_a_voter_withdraws_the_rows_that_the_site_has_got_from_elsewhere(start, monkeypatch, limit):
     if limit:
@@ -261,6 +264,7 @@ def test_a_reload_brings_evicted_rows_back_and_keeps_unshipped_changes(start, ru
     assert net.run(1, "SELECT * FROM step WHERE job % 2 = 1") == net.run(0, "SELECT * FROM step WHERE job % 2 = 1")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("sources", [[1], [1, 3]])
 def test_a_voter_cannot_reload_from_a_confined_site(start, sources):
     net = start()
@@ -271,6 +275,7 @@ def test_a_voter_cannot_reload_from_a_confined_site(start, sources):
     assert ids(net, "job", 0) == [1, 2, 3, 4, 5]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("is_confined", [False, True])
 def test_a_reload_waits_for_the_changes_that_the_node_has_evicted(start, is_confined):
     net = start(**({} if is_confined else {"voters": (0, 1, 3), "sites": ()}))
@@ -314,6 +319,7 @@ def test_pieces_of_hidden_rows_do_not_travel(start, monkeypatch):
     assert 1 <= sum(frame[1] == frames.SHIPMENT for frame in net.heard[1]) <= 2
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("voters", [(0, 3), (3, 0)])
 def test_a_row_leaves_after_a_first_gather_from_two_voters(start, voters):
     net = start()
@@ -372,6 +378,7 @@ def edit_while_hidden(net, forgets=False):
     net.run(0, "UPDATE job SET owner = 'site1' WHERE id = 1")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("forgets", [False, True])
 @pytest.mark.parametrize("finds_out", ["scatter", "gather"])
 def test_an_unshipped_change_conflicts_with_a_version_that_was_hidden(start, finds_out, forgets):
@@ -380,6 +387,7 @@ def test_an_unshipped_change_conflicts_with_a_version_that_was_hidden(start, fin
         getattr(net, finds_out)(1, 0)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("rule", RULES[1:3])
 @pytest.mark.parametrize("finds_out", ["scatter", "gather"])
 def test_a_conflict_with_a_version_that_was_hidden_is_listed(start, rule, finds_out):

@@ -75,6 +75,7 @@ def agree(net):
     return ids(net, 0)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("policy", POLICIES)
 @pytest.mark.parametrize("move", [MOVE, ["UPDATE booking SET id = 3, day = 2 WHERE id = 1"]])
 def test_a_discard_of_the_insert_brings_the_row_back(chain, policy, move):
@@ -100,6 +101,7 @@ def test_other_changes_and_other_commits_apply(chain):
     assert (ids(net, 0), ids(net, 0, "wish")) == ([1, 2, 4, 5, 8], [])
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("policy", POLICIES[:2])
 @pytest.mark.parametrize("way", ["site", "hub", None, "accept"])
 def test_a_correction_applies_the_whole_commit(chain, way, policy):
@@ -116,6 +118,7 @@ def test_a_correction_applies_the_whole_commit(chain, way, policy):
     assert agree(net) == [2, 3, 7]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("statements", [[["booking", "wish"]], [["booking"], ["wish"]]])
 def test_a_delete_waits_for_another_table(chain, statements):
     net = chain()
@@ -152,6 +155,7 @@ def test_a_row_stays_in_its_former_partition(chain):
     assert net.run(1, "TABLE p") == [(1, 1, 0), (2, 2, 0)]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("checksums", [0, 100])
 def test_a_row_that_was_changed_again_still_belongs_to_its_commit(chain, monkeypatch, checksums):
     monkeypatch.setattr(commit_outlines, "MAX_CHECKSUMS", checksums)
@@ -182,6 +186,7 @@ def test_many_moves_of_a_row_take_one_further_attempt(chain, monkeypatch):
     assert agree(net) == [1, 2, 7]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("keep", "expected"), [(None, [3, 4, 7]), ("discard", [1, 7])])
 def test_a_unique_value_that_moves_to_a_new_key_waits_with_the_delete(chain, keep, expected):
     net = chain()

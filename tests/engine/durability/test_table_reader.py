@@ -18,6 +18,7 @@ CHANGES = [
 ]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("key", ["", ", PRIMARY KEY (a)", ", PRIMARY KEY (b, a)"])
 @pytest.mark.parametrize(("listed", "changes"), [(-1, 10_000), (-1, 20), (10_000, 0)])
 def test_commits_between_chunks(key, listed, changes, monkeypatch):

@@ -109,6 +109,7 @@ def test_a_torn_end_is_cut_off_wherever_it_is_torn(folder: Path, are_synced: boo
     log.close()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("has_next_segment", [False, True])
 def test_a_log_that_lacks_synced_records_is_refused_and_changes_nothing(folder: Path, has_next_segment: bool) -> None:
     log = new(folder)

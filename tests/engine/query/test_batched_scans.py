@@ -95,6 +95,7 @@ def test_running_states_equal_aggregates_over_lists(con, names, value, grouping)
     assert result("") == result("ORDER BY id")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("sql", "expected"),
     [

@@ -63,6 +63,7 @@ def test_a_subquery_runs_only_for_the_rows_of_the_result(both):
     assert con.execute(query).fetchall() == [(198,), (197,)] and set(seen) == {198, 197}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("spread", [2, 15, 500])
 @pytest.mark.parametrize("order", ["b DESC, c, id DESC", "b, c DESC, id"])
 def test_an_index_with_mixed_directions_gives_the_order(order, spread):

@@ -221,6 +221,7 @@ def _fill_disk(file):
     raise OSError(errno.ENOSPC, "No space left on device")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("fault", "state"),
     [(_fill_disk, "53100"), (lambda file: executing.get().cancel(), "57014"), (lambda file: file.truncate(0), "XX001")],

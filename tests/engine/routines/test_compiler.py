@@ -36,6 +36,7 @@ def nested(opening, closing, count):
     return f"DO $$ DECLARE {declarations} BEGIN {opening * count} {innermost} {closing * count} END $$"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("opening", "closing", "limit"),
     [

@@ -68,6 +68,7 @@ def test_trailing_spaces_of_text_count(sql):
     assert sql("SELECT count(x) FROM c").fetchall() == [(1,)]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("form", TABLES)
 @pytest.mark.parametrize("timing", ["", " DEFERRABLE INITIALLY DEFERRED"])
 def test_an_older_row_keeps_its_padded_parent(sql, form, timing):

@@ -65,6 +65,7 @@ def test_a_clock_that_was_ahead(archive, clock, monkeypatch, has_level_5, ahead)
     assert exdbsql.verify(archive.path).warnings == []
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("has_level_5", [False, True])
 def test_a_clock_that_was_behind(archive, clock, monkeypatch, has_level_5):
     if not has_level_5:

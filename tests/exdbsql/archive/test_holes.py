@@ -58,6 +58,7 @@ def test_closing_finds_a_hole(archive):
     assert archive.restored() == [1, 2]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("absence", ["short", "read-only", "long"])
 def test_an_absent_mount(archive, monkeypatch, absence):
     monkeypatch.setattr(archiver, "ABSENCE_S", 600 if absence == "short" else 0)
@@ -83,6 +84,7 @@ def mount(archive, folder):
     link.replace(archive.path)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("later", [0, 1])
 def test_a_copy_of_the_archive_needs_a_backup_only_if_it_is_stale(archive, later):
     with archive.connect() as con:

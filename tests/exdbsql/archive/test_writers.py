@@ -96,6 +96,7 @@ def test_each_start_has_its_own_names_and_needs_no_backup(archive, racy):
     assert archive.restored(before=archive.history()[-1][0]) == [0, 1]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("goes_on", [False, True])
 def test_an_upload_that_arrives_after_the_next_start_is_no_fork(archive, racy, goes_on):
     racy.step(con := racy.open(), insert(1))

@@ -272,6 +272,7 @@ def test_a_large_exchange_is_never_saved_in_part(tmp_path):
         assert len(exdbsql.verify(tmp_path / "1").checked) == 2
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("kind", ["REPLICATED", "LOCAL", "DISTRIBUTED"])
 def test_a_restore_warns_of_node_local_rows_only_if_a_table_can_have_them(tmp_path, kind):
     def output(*arguments):

@@ -18,6 +18,7 @@ def dumped(con, **options):
     return b"".join(parts).decode(), [one for one in warnings if "LOCAL" in one]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("rows_per_pass", [2, 1000])
 def test_a_dump_is_refused_only_if_it_would_lack_rows(tmp_path, monkeypatch, rows_per_pass):
     monkeypatch.setattr(left_out_rows, "ROWS_PER_PASS", rows_per_pass)

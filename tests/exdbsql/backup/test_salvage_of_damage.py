@@ -79,6 +79,7 @@ def test_table_files_without_their_list(folder, pattern, text):
         assert str(path) in losses
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("patterns", [["MANIFEST*"], ["MANIFEST*", "SEQUENCES"]])
 def test_an_ingested_file_keeps_its_age_without_the_manifest(folder, monkeypatch, patterns):
     monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings("disk", spill=10_000))

@@ -351,6 +351,7 @@ def test_ctrl_c_reaches_a_statement_that_was_asked_after(
     assert con.transaction_state == "failed", "it was stopped, and has said so"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("request_bytes", [1, 50_000_000], ids=["waits for the reply", "is sent still"])
 def test_a_task_that_is_cancelled_does_not_wait_for_a_silent_node(request_bytes: int) -> None:
     reading = threading.Event()

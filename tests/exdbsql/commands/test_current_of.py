@@ -43,6 +43,7 @@ def test_a_key_that_another_session_has_reused_is_left_alone(tmp_path, rest):
             con.execute("DELETE FROM t WHERE CURRENT OF c")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("output", ["*", "n"])
 @pytest.mark.parametrize(
     "opening",

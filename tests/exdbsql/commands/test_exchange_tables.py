@@ -62,6 +62,7 @@ def matching(session, matches):
     return sorted((key[1],) for key, row in store_of(session).rows_at().items() if matches(row))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "case",
     [

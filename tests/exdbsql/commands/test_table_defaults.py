@@ -207,6 +207,7 @@ def test_a_startup_schema_follows_only_its_own_set():
     assert [tables[name].kind.value for name in "ab"] == ["REPLICATED", "DISTRIBUTED"]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("is_released", [False, True])
 @pytest.mark.parametrize("way", ["shell", "import"])
 def test_a_dump_keeps_kinds_and_parameters(tmp_path, way, is_released):

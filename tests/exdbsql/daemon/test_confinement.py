@@ -63,6 +63,7 @@ def test_a_start_up_schema_cannot_admit_a_voter(tmp_path):
         open_configured(load_config(tmp_path / "hub0/node.toml")).close()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("encoding", "newline"), [("utf-8-sig", "\r"), ("utf-16", "\r\n")])
 def test_confine_replaces_the_secrets_and_keeps_the_settings(tmp_path, encoding, newline):
     run("init", tmp_path, *CHAIN, "--trusted")

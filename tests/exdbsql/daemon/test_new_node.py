@@ -102,6 +102,7 @@ def members(cluster, node):
         return [int(row[0]) for row in connection.execute("SHOW QUORUM").fetchall()[:-1]]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("options", [[], ["--trusted"]])
 def test_a_host_gets_the_last_voters_settings_and_a_site_gets_none(tmp_path, options):
     plain, edited = tmp_path / "plain", tmp_path / "edited"

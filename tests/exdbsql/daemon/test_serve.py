@@ -77,6 +77,7 @@ def run_with(config: NodeConfig, work: Callable[[str], None], end: signal.Signal
     return said
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("cluster", [True, False])
 def test_a_node_serves_sql_until_it_is_told_to_stop(tmp_path: Path, cluster: bool) -> None:
     before = signal.getsignal(signal.SIGTERM)

@@ -196,6 +196,7 @@ def test_a_value_that_was_told_is_on_the_disk(con: Connection, monkeypatch: pyte
 # ---- a disk that refuses ----
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "sql",
     [

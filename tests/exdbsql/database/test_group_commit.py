@@ -32,6 +32,7 @@ async def until(condition):
             await asyncio.sleep(0.001)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("autocommit", [True, False])
 @pytest.mark.parametrize("error", [None, OSError(errno.EIO, "Input/output error")])
 def test_the_writers_of_a_row_share_a_flush_and_return_after_it(tmp_path, monkeypatch, autocommit, error):

@@ -80,6 +80,7 @@ def of_session():
     return found
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("is_disk", [False, True])
 def test_a_standalone_database(tmp_path, of_session, is_disk):
     options = {"is_disk": is_disk, "state_dir": tmp_path}

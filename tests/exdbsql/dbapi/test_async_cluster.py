@@ -243,6 +243,7 @@ def test_a_loop_in_the_listeners_process_stops_with_the_cluster(tmp_path: Path) 
         asyncio.run(main())
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("count", [1, 3000], ids=["in the loop", "in a thread"])
 def test_a_commit_goes_on_where_nobody_waits_for_it_any_more(tmp_path: Path, count: int) -> None:
     """Its rows of LOCAL tables come with it."""

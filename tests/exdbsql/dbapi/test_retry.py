@@ -48,6 +48,7 @@ def test_it_commits_and_returns_what_the_function_returned(pair: tuple[Connectio
     assert query(two, "SELECT price::integer FROM t") == [(11,)]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("isolation", [None, "repeatable read", "serializable"])
 def test_a_lost_conflict_is_tried_again(
     pair: tuple[Connection, Connection], query: Query, isolation: str | None

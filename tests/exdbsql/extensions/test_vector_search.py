@@ -70,6 +70,7 @@ def test_distances(shared, value, operator):
         check(shared, f"SELECT id, {value} {operator} {operand} AS d FROM item ORDER BY d, id", 20)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "query",
     [

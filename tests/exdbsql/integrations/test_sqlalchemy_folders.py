@@ -64,6 +64,7 @@ def test_an_async_engine_is_disposed_without_a_loop(url, sockets):
     eventually(lambda: not any(sockets.iterdir()))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("separator", [",", "&join="])
 def test_the_url_takes_the_options_of_open(folder, separator):
     *ports, port = loopback.free_ports(3)
@@ -140,6 +141,7 @@ def test_a_kill_fails_only_the_open_transaction(with_engine, owner, folder, sql)
     with_engine(test, pool_pre_ping=True)
 
 
+@pytest.mark.slow
 def test_a_kill_during_the_ping_is_not_noticed(with_engine, owner):
     def test(engine):
         scalar(engine, "INSERT INTO t VALUES (1)")

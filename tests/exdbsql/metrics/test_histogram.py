@@ -49,6 +49,7 @@ def test_untimed_calls_count_and_survive_a_reset(http, admin, database, monkeypa
     assert statements.histogram() == (counts, pytest.approx(sum_s, abs=2e-6))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("prepare", [False, True])
 def test_served_statements_failures_and_commits_count_once(http, admin, service, prepare):
     with closing(psycopg.connect(f"postgresql://exdb@{service.address}/test?sslmode=disable", autocommit=True)) as one:
@@ -71,6 +72,7 @@ def test_served_statements_failures_and_commits_count_once(http, admin, service,
         assert total(http) == before + 1
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("is_served", [False, True])
 def test_the_queries_within_a_utility_statement_do_not_count(http, admin, service, is_served, monkeypatch):
     monkeypatch.setattr(statement_timer, "FAST_S", 60)

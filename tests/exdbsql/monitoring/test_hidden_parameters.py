@@ -94,6 +94,7 @@ def test_explain_does_not_show_its_parameter(client, shown, prefix):
     assert SECRET not in shown()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("comment", ["", "/* traced */ "])
 def test_the_arguments_of_execute_are_parameters(client, shown, comment):
     client.execute(f"PREPARE p (text, integer) AS {QUERY}, 1 / $2")

@@ -421,6 +421,7 @@ def frames(data):
         data = data[end:]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("runs", [60, pytest.param(500, marks=pytest.mark.soak)])
 def test_random_message_sequences_cause_no_internal_error(service, conninfo, caplog, runs):
     known = [frame for data, _ in FLOWS.values() for frame in frames(data)]

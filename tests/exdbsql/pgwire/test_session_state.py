@@ -114,6 +114,7 @@ def test_a_fetch_uses_the_current_settings(pg, query):
             assert value(pg, "FETCH c") == tenant
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("kind", ["", "TEMP"])
 @pytest.mark.parametrize("change", ["TRUNCATE r", "DROP TABLE r", "ALTER TABLE r DROP a", "DELETE FROM r"])
 def test_a_query_that_reads_settings_lets_its_table_change(conninfo, kind, change):

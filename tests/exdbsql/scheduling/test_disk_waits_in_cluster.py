@@ -58,6 +58,7 @@ def connect(tmp_path, readers):
         yield lambda node: psycopg.connect(urls[node], autocommit=True)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("is_detached", [False, True])
 def test_concurrent_transfers_on_cold_rows(connect, readers, is_detached):
     def balances(con):

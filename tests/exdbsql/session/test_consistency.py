@@ -290,6 +290,7 @@ def test_a_digest_sees_what_its_own_transaction_has_done() -> None:
             assert con.execute("SELECT table_digest('t')").fetchall() == within != before
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("script", [["CREATE TABLE u (id int)"], ["BEGIN", "CREATE TABLE u (id int)", "COMMIT"]])
 def test_ddl_waits_for_all_nodes_too(tmp_path: Path, script: list[str]) -> None:
     with nodes(tmp_path, ranks=(1, 1, 0)) as made:

@@ -205,6 +205,7 @@ def blocked(pool, connection, sql, observer):
     return future
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("count", [5, 90])
 def test_a_large_update_rechecks_the_rows_for_which_it_has_waited(connect, count):
     con, other = connect(), connect()

@@ -64,6 +64,7 @@ def test_short_ranges_agree_with_sqlite(con, values):
                 assert con.execute(query, given).fetchall() == reference.execute(query, given).fetchall(), query
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("change", ["DELETE FROM t WHERE id > 3", "UPDATE t SET b = -1 WHERE id = 5"])
 def test_the_first_read_of_a_transaction_is_repeatable(database, con, change):
     with closing(database.connect()) as writer:

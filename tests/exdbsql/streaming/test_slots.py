@@ -71,6 +71,7 @@ def test_errors(database, state, sql):
     assert caught.value.sqlstate == state
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("few", [0, 2**20])
 def test_changes_apply_one_by_one_under_the_same_unique_indexes(database, monkeypatch, few):
     monkeypatch.setattr(changes, "SMALL_BYTES", few)

@@ -116,6 +116,7 @@ def test_the_options_of_the_last_operand_apply_to_the_set_operation():
     assert (operands, whole) == (({"select": 0, "limit": 1}, {"select": 3, "where": 5}), {"order": 4})
 
 
+@pytest.mark.slow
 def test_scrambled_statements_raise_only_our_errors():
     texts = [text for pair in STATEMENTS for text in pair] + [f"SELECT {text}" for text, _ in EXPRESSIONS]
     lists = [[text[token.start : token.end] for token in tokenize(text)] for text in texts]

@@ -206,6 +206,7 @@ def assert_survives(sql_type: SqlType, stored: Any) -> None:
         assert again == stored or again is stored
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("sql_type", ALL_TYPES, ids=str)
 @settings(max_examples=20)
 @given(st.data())

@@ -100,6 +100,7 @@ def batch(start, count):
     return [row(number) for number in range(start, start + count)]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("way", WAYS)
 def test_repeated_values_are_shared(way):
     store = WAYS[way]().table("t")

@@ -45,6 +45,7 @@ def con():
         yield con
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("change", CHANGES)
 def test_it_has_all_that_a_new_directory_has(con, monkeypatch, change):
     for statement in OBJECTS:

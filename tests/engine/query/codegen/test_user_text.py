@@ -37,6 +37,7 @@ def test_json_keys(con, text):
     assert list(map(json.loads, con.execute(query).fetchone())) == [{text: 1}] * 2
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("text", TEXTS)
 def test_constraints_defaults_locks_and_shortcuts(con, text):
     name, literal = quoted(text), quoted(text, "'")

@@ -72,6 +72,7 @@ def con():
         yield con
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("sql", ANSWERS)
 def test_rows_read_do_not_grow(sizes, sql):
     assert [value for (value,) in sizes.flat(sql)] == ANSWERS[sql]

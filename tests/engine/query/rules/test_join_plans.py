@@ -94,6 +94,7 @@ def test_left_sides(check, left):
     check(f"SELECT * FROM post JOIN {left} s (n) ON author = n")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "sql",
     [

@@ -30,6 +30,7 @@ def sizes():
         yield sizes
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "condition",
     [
