@@ -153,6 +153,7 @@ class ModelNode:
         self.node_id = node_id
         self.replication = replication
         self.reads = ModelReads(log)
+        self.exchange = SimpleNamespace(voters=lambda: frozenset(log.node_ids))
         self.stopped = False
         self.count = 0
         self.outcomes: dict[str, str] = {}
