@@ -43,9 +43,9 @@ def doubtful_dots(theirs: Knowledge, node_id: int, ours: Knowledge) -> DotSet:
 
 
 def replaced_warning(table: str, node: int, count: int) -> str:
-    """Return the warning that writes after an eviction have replaced rows on a node."""
+    """Return the warning that blind writes (causality.py) have replaced rows on a node."""
     return (
-        f"writes to evicted keys have replaced {count} {'row' if count == 1 else 'rows'} of table "
+        f"writes to evicted or hidden keys have replaced {count} {'row' if count == 1 else 'rows'} of table "
         f"{without_prefixes(table)} on node {node}; exdb_conflicts there keeps at most {MAX_ENTRIES}; "
         "set strict_conflicts to prevent this"
     )

@@ -166,7 +166,7 @@ def encode(message: list[Any], limit: int = DEFAULT_FRAME_LIMIT) -> bytes:
 
 
 def welcome(values: dict[str, Any]) -> list[Any]:
-    """The server's answer to a hello; `values` has node_id, database, server, limit, names, and shared (``exdbsql/server/shared_database.py``)."""
+    """The server's answer to a hello; `values` has node_id, database, server, limit, names and identity."""
     # A driver of 0.5.0 needs the first two, and a node of 0.5.0 lacks the third.
     abilities = {"columnar": True, "takes_settings": True, "has_postgresql_defaults": True}
     return ["welcome", {"version": VERSION, **abilities, **values}]

@@ -4,6 +4,7 @@ Each copy is gunicorn with two workers beside a job runner. The test is their lo
 request, and their supervisor, which restarts a process that has ended.
 """
 
+# The tests name imported fixtures as arguments.
 # ruff: noqa: F811
 
 import http.client
@@ -29,7 +30,7 @@ import exdbsql
 import loopback
 from waiting import eventually
 
-from ..exdbsql.sharing.conftest import sockets  # noqa: F401
+from ..exdbsql.sharing.conftest import sockets  # noqa: F401  fixtures
 from ..exdbsql.sharing.test_shared_folders import owner_pid
 
 pytest.importorskip("gunicorn")

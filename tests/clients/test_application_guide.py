@@ -1,5 +1,6 @@
 """Runs the commands of docs/guide/application.md. Each machine is a network namespace with one shell."""
 
+# The tests name imported fixtures as arguments.
 # ruff: noqa: F811
 
 import os
@@ -18,7 +19,7 @@ from documents import ROOT, check_output
 from waiting import eventually
 
 from ..e2e.test_deployment_guide import HOSTS, Machines, sections
-from ..exdbsql.sharing.conftest import sockets  # noqa: F401
+from ..exdbsql.sharing.conftest import sockets  # noqa: F401  fixtures
 from ..histories import namespaces
 
 pytest.importorskip("gunicorn")

@@ -1,5 +1,6 @@
 """The backend `exdbsql.integrations.django`, on the application in examples/django_guestbook."""
 
+# The tests name imported fixtures as arguments.
 # ruff: noqa: F811
 
 import os
@@ -17,7 +18,7 @@ import exdbsql
 import loopback
 
 from ..exdbsql.other_process import Raised
-from ..exdbsql.sharing.conftest import process, sockets  # noqa: F401
+from ..exdbsql.sharing.conftest import process, sockets  # noqa: F401  fixtures
 from ..exdbsql.sharing.test_shared_folders import leave, opening, owner_pid
 
 pytest.importorskip("django")

@@ -1,5 +1,6 @@
 """The command line on a folder that an application has open."""
 
+# The tests name imported fixtures as arguments.
 # ruff: noqa: F811
 
 import os
@@ -15,8 +16,8 @@ from exdbsql.shell.app import greeting
 from exdbsql.shell.connection.link import ConnectionAbandoned, ConnectionLostError
 from exdbsql.shell.connection.targets import link_to, second_link
 
-from ..exdbsql.sharing.conftest import process, sockets  # noqa: F401
-from ..exdbsql.sharing.test_shared_folders import CLI, SCHEMA, folder, opening, owner  # noqa: F401
+from ..exdbsql.sharing.conftest import process, sockets  # noqa: F401  fixtures
+from ..exdbsql.sharing.test_shared_folders import CLI, SCHEMA, folder, opening, owner  # noqa: F401  fixtures
 
 
 @pytest.fixture

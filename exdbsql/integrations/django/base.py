@@ -16,7 +16,7 @@ from exdbsql.integrations.django.folders import TEST_FOLDER, Settings, database_
 _RETRIES: Final = 2
 
 
-class DatabaseClient(client.DatabaseClient):  # type: ignore[misc]
+class DatabaseClient(client.DatabaseClient):  # type: ignore[misc]  # Django has no type annotations
     """Runs psql for ``dbshell``."""
 
     @classmethod
@@ -24,7 +24,7 @@ class DatabaseClient(client.DatabaseClient):  # type: ignore[misc]
         return super().settings_to_cmd_args_env(postgresql_settings(settings_dict), parameters)
 
 
-class DatabaseWrapper(base.DatabaseWrapper):  # type: ignore[misc]
+class DatabaseWrapper(base.DatabaseWrapper):  # type: ignore[misc]  # Django has no type annotations
     """Opens the folder for the first connection."""
 
     client_class = DatabaseClient

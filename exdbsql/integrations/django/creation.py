@@ -16,7 +16,7 @@ _NAME_LENGTH: Final = 50
 """Leaves room for the suffix of a clone. With pytest-xdist, a name includes the path in ``NAME``."""
 
 
-class DatabaseCreation(creation.DatabaseCreation):  # type: ignore[misc]
+class DatabaseCreation(creation.DatabaseCreation):  # type: ignore[misc]  # Django has no type annotations
     """The folder is ``TEST["FOLDER"]``, or ``NAME`` with the suffix ``.test``."""
 
     def _test_folder(self) -> Path:

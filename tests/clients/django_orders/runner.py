@@ -3,7 +3,7 @@
 import time
 
 import psycopg
-from app import app  # noqa: F401
+from app import app  # noqa: F401  It sets up Django.
 from django.core.management import call_command
 from django.db import OperationalError, connection, transaction
 from orders.models import Invoice, Job

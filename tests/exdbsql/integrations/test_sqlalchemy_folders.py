@@ -1,5 +1,6 @@
 """Engines on a folder that other processes have open too."""
 
+# The tests name imported fixtures as arguments.
 # ruff: noqa: F811
 
 import asyncio
@@ -17,9 +18,9 @@ import loopback
 from waiting import eventually
 
 from ..common.test_fork import status_of_child
-from ..sharing.conftest import process, sockets  # noqa: F401
-from ..sharing.test_shared_folders import folder, leave, owner, owner_pid  # noqa: F401
-from .test_sqlalchemy_dialect import scalar, with_engine  # noqa: F401
+from ..sharing.conftest import process, sockets  # noqa: F401  fixtures
+from ..sharing.test_shared_folders import folder, leave, owner, owner_pid  # noqa: F401  fixtures
+from .test_sqlalchemy_dialect import scalar, with_engine  # noqa: F401  fixtures
 
 
 @pytest.fixture

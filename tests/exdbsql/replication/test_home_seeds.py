@@ -68,7 +68,8 @@ def test_no_move_without_force_loses_a_commit(tmp_path, monkeypatch, seed):
                         hub.crash(node)
                         hub.start(node)
                         hub.ready()
-                eventually(lambda before=len(committed): len(committed) > before, "a voter serves the database")  # noqa: B008
+                count = len(committed)
+                eventually(lambda before=count: len(committed) > before, "a voter serves the database")
                 seen.add(homes(hub, 0)[0][1])
         finally:
             ended.set()
