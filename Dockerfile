@@ -16,10 +16,11 @@ RUN useradd --uid 10001 --user-group --no-create-home --home-dir /tmp exdbsql \
 COPY --from=build /opt/exdbsql /opt/exdbsql
 
 # The data is in a subfolder, because the root of a volume can contain lost+found.
+# The host * stands for IPv4 and IPv6. The cluster port follows the SQL port in that.
 ENV PATH=/opt/exdbsql/bin:$PATH \
     EXDBSQL_DATABASE_STATE_DIR=/var/lib/exdbsql/data \
-    EXDBSQL_SQL_LISTEN=0.0.0.0:5500 \
-    EXDBSQL_HTTP_LISTEN=0.0.0.0:5700 \
+    EXDBSQL_SQL_LISTEN=*:5500 \
+    EXDBSQL_HTTP_LISTEN=*:5700 \
     PGHOST=127.0.0.1 \
     PGPORT=5500
 USER 10001:10001

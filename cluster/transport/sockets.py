@@ -18,6 +18,7 @@ from collections.abc import Callable
 from typing import Any, Final, cast
 
 from exdbsql.cluster.parameters import SslParameters, TcpParameters, split_address
+from exdbsql.cluster.transport.listening import ALL_ADDRESSES, listen_at
 from exdbsql.cluster.transport.tls import TlsContexts, refuse_chain, verifies_peers
 from exdbsql.schema.credentials.accounts import account_password, can_name_accounts
 from exdbsql.schema.errors import InvalidParameterError
@@ -96,8 +97,7 @@ class Sockets:
         if is_path(addr):
             _refuse_living(addr)
             return await loop.create_unix_server(make, addr)
-        host, port = split_address(addr)
-        return await loop.create_server(make, host, port, reuse_address=True)
+        return await listen_at(make, *split_address(addr))
 
     async def dial(self, make: Callable[[], Any], addr: str) -> Any:
         """Connect to an address; the protocol. Raises OSError, TimeoutError."""
@@ -138,7 +138,7 @@ def _names_a_host(addr: str) -> bool:
         host, _ = split_address(addr)
     except InvalidParameterError:
         return False
-    return host not in ("0.0.0.0", "::")
+    return host not in ("0.0.0.0", "::", ALL_ADDRESSES)
 
 
 def remove_socket(addr: str) -> None:

@@ -103,7 +103,7 @@ class Initdb:
             raise InterfaceError(
                 f"initialization scripts need loopback, but SQL listens only at {self._address}",
                 sqlstate=sqlstate.CONFIG_FILE_ERROR,
-                hint="Set EXDBSQL_SQL_LISTEN to 0.0.0.0 for the first start.",
+                hint="Set EXDBSQL_SQL_LISTEN to * for the first start.",
             )
         if has_initdb_role(self._database.dictionary.access):
             progress.log.info("the last initialization failed or was interrupted; dropping what it has created")

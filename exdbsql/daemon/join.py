@@ -15,6 +15,7 @@ from typing import Any, Final
 
 from exdbsql.cluster.host.wait_log import WaitLog
 from exdbsql.cluster.parameters import ClusterParams, NotifyCallback
+from exdbsql.cluster.transport.listening import ALL_ADDRESSES
 from exdbsql.common.address import Address, parse_address
 from exdbsql.daemon.certificate_folder import require_name, use_certificates
 from exdbsql.daemon.config import ClusterSection, NodeConfig
@@ -103,8 +104,9 @@ class JoiningNode:
         return f"its ID from a ready member: {found}" if isinstance(found, str) else self._config(own, found)
 
     def _config(self, own: Address, identity: Identity) -> NodeConfig:
-        values, host = deepcopy(self._values), _bind_host(own)
+        values = deepcopy(self._values)
         sql, cluster = values.setdefault("sql", {}), values.setdefault("cluster", {})
+        host = _bind_host(own, self._options.listen or sql.get("listen"))
         cluster |= {"nodeId": identity.node_id, "nodes": identity.nodes(own, self._founders)}
         cluster.setdefault("tls_required", not self._no_tls)
         for address in own, _listen(cluster, Address(host, own.port)):
@@ -209,10 +211,15 @@ def own_address(founders: Sequence[Address], advertised: Address | None, recorde
     )
 
 
-def _bind_host(address: Address) -> str:
-    """The host to listen on for clients. A name is not used, because many machines resolve their own to loopback."""
+def _bind_host(address: Address, sql_listen: str | None) -> str:
+    """The default host of the node's ports. A name is not used, because many machines resolve their own to loopback.
+
+    Both families are opened only on request, because a firewall may cover just the one that the cluster uses.
+    """
     if address.is_loopback:
         return address.host
+    if sql_listen and parse_address(sql_listen, default_port=0, lowest_port=0).host == ALL_ADDRESSES:
+        return ALL_ADDRESSES
     numbers = _resolve(address)
     return "::" if numbers and all(":" in number for number in numbers) else "0.0.0.0"
 

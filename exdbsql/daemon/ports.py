@@ -7,6 +7,7 @@ from collections.abc import Iterable
 from contextlib import ExitStack, suppress
 from typing import Final
 
+from exdbsql.cluster.transport.listening import ALL_ADDRESSES
 from exdbsql.common.address import Address
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import OperationalError
@@ -55,4 +56,4 @@ def reserve_ports(count: int, reservations: ExitStack) -> range:
 
 def reachable_locally(bound: Address) -> Address:
     """The address at which this machine reaches a listener. That is loopback if it listens on all interfaces."""
-    return Address({"0.0.0.0": LOOPBACK, "::": "::1"}.get(bound.host, bound.host), bound.port)
+    return Address({ALL_ADDRESSES: LOOPBACK, "0.0.0.0": LOOPBACK, "::": "::1"}.get(bound.host, bound.host), bound.port)

@@ -3,12 +3,12 @@
 A standalone server's directory has the format of ``connect("path/to/folder")``. A node's is its ``state_dir``.
 """
 
+import asyncio
 import errno
 import logging
 import os
 import select
 import shlex
-import socket
 import sys
 import time
 from collections.abc import Iterator
@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Final
 from urllib.parse import quote
 
+from exdbsql.cluster.transport.listening import listen_at
 from exdbsql.common.address import Address, SharedName, parse_address
 from exdbsql.common.shared_socket import SharingError
 from exdbsql.daemon.config import NodeConfig
@@ -114,15 +115,18 @@ def _run(
 
 def _check_bindable(address: Address) -> None:
     """This precedes the start, so that a wrong address creates no database."""
+
+    async def probe() -> None:
+        (await listen_at(asyncio.Protocol, address.host, address.port, start_serving=False)).close()
+
     try:
-        family = socket.AF_INET6 if ":" in address.host else socket.AF_INET
-        socket.create_server((address.host, address.port), family=family).close()
+        asyncio.run(probe())
     except OSError as error:
         if error.errno in (errno.EADDRINUSE, errno.EACCES):
             reason = "the port is in use or not permitted"
             hint = "Choose another port with --port N. --port 0 takes a free one."
         else:
-            reason, hint = error.strerror or str(error), "Give --listen an address of this machine, or 0.0.0.0 for all."
+            reason, hint = error.strerror or str(error), "Give --listen an address of this machine, or '*' for all."
         raise OperationalError(
             f"cannot serve SQL at {address}: {reason}", sqlstate=sqlstate.IO_ERROR, hint=hint
         ) from error

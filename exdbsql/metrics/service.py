@@ -18,6 +18,7 @@ from exdbsql.auth.tls import ServerCertificate
 from exdbsql.auth.tls_transport import TlsTransport
 from exdbsql.cluster.threads.accept_failures import AcceptFailures
 from exdbsql.cluster.threads.descriptors import descriptors_of
+from exdbsql.cluster.transport.listening import ALL_ADDRESSES, listen_at
 from exdbsql.common.address import Address
 from exdbsql.common.forking import close_in_children, let_go
 from exdbsql.database.database import Database
@@ -62,7 +63,8 @@ class HttpService:
         allowed_hosts: Iterable[str] = (),
         allow_cleartext_passwords: bool = False,
     ) -> None:
-        rules = AccessRules(database, authenticator, (address.host, *allowed_hosts), allow_cleartext_passwords)
+        hosts = {address.host, *allowed_hosts} - {ALL_ADDRESSES}
+        rules = AccessRules(database, authenticator, hosts, allow_cleartext_passwords)
         self._workers = Workers(WORKERS, "http-worker", database.engine.supervisor)
         self._gatherers = Workers(GATHERERS, "http-gatherer", database.engine.supervisor)
         self._routes = Routes(database, rules, self._workers, self._gatherers)
@@ -123,7 +125,7 @@ class HttpService:
         )
         connections = PendingConnections(MAX_CONNECTIONS)
         self._loop.set_exception_handler(AcceptFailures())
-        server = await self._loop.create_server(
+        server = await listen_at(
             lambda: _HttpConnection(handlers(), self._certificate, connections), address.host, address.port
         )
         with closing(server):

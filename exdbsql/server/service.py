@@ -28,6 +28,7 @@ from typing import Any, Final
 import exdbsql.engine.routines.plpgsql  # noqa: F401 - loading it on first use would stall the event loop
 from exdbsql.auth.authenticator import Authenticator, AuthPolicy
 from exdbsql.auth.limits import Refusable
+from exdbsql.cluster.transport.listening import ALL_ADDRESSES, listen_at
 from exdbsql.commands.configuration.setting_definitions import SERVER_VERSION
 from exdbsql.common.address import Address
 from exdbsql.common.forking import close_in_children, let_go
@@ -141,9 +142,7 @@ class SqlService(BaseService):
             return
         host, port = self.address.host, self.address.port
         try:
-            server = await self.loop.create_server(
-                partial(Login, self, self.authenticator), host, port, backlog=BACKLOG
-            )
+            server = await listen_at(partial(Login, self, self.authenticator), host, port, backlog=BACKLOG)
         except OSError as error:
             reason = "the port is in use" if error.errno == errno.EADDRINUSE else error.strerror or str(error)
             raise OperationalError(
@@ -153,7 +152,9 @@ class SqlService(BaseService):
             ) from error
         self.address = Address(host, server.sockets[0].getsockname()[1])
         if self.database.replication is not None:
-            self.database.replication.sql_addresses.own = str(self.address)
+            # The nodes of every release take 0.0.0.0 for a wildcard.
+            told = Address("0.0.0.0", self.address.port) if host == ALL_ADDRESSES else self.address
+            self.database.replication.sql_addresses.own = str(told)
         self._servers.append(server)
 
     def _drop_hung_clients(self, earlier: set[tuple[object, int | None]]) -> None:

@@ -5,6 +5,7 @@ metadata:
   name: {{ .Release.Name }}
   labels: {{- include "exdbsql.labels" . | nindent 4 }}
 spec:
+  ipFamilyPolicy: PreferDualStack
   selector: {{- include "exdbsql.labels" . | nindent 4 }}
   ports:
     - {name: sql, port: 5432, targetPort: sql}

@@ -82,6 +82,8 @@ def test_a_moved_cluster_dials_the_new_addresses():
             "requires TLS",
         ),
         ("--join 127.0.0.1 --advertise 127.0.0.1 --listen 0.0.0.0", PASSWORD, "requires TLS"),
+        ("--join 127.0.0.1 --advertise 127.0.0.1 --listen *", PASSWORD, "requires TLS"),
+        ("--join 127.0.0.1 --advertise 127.0.0.1", {"EXDBSQL_CLUSTER_LISTEN": "*"}, "requires a cluster secret"),
         ("--join 127.0.0.1 --advertise 127.0.0.1", {"EXDBSQL_CLUSTER_LISTEN": "0.0.0.0"}, "requires a cluster secret"),
         ("--join 127.0.0.1 --advertise 127.0.0.1", {"EXDBSQL_HTTP_LISTEN": "0.0.0.0"}, "requires a password"),
         ("--join db1,db3 --no-tls", SECRET | PASSWORD, "no address of --join belongs to this machine"),
@@ -134,6 +136,13 @@ def test_an_ipv6_node_listens_on_ipv6(tmp_path, monkeypatch):
         FolderOptions(tmp_path), FolderSettings(join="v6", advertise="v6", no_tls=True)
     ).first_node_config()
     assert (config.sql.listen, config.cluster.listen) == ("[::]:5500", "[::]:5600")
+
+
+@pytest.mark.parametrize(("own", "host"), [("v6", "*"), ("db2", "*"), ("127.0.0.1", "127.0.0.1")])
+def test_the_other_ports_follow_sql_to_both_families(tmp_path, own, host):
+    options = FolderOptions(tmp_path, environment=SECRET | PASSWORD | {"EXDBSQL_SQL_LISTEN": "*"})
+    config = JoiningNode(options, FolderSettings(join=own, advertise=own, no_tls=True)).first_node_config()
+    assert (config.sql.listen, config.cluster.listen, config.http.listen) == ("*:5500", f"{host}:5600", f"{host}:5700")
 
 
 def test_a_directory_of_several_nodes_is_refused(tmp_path):
