@@ -1,4 +1,4 @@
-"""An S3 server in memory, with the limits of some providers."""
+"""An S3 server in memory, with the limits of some providers. It has no bulk delete."""
 
 import base64
 import hashlib
@@ -67,8 +67,7 @@ class Handler(BaseHTTPRequestHandler):
     def post(self, name, query, data):
         uploads = self.server.uploads
         if "delete" in query:
-            self.server.objects.pop(key := re.search("<Key>(.*?)<", data.decode())[1], None)
-            return 200, f"<DeleteResult><Deleted><Key>{key}</Key></Deleted></DeleteResult>"
+            return 501, error("NotImplemented")
         if "uploads" in query:
             uploads.append({})
             return 200, f"<Result><UploadId>{len(uploads) - 1}</UploadId></Result>"

@@ -209,6 +209,7 @@ class _Bucket(ObjectStore):
                 options["endpoint"], client["allow_http"] = endpoint, endpoint.startswith("http:")
                 if os.environ.get("AWS_ENDPOINT_URL_S3", endpoint) != endpoint:  # obstore would prefer it.
                     raise InvalidParameterError(f"{option}: the endpoint differs from AWS_ENDPOINT_URL_S3")
+            options["disable_bulk_delete"] = "true"  # Some stores lack DeleteObjects, and each call names one object.
         self._options, self._is_conditional = options, cast(bool | None, None)
         self._settings = {"client_options": client, "retry_config": {"max_retries": 4, "retry_timeout": timeout}}
         with self._errors(""):

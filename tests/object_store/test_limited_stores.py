@@ -1,4 +1,4 @@
-"""Stores that lack conditional writes, or that demand checksums."""
+"""Stores that lack conditional writes or bulk deletes, or that demand checksums."""
 
 import random
 
@@ -32,3 +32,14 @@ def test_a_first_upload_in_parts_is_repeated_with_checksums(megabytes):
     with serving(checksums="required") as server:
         open_store(server.url).put("large", chunks, create=True)
     assert server.objects["shop/large"] == b"".join(chunks)
+
+
+@pytest.mark.parametrize("checksums", ["refused", "required"])
+def test_objects_are_deleted_one_at_a_time(checksums):
+    with serving(checksums=checksums) as server:
+        store = open_store(server.url)
+        for name in "old", "new":
+            store.put(name, [b"data"])
+        store.delete("old")
+        store.delete("missing")
+    assert list(server.objects) == ["shop/new"]
