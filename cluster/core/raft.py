@@ -436,7 +436,7 @@ class Core:
             self._missed_a_leader = False
             if leader is not None:
                 self.elections.rounds = 0
-                self.bootstrap.told.clear()  # from before it led: who has no leader again asks again what the others are
+            self.bootstrap.told.clear()  # A peer recovers under a leader without saying so. A leaderless node asks again.
             self.events.append(LeaderChanged(leader, self.term))
             self.refresh_presence()
 

@@ -586,3 +586,18 @@ def test_a_snapshot_brings_the_preferred_leaders_to_a_restarted_node() -> None:
     restarted = cluster.start(absent, members(1, 1, 1))
     cluster.run(cluster.all_ready)
     assert restarted.core.log.base_index > index and restarted.preferred_leaders == (2, 0)
+
+
+def test_a_hung_node_that_once_recovered_is_not_without_memory() -> None:
+    cluster = cluster_of(1, 1, 1)
+    leader = cluster.leader()
+    recovered, watcher = (i for i in range(3) if i != leader)
+    cluster.crash(recovered)
+    cluster.start(recovered, members(1, 1, 1))
+    cluster.run(cluster.all_ready)
+    assert cluster.leader() == leader
+    del cluster.nodes[leader], cluster.nodes[recovered]  # Their connections stay open.
+    cluster.run(for_ms=3000)
+    status = cluster.nodes[watcher].status()
+    assert (status.leader, status.without_memory, status.forgotten) == (None, frozenset(), "")
+    assert "FORCE RECOVERY" not in status.waiting_for
