@@ -24,6 +24,7 @@ Rules:
    deleted.
 4. A checkpoint becomes valid when it is renamed, after it is complete and synced. Only then are older files deleted. An
    unfinished checkpoint is deleted if the log needs its space. Its table files are valid and deleted with it.
+   Windows refuses to delete a file that is open. Such a file is ignored until a later checkpoint or start deletes it.
 5. A killed process leaves data and file names that were never synced. Recovery syncs both before it relies on them.
    It first drops the cached pages of the last segment, because an earlier sync of them may have failed.
 6. The last segment may end in padding, which later records overwrite. Padding anywhere else falls under rule 2. Recovery
@@ -158,7 +159,7 @@ class WriteAheadLog:
                 make_folder(folder)
             self._lock = lock_file.lock(folder)
             for unfinished in strict_paths.glob(folder, f"*{_UNFINISHED}"):
-                unfinished.unlink()
+                _delete_obsolete(unfinished)
             shutil.rmtree(folder / WORKING_TABLES, ignore_errors=True)
         except OSError as problem:
             self.close_files()
@@ -253,10 +254,10 @@ class WriteAheadLog:
     def stored_files(self) -> list[tuple[Path, int, int]]:
         """The path, format and size of the checkpoint and the segments. No checkpoint may begin or finish meanwhile."""
         found = self.format_version if self.table_files is None else _WITH_TABLE_FILES[self.format_version]
-        checkpoint = self._path(max(self._numbers(_CHECKPOINT), default=self._number), _CHECKPOINT)
-        earlier = [self._path(number, _SEGMENT) for number in self._numbers(_SEGMENT) if number < self._number]
+        first = max(self._numbers(_CHECKPOINT), default=self._number)
+        earlier = [self._path(number, _SEGMENT) for number in self._numbers(_SEGMENT) if first <= number < self._number]
         return [
-            (checkpoint, found, self.checkpoint_size),
+            (self._path(first, _CHECKPOINT), found, self.checkpoint_size),
             *((path, self.format_version, path.stat().st_size) for path in earlier),
             (self._path(self._number, _SEGMENT), self.format_version, self._length),
         ]
@@ -608,7 +609,7 @@ class WriteAheadLog:
         for suffix in (_SEGMENT, _CHECKPOINT, _CHECKPOINT + _UNFINISHED):
             for former in self._numbers(suffix):
                 if former < number:
-                    self._path(former, suffix).unlink(missing_ok=True)
+                    _delete_obsolete(self._path(former, suffix))
         self._remove_unused_tables()
 
 
@@ -809,6 +810,14 @@ def is_left(folder: Path) -> bool:
     except OverflowError, OSError:
         pass  # it belongs to another user
     return False
+
+
+def _delete_obsolete(path: Path) -> None:
+    """Delete a file that no recovery reads, unless the system forbids that for now (rule 4)."""
+    try:
+        path.unlink(missing_ok=True)
+    except PermissionError as problem:
+        log.warning("%s is obsolete, but stays until a later checkpoint: %s", path, problem.strerror)
 
 
 def _lost_end(end: int, synced: int) -> str:

@@ -1,5 +1,7 @@
 """Power cuts and I/O errors at every file operation of a standalone database, including its recovery."""
 
+import errno
+import os
 from contextlib import closing, contextmanager, suppress
 
 import pytest
@@ -106,6 +108,28 @@ def test_a_requested_checkpoint_makes_asynchronous_commits_durable(tmp_path, che
             acknowledge(disk, number)
     checker.check(disk.points)
     assert checker.states > 20
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("held", ["2.wal", "2.checkpoint"])
+def test_power_cut_while_windows_keeps_an_obsolete_file(tmp_path, checker, monkeypatch, held):
+    def unlink(path, real=os.unlink, **options):
+        if str(path).startswith(str(tmp_path / "disk")) and str(path).endswith(held):
+            raise PermissionError(errno.EACCES, "the file is being used by another process", path)
+        real(path, **options)
+
+    monkeypatch.setattr(os, "unlink", unlink)
+    with opened(tmp_path / "disk") as (con, _):
+        commit(con, 0)
+    with Recorder(tmp_path / "disk") as disk:
+        acknowledge(disk, 0)
+        for number in (3, 5):
+            with opened(disk.root) as (con, storage):
+                storage.write_checkpoint()
+                commit(con, number)
+                acknowledge(disk, number)
+    assert len(list((disk.root / FOLDER).glob(f"*[24]{held[1:]}"))) == 2
+    checker.check(disk.points)
 
 
 @pytest.mark.slow

@@ -1,5 +1,7 @@
 """Uses an embedded durable database in the current folder, with or without rocksdict. It needs only exdbsql."""
 
+import logging
+from contextlib import ExitStack
 from pathlib import Path
 
 import exdbsql
@@ -56,4 +58,17 @@ for folder in ("data", "restored"):
     assert exdbsql.verify(folder).checked
     with exdbsql.connect(folder) as con:
         assert value(con, "SELECT count(*) FROM t WHERE body = repeat(md5(id::text), 100)") == rows
+
+with ExitStack() as readers:  # as of a virus scanner or a backup program
+    old = [*Path("data").glob("*.wal"), *Path("data").glob("*.checkpoint")]
+    for path in old:
+        readers.enter_context(path.open("rb"))
+    logging.disable(logging.WARNING)
+    for _ in range(2):
+        with exdbsql.connect("data") as con:
+            con.autocommit = True
+            con.execute("CHECKPOINT")
+with exdbsql.connect("data") as con:
+    assert value(con, "SELECT count(*) FROM t") == rows
+assert old and not any(path.exists() for path in old)
 print(rows, "rows")

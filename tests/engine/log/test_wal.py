@@ -518,3 +518,30 @@ def test_a_finished_checkpoint_holds_no_descriptor(folder: Path, monkeypatch: py
     with suppress(OSError):  # the descriptor is closed, or another thread has reused it
         assert not os.path.samestat(os.fstat(synced[0]), checkpoint)
     log.close()
+
+
+def test_obsolete_files_that_are_open_on_windows_stay_until_the_next_checkpoint(folder: Path, monkeypatch, caplog):
+    def checkpoint(state: bytes) -> None:
+        file = log.begin_segment()
+        file.write(state)
+        file.finish()
+
+    def refuse(path, **_):
+        raise PermissionError(errno.EACCES, "the file is being used by another process", path)
+
+    log = new(folder)
+    log.append(b"superseded")
+    with monkeypatch.context() as windows:
+        windows.setattr(os, "unlink", refuse)
+        log.begin_segment().abandon()
+        checkpoint(b"second")
+        log.append(b"later")
+        log.close()
+        log = WriteAheadLog(folder)
+        assert (list(log.checkpoint()), list(log.records())) == ([b"second"], [b"later"])
+    assert "000000000003.checkpoint.new is obsolete" in caplog.text
+    assert [path.name for path, _, _ in log.stored_files()] == ["000000000004.checkpoint", "000000000004.wal"]
+    assert log.size == segment(folder).stat().st_size
+    checkpoint(b"third")
+    log.close()
+    assert sorted(os.listdir(folder)) == ["000000000005.checkpoint", "000000000005.wal", "lock"]
