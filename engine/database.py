@@ -193,7 +193,7 @@ class Database(EngineState):
             raise _AlteredTableError
         if self.in_cluster and any(store.kind is TableKind.REPLICATED for store, _ in changes):
             raise InternalError("a commit to replicated tables in a cluster must use the replicated log")
-        if self.recent.entries is not None and isinstance(transaction, SerializableTransaction):
+        if isinstance(transaction, SerializableTransaction):
             check_reads(self, transaction)
             check_pending(self.pending_reads.values(), changes, None, transaction)
         commits.check_commit(changes, transaction, transaction, self.links, self.code, self.head[0])

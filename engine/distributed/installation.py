@@ -143,7 +143,6 @@ class Installation:
 
     def _publish(self) -> None:
         database = self._database
-        database.recent.note(self._version, self._pending.changes())
         apply_spilled([(one.store, one.writes) for one in self._on_disk], self._version)
         for one in self._tables:
             take_in(one.store.distributed, one.final_knowledge(), one.floor, (), one.conflicts)

@@ -5,11 +5,10 @@ transaction commits only if nothing that it read changed after its snapshot. The
 order. A transaction without writes sees one state of that order and needs no validation. With `read_only`, it is an
 ordinary transaction.
 
-A separate class keeps this cost out of the other isolation levels. `RecentChanges` records commits only while a
-SERIALIZABLE transaction is open.
+The old row versions that the snapshot preserves also tell which keys have changed. A separate class keeps the cost of
+recording out of the other isolation levels.
 """
 
-from collections import deque
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from itertools import islice
 from typing import TYPE_CHECKING, Any, Final
@@ -22,7 +21,6 @@ from exdbsql.engine.txn.reading.read_set import Range, ReadSet, TableReads
 from exdbsql.engine.txn.reading.reads import primary_of
 from exdbsql.engine.txn.transaction import Savepoint, Transaction
 from exdbsql.schema.model.objects.table import TableKind
-from exdbsql.schema.threads.locks import new_lock
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.shared.state import EngineState
@@ -31,70 +29,6 @@ MOST_DISK_KEYS: Final = 100_000
 """After so many rows from indexes, all of a table on disk counts as read."""
 
 Changed = Sequence[tuple[StoredTable, Mapping[Key, Row | None]]]
-
-
-class RecentChanges:
-    """The keys that commits changed since the oldest open SERIALIZABLE transaction began.
-
-    Attributes:
-        entries: (version, changes by table), ascending; None while no such transaction is open, so that others pay one
-            comparison.
-        lock: held while a transaction comes or leaves.
-    """
-
-    __slots__ = ("_open", "entries", "lock")
-
-    def __init__(self) -> None:
-        self.entries: deque[tuple[int, Changed]] | None = None
-        self._open: dict[SerializableTransaction, None] = {}
-        self.lock = new_lock()
-
-    def watch(self, transaction: SerializableTransaction) -> None:
-        """List what is committed from now on; call it under the commit lock, before the snapshot is taken."""
-        with self.lock:
-            self._open.pop(transaction, None)  # One that moves its snapshot becomes the newest.
-            self._open[transaction] = None
-            if self.entries is None:
-                self.entries = deque()
-
-    def watch_since(self, transaction: SerializableTransaction, other: Transaction) -> bool:
-        """Move a watched transaction back to the snapshot of `other`. Return False if that one is no longer watched."""
-        with self.lock:
-            if other not in self._open:
-                return False
-            transaction.snapshot = other.snapshot
-            self._open = dict.fromkeys(sorted(self._open, key=lambda one: one.snapshot))
-            return True
-
-    def leave(self, transaction: SerializableTransaction) -> None:
-        """Unregister a transaction and drop the changes that no other one needs."""
-        with self.lock:
-            self._open.pop(transaction, None)
-            if not self._open:
-                self.entries = None
-            elif self.entries:
-                oldest = next(iter(self._open)).snapshot  # snapshots are taken under the commit lock, so in order
-                while self.entries and self.entries[0][0] <= oldest:
-                    self.entries.popleft()
-
-    def note(self, version: int, changes: Changed) -> None:
-        """A commit publishes `version`; call it under the commit lock."""
-        entries = self.entries
-        if entries is not None:
-            entries.append((version, changes))
-
-    def since(self, snapshot: int) -> Iterable[tuple[StoredTable, Mapping[Key, Row | None]]]:
-        """What commits after `snapshot` changed, newest first; call it under the commit lock."""
-        while True:
-            changed: list[tuple[StoredTable, Mapping[Key, Row | None]]] = []
-            try:
-                for version, changes in reversed(self.entries or ()):
-                    if version <= snapshot:
-                        break
-                    changed += changes
-                return changed
-            except RuntimeError:  # an older transaction has left, which takes no commit lock
-                continue
 
 
 class SerializableTransaction(Transaction):
@@ -110,27 +44,10 @@ class SerializableTransaction(Transaction):
         self.reads: ReadSet = {}
         self._altered: dict[StoredTable, int] = {}
         """For each table, the index in `catalog.steps` of the last statement that altered it."""
-        self.snapshot = -1  # others may look before it is taken
         super().__init__(database, read_only, isolation)
-
-    def open_snapshot(self) -> None:
-        """Take the snapshot, and have later commits listed, as one step."""
-        with self._database.commit_lock:
-            self._database.recent.watch(self)
-            super().open_snapshot()
-
-    def move_snapshot(self) -> None:
-        """Take the newest snapshot. The caller holds the commit lock."""
-        self._database.recent.watch(self)
-        super().move_snapshot()
 
     def _observed_stores(self) -> list[StoredTable | None]:
         return [*super()._observed_stores(), *self.reads]
-
-    def end(self) -> None:
-        """Release the snapshot."""
-        super().end()
-        self._database.recent.leave(self)
 
     def limit_reads(self, most: int) -> None:
         """Count more than `most` reads of a table as a scan."""
@@ -278,16 +195,26 @@ def check_reads(database: EngineState, transaction: SerializableTransaction) -> 
     for store in reads:
         if store.dropped:
             raise constraints.missing_table_conflict(store.name)
-    if all(store.changed_at <= transaction.snapshot for store in reads):
-        return
-    if transaction.snapshot < database.ddl_versions.state_replaced_at and any(store.is_on_disk for store in reads):
-        raise constraints.replaced_state_conflict()  # a snapshot replaces such a table without listing its changes
-    for store, writes in database.recent.since(transaction.snapshot):
-        found = reads.get(store)
-        if found is not None:
-            key = found.first_changed(writes, store.newest)
-            if key is not None:
-                raise constraints.read_conflict(store, key, store.winner_of(key))
+    snapshot = transaction.snapshot
+    for store, found in reads.items():
+        if store.changed_at <= snapshot:
+            continue
+        if store.is_on_disk and snapshot < database.ddl_versions.state_replaced_at:
+            raise constraints.replaced_state_conflict()  # a snapshot replaces such a table without listing its changes
+        has_only_keys = not (found.whole or found.values or found.ranges)
+        if not has_only_keys and _has_too_many_changes(store, snapshot):
+            raise constraints.many_changes_conflict(store.name)
+        key = found.first_changed(store.changed_keys(snapshot, found.keys if has_only_keys else None), store.newest)
+        if key is not None:
+            raise constraints.read_conflict(store, key, store.winner_of(key))
+
+
+def _has_too_many_changes(store: StoredTable, snapshot: int) -> bool:
+    """Whether the keys that have changed in a table on disk might not fit into memory."""
+    storage = store.storage
+    return storage.has_bulk_change_after(snapshot) or (
+        storage.is_frozen_at(snapshot) and storage.version_count() > MOST_DISK_KEYS
+    )
 
 
 def check_pending(pending: Iterable[ReadSet], own: Changed, reads: ReadSet | None, holder: object) -> None:

@@ -5,7 +5,6 @@ The snapshot has the commits that its exporter saw, and none of the exporter's o
 
 from weakref import ref
 
-from exdbsql.engine.txn.serializable import SerializableTransaction
 from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
@@ -38,8 +37,6 @@ def import_snapshot(engine: EngineState, transaction: Transaction, exported: Exp
     with engine.commit_lock:  # no version is pruned meanwhile
         exporter = exported.open_exporter()
         if exporter is None:
-            return False
-        if isinstance(transaction, SerializableTransaction) and not engine.recent.watch_since(transaction, exporter):
             return False
         engine.snapshots.keep(transaction, exported.version)
         transaction.snapshot, transaction.position = exported.version, exported.position

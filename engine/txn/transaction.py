@@ -680,7 +680,7 @@ class Transaction(Reads):
         if not (self.kept_snapshots or self.descriptors):
             del snapshots.holders[self]
             snapshots.moving.pop(self, None)
-            Transaction.open_snapshot(self)  # A subclass would take the commit lock again.
+            self.open_snapshot()
             return
         opened = [one.reader.snapshot for one in (self.descriptors or {}).values() if one.reader]
         snapshots.moving[self] = (*self.kept_snapshots, *opened, self.snapshot)  # It keeps its floor.

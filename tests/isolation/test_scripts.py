@@ -159,7 +159,6 @@ def test_embedded(file: Path) -> None:
     with Database("test", Engine(Dictionary(), debug=True)) as database:
         text = file.read_text()
         assert scripts.Run(text, lambda _: database.connect()).text == text
-        assert database.engine.recent.entries is None
         assert len(database.engine.snapshots) == 0
 
 

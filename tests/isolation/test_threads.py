@@ -82,7 +82,6 @@ def check_empty(database: Database) -> None:
     """No snapshot is left, and nothing that only a snapshot would need."""
     engine = database.engine
     assert len(engine.snapshots) == 0
-    assert engine.recent.entries is None
     assert not any(engine.stats()["version_chains"].values())
     for store in engine.tables.values():
         assert not any(index._former_values(0) for index in store.indexes.values())

@@ -5,18 +5,19 @@ declares. A delete subtracts what the insert of the same row added, so that the 
 therefore counts in each row that has it.
 """
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from itertools import islice
 from operator import itemgetter
 from typing import Any, Final
 
 from exdbsql.engine.disk.binding import HAS_ROCKSDB
 from exdbsql.engine.mvcc.base.generated_code import define_cached
-from exdbsql.engine.mvcc.base.versions import Row
+from exdbsql.engine.mvcc.base.versions import Chain, Key, Row, old_rows
 from exdbsql.schema.errors import OperationalError
-from exdbsql.schema.memory.size_limits import OBJECT_BYTES, POINTER_BYTES
+from exdbsql.schema.memory.size_limits import OBJECT_BYTES, POINTER_BYTES, byte_length
 from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.sqlstate import OUT_OF_MEMORY
+from exdbsql.schema.types.codec import pack
 from exdbsql.schema.types.value_size import TEXT_BYTES, document_size, documents_size, text_size
 
 ROW_BYTES: Final = 56 + 72
@@ -28,6 +29,10 @@ _MOST_TERMS: Final = 50
 _BATCH_ROWS: Final = 500
 KEY_ENTRY_BYTES: Final = 80
 """An entry of the index of one unique constraint."""
+
+CHAIN_BYTES: Final = 180
+"""A key with one link, and its share of the dictionary of chains."""
+_SAMPLED_CHAINS: Final = 2000
 
 MAKING_ROOM: Final = (
     "End large transactions, close cursors, delete rows, truncate or drop tables, or raise the node's memory."
@@ -70,6 +75,19 @@ def rows_size_function(table: Table) -> Callable[[Iterable[Row]], int]:
         return size
 
     return size_of_rows if readers else lambda rows: sum(map(size_of, rows))
+
+
+def encoded_size(row: Row) -> int:
+    """The sum of a row's encoded values, with text in UTF-8."""
+    return sum([byte_length(value if isinstance(value, str | bytes) else pack(value)) for value in row])
+
+
+def chains_bytes(chains: Mapping[Key, Chain], size_of: Callable[[Row], int] | None) -> int:
+    """Estimate the old rows and their keys from a sample. Any thread may ask."""
+    keys = list(chains)
+    sample = keys[:: 1 + len(keys) // _SAMPLED_CHAINS]
+    size = 0 if size_of is None else sum(size_of(row) for key in sample for row in old_rows(key, chains.get(key)))
+    return len(keys) * CHAIN_BYTES + size * len(keys) // (len(sample) or 1)
 
 
 def refuse_growth(limit: int, used: int, wanted: int) -> OperationalError:

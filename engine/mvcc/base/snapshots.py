@@ -11,6 +11,9 @@ An exported or imported snapshot breaks that order, because it can be older than
 listed separately, and count for as long as their holder is open.
 """
 
+from bisect import bisect_left
+from collections.abc import Callable
+from itertools import accumulate
 from typing import NamedTuple, Protocol
 from weakref import ref
 
@@ -48,6 +51,12 @@ class Readers(NamedTuple):
     def floor_from(self, begin: int) -> int:
         """The lowest version from `begin` on that a read may use."""
         return max(begin, min((low for low, high in self.spans if high >= begin), default=begin))
+
+    def overlap_test(self) -> Callable[[int, int], bool]:
+        """Return a function that tells whether a read may use a version from `begin` to before `end`."""
+        lows, highs = zip(*sorted(self.spans), strict=True)
+        highest = [-2, *accumulate(highs, max)]
+        return lambda begin, end: highest[bisect_left(lows, end)] >= begin
 
 
 class SnapshotRegistry:
@@ -118,10 +127,3 @@ class SnapshotRegistry:
                 spans.append((max(floor, self.least_floor), snapshot))
         versions += self._kept_versions()
         return Readers(versions, spans + [(version, version) for version in versions])
-
-    def all_open(self) -> list[int] | None:
-        """Every open snapshot, ascending; None if the version of one is not known."""
-        snapshots = [holder.snapshot for holder in list(self.holders)]
-        if self.moving or (snapshots and min(snapshots) < 0):
-            return None
-        return sorted(snapshots + self._kept_versions() if self._kept else snapshots)

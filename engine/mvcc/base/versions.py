@@ -11,7 +11,9 @@ that no row existed.
 Rows contain no version fields, because queries return the stored tuples and most tables have no chains.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import compress, islice
+from operator import itemgetter
 from typing import Any, Final
 
 type Row = tuple[Any, ...]
@@ -26,8 +28,9 @@ type Chain = tuple[int, Preimage, Any, int]
 ROWS: Final = -1
 """In the place of a column's position: the rows themselves."""
 
-THIN_AT_DEPTH: Final = 32
-"""A chain is thinned when its depth reaches a power of two from here on: a hot row under one long reader stays short."""
+THIN_AFTER: Final = 32
+"""Chains are thinned after so many changes of rows that had a chain already."""
+_MOST_KEPT: Final = 5000
 
 
 def longer(chain: Chain | None, version: int, preimage: Preimage) -> Chain:
@@ -59,6 +62,14 @@ def links(chain: Chain | None) -> list[tuple[int, Preimage]]:
     return found
 
 
+def old_rows(key: Key, chain: Chain | None) -> Iterator[Row]:
+    """The rows that a chain has for a key, newest first."""
+    while chain is not None:
+        if (row := row_before(key, chain)) is not None:
+            yield row
+        chain = chain[2]
+
+
 def _chain_of(changes: Sequence[tuple[int, Preimage]]) -> Chain | None:
     chain: Chain | None = None
     for version, preimage in reversed(changes):
@@ -75,24 +86,42 @@ def trimmed(chain: Chain, floor: int) -> Chain | None:
     return _chain_of([link for link in links(chain) if link[0] > floor])
 
 
-def wants_thinning(chain: Chain) -> bool:
-    """Whether the depth has just reached a size at which thinning pays; amortised constant per change."""
-    depth = chain[3]
-    return depth >= THIN_AT_DEPTH and depth & (depth - 1) == 0
+def thinned(chain: Chain, is_read: Callable[[int, int], bool]) -> Chain:
+    """The chain without the preimages that no snapshot sees. `is_read` is a `Readers.overlap_test`.
 
-
-def thinned(chain: Chain, snapshots: Sequence[int]) -> Chain | None:
-    """The chain with only those preimages that one of `snapshots` (ascending: all that are open) sees.
-
-    The newest link always stays: conflict detection compares its version with a snapshot.
+    The first link keeps the version of the last change, because conflict detection compares it with a snapshot.
     """
     changes = links(chain)
-    kept = []
-    remaining = len(snapshots)
-    for position, (version, preimage) in enumerate(changes):
-        replaced_at = changes[position + 1][0] if position + 1 < len(changes) else -1
-        while remaining and snapshots[remaining - 1] >= version:
-            remaining -= 1
-        if position == 0 or (remaining and snapshots[remaining - 1] >= replaced_at):
-            kept.append((version, preimage))
-    return _chain_of(kept)
+    written_at = [version for version, _ in changes[1:]] + [-1]
+    kept = [link for link, begin in zip(changes, written_at, strict=True) if is_read(begin, link[0])]
+    if len(kept) == len(changes):
+        return chain
+    return longer(_chain_of(kept[1:]), chain[0], kept[0][1] if kept else None)
+
+
+class Rewrites(list[Key]):
+    """The keys that have changed again while they had a chain. Only such chains can hold rows that nobody sees."""
+
+    __slots__ = ("due_at",)
+
+    def __init__(self) -> None:
+        self.due_at = THIN_AFTER
+
+    def thin(self, chains: dict[Key, Chain], is_read: Callable[[int, int], bool]) -> int:
+        """Thin the chains of these keys in place, and return their number.
+
+        A chain that keeps several links stays listed, because one of its readers may end before the others.
+        """
+        keys = list(filter(chains.__contains__, dict.fromkeys(self)))
+        former = list(map(chains.__getitem__, keys))
+        distinct = dict(zip(map(id, former), former, strict=True))  # Many keys may share a chain.
+        shorter = {identity: thinned(chain, is_read) for identity, chain in distinct.items()}
+        thin = list(map(shorter.__getitem__, map(id, former)))
+        chains.update(zip(keys, thin, strict=True))
+        self.restart(compress(keys, map(itemgetter(2), thin)))
+        return len(keys)
+
+    def restart(self, keys: Iterable[Key] = ()) -> None:
+        """List only these keys. The next thinning waits until the list has doubled, so its cost per change is constant."""
+        self[:] = islice(keys, _MOST_KEPT)
+        self.due_at = THIN_AFTER + 2 * len(self)

@@ -12,7 +12,7 @@ from typing import Final
 from weakref import ref
 
 from exdbsql.engine.mvcc.base.sorted_set import SortedBlocks
-from exdbsql.engine.mvcc.base.versions import Chain, Key, Row, longer, row_at, thinned, trimmed, wants_thinning
+from exdbsql.engine.mvcc.base.versions import Chain, Key, Rewrites, Row, longer, row_at
 from exdbsql.engine.mvcc.encoding.entry_keys import entry_keys
 from exdbsql.engine.mvcc.encoding.layouts import Item
 from exdbsql.engine.mvcc.tables.index import Index
@@ -38,6 +38,7 @@ class OldVersions:
 
     Attributes:
         chains: by key, in the order of their last change.
+        rewrites: the keys whose chains may need thinning.
         latest: the version of the last recorded commit.
         count: the number of newest rows.
     """
@@ -46,8 +47,7 @@ class OldVersions:
         self.chains: OrderedDict[Key, Chain] = OrderedDict()
         self.latest, self.count = -1, count
         self._counts: list[tuple[int, int]] = []  # a version, and the number of rows before it
-        self._deep: list[Key] = []
-        self._floor, self._records = -1, 0
+        self.rewrites, self._records = Rewrites(), 0
         self._derived: OrderedDict[tuple[ref[Index] | None, int], _FormerEntries] = OrderedDict()
         self._lock = new_lock()
 
@@ -60,9 +60,9 @@ class OldVersions:
             for key, row in former.items():
                 chain = chains.get(key)
                 if chain is None or chain[0] != version:
-                    chain = chains[key] = longer(chain, version, row)
-                    if wants_thinning(chain):
-                        self._deep.append(key)
+                    chains[key] = longer(chain, version, row)
+                    if chain is not None:
+                        self.rewrites.append(key)
                 chains.move_to_end(key)
             if count != self.count:
                 self._counts.append((version, self.count))
@@ -138,16 +138,10 @@ class OldVersions:
             found = known.ordered.batch((near, False), (far, False), reverse, count)
             return {entry: known.items[entry] for entry in found}
 
-    def thin(self, open_snapshots: Callable[[], list[int] | None]) -> None:
-        """Shorten the chains that have grown deep."""
-        if not self._deep:
-            return
-        keys, self._deep, snapshots = self._deep, [], open_snapshots()
+    def thin(self, is_read: Callable[[int, int], bool]) -> None:
+        """See `Storage.thin`."""
         with self._lock:
-            for key in keys:
-                if chain := self.chains.get(key):
-                    shorter = trimmed(chain, self._floor) if snapshots is None else thinned(chain, snapshots)
-                    self.chains[key] = shorter or chain
+            self.rewrites.thin(self.chains, is_read)
 
     def prune(self, floor: int | None) -> bool:
         """See `Storage.prune`."""
@@ -155,8 +149,8 @@ class OldVersions:
         with self._lock:
             if floor is None or floor >= self.latest:
                 self.chains, self._derived, self._counts = OrderedDict(), OrderedDict(), []
+                self.rewrites.restart()
                 return True
-            self._floor = floor
             while chains and next(iter(chains.values()))[0] <= floor:
                 chains.popitem(last=False)
             del self._counts[: bisect_right(self._counts, floor, key=_version)]

@@ -6,7 +6,7 @@ from itertools import islice
 from typing import Any
 
 from exdbsql.engine.mvcc.base.batches import FIRST_BATCH
-from exdbsql.engine.mvcc.base.row_sizes import ROW_BYTES
+from exdbsql.engine.mvcc.base.row_sizes import ROW_BYTES, chains_bytes
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.builds.build import Build, Source
 from exdbsql.engine.mvcc.builds.journal import Journal
@@ -109,9 +109,17 @@ class DiskStore(DiskRows):
         """The journal has missed a bulk change if its `rows` are no longer the store's contents."""
         return self.table._journals.new(self.followed())
 
-    def keep_versions(self, count: int, open_snapshots: Callable[[], list[int] | None]) -> None:
-        self._contents.versions.thin(open_snapshots)
+    def keep_versions(self, count: int) -> bool:
         self.disk.replaced_bytes += count * ROW_BYTES  # New keys and large commits count too.
+        rewrites = self._contents.versions.rewrites
+        return len(rewrites) >= rewrites.due_at
+
+    def thin(self, is_read: Callable[[int, int], bool]) -> None:
+        self._contents.versions.thin(is_read)
+
+    def old_bytes(self) -> int:
+        generations = [self._contents, *(one.contents for one in self._contents.past)]
+        return sum(chains_bytes(one.versions.chains, one._size_of) for one in generations)
 
     def prune(self, floor: int | None) -> bool:
         contents = self._contents

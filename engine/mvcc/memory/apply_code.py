@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from exdbsql.engine.mvcc.base.generated_code import define_cached, indented
 from exdbsql.engine.mvcc.base.sharing import SAMPLE_EVERY, shared_positions
-from exdbsql.engine.mvcc.base.versions import Key, Row, wants_thinning
+from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.memory.recent_commits import MANY_VERSIONS, with_commit
 from exdbsql.engine.mvcc.memory.scan_cache import note_changes
 from exdbsql.engine.mvcc.tables.index import Index
@@ -36,9 +36,8 @@ _KEEP_PREIMAGE: Final = f"""\
             continue
         if key in chains:
             chain = chains[key]
-            chain = chains[key] = (version, old, chain, chain[3] + 1)
-            if wants_thinning(chain):
-                store._deep.append(key)
+            chains[key] = (version, old, chain, chain[3] + 1)
+            store._rewrites.append(key)
         else:
             chains[key] = (version, old, None, 1)"""
 
@@ -86,7 +85,7 @@ def _index_lines(index: Index, name: str) -> tuple[list[str], list[str], list[st
 
 def compile_and_apply(table: StoredTable, version: int, writes: Mapping[Key, Row | None]) -> int:
     """Generate the function for the table's current indexes, and call it. The caller holds the commit lock."""
-    scope: dict[str, Any] = {"note_changes": note_changes, "wants_thinning": wants_thinning}
+    scope: dict[str, Any] = {"note_changes": note_changes}
     scope["changes_indexes"] = _compile_changes_indexes(table)
     body: list[str] = []
     inserts, deletions, updates = cases = [[f"table.counts.{kind} += 1"] for kind in ("inserted", "deleted", "updated")]

@@ -67,7 +67,7 @@ class BorrowedStore(MemoryStore):
             lent = {**lent, table.primary: lender.table.primary}
         for index, former in lent.items():
             index.share_entries(former)
-            index._gone_in_bulk = ((AFTER_ALL, partial(lender._former_values, former, snapshot)),)
+            index._gone_in_bulk = ((AFTER_ALL, partial(lender._former_values, former, snapshot), 0),)
         self._lent = {index.lazy_free for index in lent}
 
     def sample(self, size: int) -> list[Row]:

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import AbstractContextManager
 from typing import Any
 
-from exdbsql.engine.mvcc.base.versions import Chain, Key, Row, links, longer, row_before
+from exdbsql.engine.mvcc.base.versions import Chain, Key, Row, links, longer, old_rows
 from exdbsql.engine.mvcc.memory.rows import MemoryRows
 from exdbsql.engine.mvcc.tables.index import OUTSIDE, Gone, Index
 from exdbsql.schema.errors import DataError
@@ -52,12 +52,7 @@ def chains_after_deletion(store: MemoryRows, version: int) -> dict[Key, Chain]:
 
 def preimages(chains: dict[Key, Chain]) -> Iterator[tuple[Key, Row]]:
     """Iterate over all old rows of some chains, with their keys."""
-    for key, chain in chains.items():
-        link: Chain | None = chain
-        while link is not None:
-            if (row := row_before(key, link)) is not None:
-                yield key, row
-            link = link[2]
+    return ((key, row) for key, chain in chains.items() for row in old_rows(key, chain))
 
 
 def gone_from(index: Index, rows: Iterable[tuple[Key, Row]], version: int) -> Gone:

@@ -25,6 +25,7 @@ from exdbsql.engine.mvcc.base.batches import LARGEST_BATCH
 from exdbsql.engine.mvcc.base.versions import (
     Chain,
     Key,
+    Rewrites,
     Row,
     row_at,
 )
@@ -51,7 +52,8 @@ class MemoryRows(Storage):
         _chains: what older snapshots need, by key (:mod:`exdbsql.engine.mvcc.base.versions`).
         _recent: see :mod:`exdbsql.engine.mvcc.memory.recent_commits`.
         _has_gone: whether a commit may have added to `_gone` of an index since the last pruning.
-        _deep: keys whose chains want thinning.
+        _rewrites: the keys whose chains may need thinning.
+        _gone_credit: the chains that are still to be thinned before the `_gone` of the indexes is.
         _spent: for each staged commit, its version and what frees its old rows gradually after the pruning.
     """
 
@@ -69,7 +71,7 @@ class MemoryRows(Storage):
         self._has_gone = False
         self._swept_floor = -1
         self._predecessor: MemoryRows | None = None
-        self._deep: list[Key] = []
+        self._rewrites, self._gone_credit = Rewrites(), 0
         self._spent: list[tuple[int, LazyFree]] = []
 
     def _adopt_rows(self, rows: dict[Key, Row], size: int, lazy_free: LazyFree | None = None) -> None:

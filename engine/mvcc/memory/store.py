@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from exdbsql.engine.mvcc.base.advisory_work import advisory
 from exdbsql.engine.mvcc.base.batches import CACHED_ROWS
-from exdbsql.engine.mvcc.base.row_sizes import ROW_BYTES
+from exdbsql.engine.mvcc.base.row_sizes import ROW_BYTES, chains_bytes
 from exdbsql.engine.mvcc.base.versions import (
     ROWS,
     Chain,
@@ -16,10 +16,9 @@ from exdbsql.engine.mvcc.base.versions import (
     Preimage,
     Row,
     longer,
+    old_rows,
     row_before,
-    thinned,
     trimmed,
-    wants_thinning,
 )
 from exdbsql.engine.mvcc.builds.build import Build, Source
 from exdbsql.engine.mvcc.builds.journal import Journal
@@ -41,6 +40,8 @@ from exdbsql.schema.memory.gc_untracking import MANY, untrack, untrack_each
 from exdbsql.schema.memory.lazy_free import LARGE, Footprint, free_lazily
 
 _SAMPLED_ROWS: Final = 8
+_GONE_STEP: Final = 1000
+_GONE_BYTES: Final = 200
 
 
 class MemoryStore(MemoryRows):
@@ -240,12 +241,15 @@ class MemoryStore(MemoryRows):
             return
         smaller, larger = (chains, linked) if len(chains) < len(linked) else (linked, chains)
         chained = list(filter(larger.__contains__, smaller))
+        if preimage is keys and 0 < len(chained) < len(keys):  # The first changes must not keep the other rows alive.
+            first: dict[Key, Any] = dict(keys)
+            preimage = {key: first.pop(key) for key in chained}
+            linked = dict.fromkeys(keys, longer(None, version, first))
         former = list(map(chains.__getitem__, chained))
         distinct = dict(zip(map(id, former), former, strict=True))
         links = {identity: longer(chain, version, preimage) for identity, chain in distinct.items()}
         linked.update(zip(chained, map(links.__getitem__, map(id, former)), strict=True))
-        if any(map(wants_thinning, links.values())):
-            self._deep += [key for key in chained if wants_thinning(linked[key])]
+        self._rewrites += chained
         chains.update(linked)
 
     # New definitions
@@ -297,6 +301,8 @@ class MemoryStore(MemoryRows):
             return False
         chains, self._chains, self.table.moves = self._chains, {}, []
         self._credit = 0
+        if self._rewrites:
+            self._rewrites.restart()
         if self._has_gone:
             if len(chains) >= LARGE:
                 free_lazily(chains, *(index._gone for index in self.table.indexes.values()))
@@ -312,6 +318,7 @@ class MemoryStore(MemoryRows):
             if chain[0] > floor and (shorter := trimmed(chain, floor)) is not None:
                 kept[key] = shorter if shorter[3] < chain[3] else chain
         self._chains = kept
+        self._rewrites.restart(key for key, chain in kept.items() if chain[2])
         self.table.moves = [commit for commit in self.table.moves if commit[0] > floor]
         for index in self.table.secondary_indexes():
             index.forget_gone(floor)
@@ -320,27 +327,22 @@ class MemoryStore(MemoryRows):
         self._swept_floor = floor
         self._credit = 0
 
-    def keep_versions(self, count: int, open_snapshots: Callable[[], list[int] | None]) -> None:
-        """Shorten the chains that grew deep under a long reader."""
+    def keep_versions(self, count: int) -> bool:
         self._credit += count
-        if not self._deep:
-            return
-        keys, self._deep = self._deep, []
-        snapshots = open_snapshots()
-        if snapshots is None:
-            return
-        # Many keys may share a chain.
-        chains = self._chains
-        known: dict[int, Any] = {}
-        for key in keys:
-            if key not in chains:
-                continue
-            chain = chains[key]
-            if id(chain) not in known:
-                known[id(chain)] = chain, thinned(chain, snapshots)
-            shorter = known[id(chain)][1]
-            if shorter is not None:
-                chains[key] = shorter
+        return len(self._rewrites) >= self._rewrites.due_at
+
+    def thin(self, is_read: Callable[[int, int], bool]) -> None:
+        """The values of computed indexes stay, because finding the needed ones would evaluate expressions."""
+        self._gone_credit -= self._rewrites.thin(self._chains, is_read)
+        begins = [-1, *(version for version, _ in self._spent)]
+        self._spent = [one for begin, one in zip(begins, self._spent, strict=False) if is_read(begin, one[0])]
+        if self._gone_credit < -_GONE_STEP:
+            plain = [one for one in self.table.secondary_indexes() if not (one.is_computed or one.is_inverted)]
+            self._gone_credit = sum(one.keep_gone(lambda key: old_rows(key, self._chains.get(key))) for one in plain)
+
+    def old_bytes(self) -> int:
+        gone = sum(index.gone_count() for index in self.table.secondary_indexes())
+        return chains_bytes(self._chains, self.table.size_of) + gone * _GONE_BYTES
 
     def check(self) -> None:
         if not self.is_converting and self.table.size != self.table.size_of_rows(self._rows.values()):

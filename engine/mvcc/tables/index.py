@@ -50,6 +50,9 @@ Moves = tuple[list[Key], list[Row], list[Row]]
 
 Gone = dict[Any, dict[Key, int]]
 
+_MOST_EXAMINED: Final = 100_000
+"""`keep_gone` holds the commit lock, so it skips an index with more removed entries."""
+
 LAZY_KEYS: Final = 5000
 """To join `_gone_in_bulk`, a change needs so many keys for each change that is there already.
 
@@ -155,7 +158,7 @@ class Index:
         self.method = "btree"
         self.finds_all = True
         self._gone: Gone = {}
-        self._gone_in_bulk: tuple[tuple[int, Callable[[], list[Gone]]], ...] = ()
+        self._gone_in_bulk: tuple[tuple[int, Callable[[], list[Gone]], int], ...] = ()
         self.split = self._split()
         self.adopt(self.new_entries(is_ordered=True))
 
@@ -215,7 +218,7 @@ class Index:
     def _former_values(self, snapshot: int) -> list[Gone]:
         """Return dicts whose keys include every removed value that an open snapshot may see. At most one can grow."""
         found = [gone] if (gone := self._gone) else []
-        for version, dicts in self._gone_in_bulk:
+        for version, dicts, _ in self._gone_in_bulk:
             if version > snapshot:
                 found += dicts()
         return found
@@ -289,13 +292,13 @@ class Index:
             return gone
 
         if may_wait and len(keys) >= LAZY_KEYS * len(self._gone_in_bulk):
-            self.note_lazily(lambda: recorded_in({}), version)
+            self.note_lazily(lambda: recorded_in({}), version, len(keys))
         else:
             recorded_in(self._gone)
 
-    def note_lazily(self, build: Callable[[], Gone], version: int) -> None:
-        """Keep the values that `version` removes. The first older snapshot that needs them calls `build`."""
-        self._gone_in_bulk += ((version, cache(lambda: [build()])),)
+    def note_lazily(self, build: Callable[[], Gone], version: int, count: int = 0) -> None:
+        """Keep the `count` values that `version` removes. The first older snapshot that needs them calls `build`."""
+        self._gone_in_bulk += ((version, cache(lambda: [build()]), count),)
 
     def change_entries(
         self, entries: ColumnEntries | GroupedEntries, lost: Mapping[Key, Any], gained: Mapping[Key, Any]
@@ -339,7 +342,10 @@ class Index:
     def remove_many(self, keys: Collection[Key], former: Collection[Row], version: int) -> None:
         """Remove existing rows. The caller must not change the collections afterwards."""
         may_wait = not self.is_computed  # A reader must not evaluate expressions for the commit.
-        self._note_many(keys, partial(map, self.value_of, former), version, may_wait=may_wait)
+        values: Callable[[], Iterable[Any]] = partial(map, self.value_of, former)
+        if self._gone_in_bulk:  # A long snapshot is open, and it may not see these rows. They must not stay alive.
+            values = list(values()).__iter__
+        self._note_many(keys, values, version, may_wait=may_wait)
         self._entries.remove_many(self.pairs(keys, former))
 
     def discard(self, rows: Mapping[Key, Row]) -> None:
@@ -360,6 +366,20 @@ class Index:
             for value, keys in self._gone.items()
             if (needed := {key: version for key, version in keys.items() if version > floor})
         }
+
+    def keep_gone(self, old_rows: Callable[[Key], Iterable[Row]]) -> int:
+        """Forget the values that none of the remaining old rows has, like `forget_gone`. Return how many are left."""
+        if self.gone_count() <= _MOST_EXAMINED:
+            self._gone = {
+                value: needed
+                for value, keys in self._gone.items()
+                if (needed := {key: at for key, at in keys.items() if value in map(self.value_of, old_rows(key))})
+            }
+        return self.gone_count()
+
+    def gone_count(self) -> int:
+        """The number of removed entries that it keeps for older snapshots. Any thread may ask."""
+        return sum(map(len, list(self._gone.values()))) + sum(one[2] for one in self._gone_in_bulk)
 
 
 class PrimaryIndex(Index):

@@ -229,6 +229,9 @@ class Storage(Shortcuts, Protocol):
     def version_count(self) -> int:
         """Return the number of keys that have old versions."""
 
+    def old_bytes(self) -> int:
+        """Estimate the memory of the old versions, without the predecessors. Any thread may ask."""
+
     def stored_bytes(self, index: Index | None = None) -> int:
         """Estimate the bytes of the rows or of an index in files."""
         return 0
@@ -241,8 +244,11 @@ class Storage(Shortcuts, Protocol):
     def apply_again(self, version: int, writes: Writes) -> None:
         """Finish an `apply` that was interrupted at an unknown point."""
 
-    def keep_versions(self, count: int, open_snapshots: Callable[[], list[int] | None]) -> None:
-        """Note that a commit of `count` rows was published while snapshots were open."""
+    def keep_versions(self, count: int) -> bool:
+        """Note that a commit of `count` rows was published while snapshots were open. Return whether `thin` is due."""
+
+    def thin(self, is_read: Callable[[int, int], bool]) -> None:
+        """Drop the versions between the open snapshots. `is_read` is a `Readers.overlap_test`."""
 
     def prune(self, floor: int | None) -> bool:
         """Drop versions that no snapshot from `floor` on needs, or all for None. Return whether none are left."""

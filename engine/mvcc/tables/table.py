@@ -6,7 +6,7 @@ from the table anew, and then stays with it.
 
 import hashlib
 import weakref
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
 from operator import attrgetter
 from typing import Any, Concatenate, cast
@@ -240,6 +240,15 @@ class StoredTable:
         while table.former is not None and floor is not None and table.rebuilt_at > floor:
             table = table.former.store
         table.former = None
+
+    def replaced_tables(self) -> Iterator[StoredTable]:
+        """The tables that TRUNCATE or a rewrite has replaced, and that this one keeps for older snapshots."""
+        table = self
+        while True:
+            emptied, former = table.storage._predecessor, table.former
+            if emptied is None and former is None:
+                return
+            yield (table := former.store if emptied is None else emptied.table)
 
     def secondary_indexes(self) -> tuple[Index, ...]:
         """The indexes besides the primary key that commits have to keep up."""

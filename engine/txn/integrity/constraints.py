@@ -132,6 +132,15 @@ def read_conflict(store: StoredTable, key: Key, winner: int | None) -> ConflictE
     return _row_conflict(store, key, winner, ", which affects data that this transaction has read")
 
 
+def many_changes_conflict(name: str) -> ConflictError:
+    """Others changed too many rows of a table to compare them with the reads of a SERIALIZABLE transaction."""
+    return ConflictError(
+        f"other transactions changed many rows of table {name}, which this transaction has read",
+        hint="Run the transaction again.",
+        table=name,
+    )
+
+
 def _row_conflict(store: StoredTable, key: Key, winner: int | None, ending: str) -> ConflictError:
     named = key_text(store, key)
     by = "" if winner is None else f" of node {winner}"

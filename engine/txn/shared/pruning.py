@@ -15,6 +15,7 @@ others have changed. When old versions accumulate, the pruning thread finds thes
    waiting locks protect the tables and `refresh` would do the same.
 """
 
+from collections.abc import Iterable
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
@@ -91,16 +92,35 @@ class Pruner:
         if self.converting:
             self.convert_some(next(iter(self.converting)))
 
-    def prune_tables(self) -> None:
-        """Drop the row versions before the oldest floor. The caller holds the commit lock."""
+    def prune_tables(self, *, is_urgent: bool = False) -> None:
+        """Drop the row versions before the oldest floor. The caller holds the commit lock.
+
+        A table may postpone a costly sweep, unless that `is_urgent`.
+        """
         floor = self._snapshots.oldest_floor() if self._snapshots.holders else None
         kept: dict[StoredTable, None] = {}
         for store in self.unpruned:
             if store.former is not None:
                 store.forget_formers(floor)
+            if is_urgent:
+                store.storage.keep_versions(store.version_count())
             if not store.storage.prune(floor) or store.former is not None:
                 kept[store] = None
         self.unpruned = kept
+
+    def thin(self, stores: Iterable[StoredTable]) -> None:
+        """Drop the row versions between the open snapshots. The caller holds the commit lock."""
+        if (readers := self._snapshots.readers(self._database.head[0])) is not None:
+            is_read = readers.overlap_test()
+            for store in stores:
+                if store not in self._database.installing:  # Its chains have a future version.
+                    store.storage.thin(is_read)
+
+    def old_bytes(self) -> int:
+        """Estimate the memory that only old snapshots need. Any thread may ask."""
+        tables = list(self.unpruned)
+        replaced = {earlier for table in tables for earlier in table.replaced_tables()}
+        return sum(one.size for one in replaced) + sum(one.storage.old_bytes() for one in {*tables, *replaced})
 
     def convert_some(self, store: StoredTable, least: int = 0) -> None:
         """Rewrite some rows of a table in `converting`, and move it to the end. The caller holds the commit lock."""

@@ -48,7 +48,7 @@ from exdbsql.engine.txn.large.late_dots import LateDots
 from exdbsql.engine.txn.large.spilling import must_move
 from exdbsql.engine.txn.reading.read_set import ReadSet
 from exdbsql.engine.txn.sequences import Detached, SequenceLog, SequenceValues
-from exdbsql.engine.txn.serializable import RecentChanges, SerializableTransaction
+from exdbsql.engine.txn.serializable import SerializableTransaction
 from exdbsql.engine.txn.shared.ddl_versions import DdlVersions
 from exdbsql.engine.txn.shared.faults import Health, finish_publication, halt, halting, publish_around_damage
 from exdbsql.engine.txn.shared.pruning import Pruner
@@ -109,7 +109,6 @@ class EngineState:
         online_builds: the running and finished builds of pending commits, by key.
         long_commits: the committing transactions that may keep the commit lock for seconds.
         logged_runs: during a node's recovery, the dots that its large commits had, by the position of their entry.
-        recent: the changes committed while a SERIALIZABLE transaction was open.
         pending_reads: prepared SERIALIZABLE commits that read LOCAL or DISTRIBUTED tables.
         redo: logs changes before they are published; None if the database is not durable.
         history: records the commits for the archive and the replication slots.
@@ -120,7 +119,7 @@ class EngineState:
     # Every commit reads these attributes, and slots are faster than the dictionary that holds the others.
     __slots__ = (
         *("__dict__", "__weakref__", "code", "commit_lock", "dictionary", "head", "in_force", "is_debug"),
-        *("health", "placement", "pruner", "recent", "redo", "installing", "sequences", "snapshots"),
+        *("health", "placement", "pruner", "redo", "installing", "sequences", "snapshots"),
         *("ddl_versions", "disk", "features", "history", "in_cluster", "links", "memory", "row_ids"),
     )
 
@@ -148,7 +147,6 @@ class EngineState:
         self.online_builds: dict[bytes, Builds] = {}
         self.head: tuple[int, int] = (0, 0)
         self.snapshots = SnapshotRegistry()
-        self.recent = RecentChanges()
         self.pending_reads: dict[PreparedCommit, ReadSet] = {}
         self.commit_lock = new_lock()
         self.node_id = node_id
@@ -281,8 +279,6 @@ class EngineState:
         if placement.rows_until_review < 0:
             placement.review(changes)
         version = self.head[0] + 1  # A move may have completed an installation.
-        if self.recent.entries is not None:
-            self.recent.note(version, changes)
         if dots is None:
             dots = ()
             for store, _ in changes:
@@ -340,7 +336,8 @@ class EngineState:
             if holders:
                 self.pruner.unpruned[store] = None
                 self.pruner.idle_snapshots.written_rows += len(writes)
-                store.storage.keep_versions(len(writes), self.snapshots.all_open)
+                if store.storage.keep_versions(len(writes)):
+                    self.pruner.thin([store])
             else:  # every later snapshot sees this version
                 store.storage.prune(None)
             if self.is_debug:

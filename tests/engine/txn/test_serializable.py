@@ -1,6 +1,7 @@
 """SERIALIZABLE in the engine: what a transaction has read is what a later commit must not have changed."""
 
 from collections.abc import Callable
+from contextlib import nullcontext
 from typing import Any
 
 import pytest
@@ -118,7 +119,7 @@ def test_a_commit_fails_exactly_where_what_was_read_has_changed(
             txn.commit()
     else:
         txn.commit()
-    assert db.recent.entries is None
+    assert len(db.snapshots) == 0
     assert len(db.snapshots) == 0
 
 
@@ -234,7 +235,6 @@ def test_the_other_levels_are_not_tracked(db: Database) -> None:
         db.begin(isolation="chaos")
     txn = db.begin()
     assert not isinstance(txn, SerializableTransaction)
-    assert db.recent.entries is None
 
 
 def test_write_skew_between_two(db: Database) -> None:
@@ -274,19 +274,17 @@ def test_a_dropped_table_was_read(db: Database) -> None:
         txn.commit()
 
 
-def test_memory_of_changes_ends_with_the_last_reader(db: Database, write: Write) -> None:
-    first, second = db.begin(isolation=SERIALIZABLE), db.begin(isolation=SERIALIZABLE)
-    write(db, "t", (1, "a", 1))
-    third = db.begin(isolation=SERIALIZABLE)
-    write(db, "t", (1, "a", 2))
-    assert db.recent.entries is not None
-    assert len(db.recent.entries) == 2
-    first.rollback()
-    assert len(db.recent.entries) == 2
-    second.rollback()
-    assert len(db.recent.entries) == 1
-    third.rollback()
-    assert db.recent.entries is None
+@pytest.mark.parametrize("changed_key", [1, 2])
+def test_an_old_transaction_finds_changes_without_keeping_their_rows(db: Database, write: Write, changed_key) -> None:
+    txn = db.begin(isolation=SERIALIZABLE)
+    txn.get(db.tables["t"], 1)
+    for number in range(200):
+        write(db, "t", (changed_key, f"changed {number}", number))
+    assert db.tables["t"].storage.old_bytes() < 40 * 500
+    writing(txn).insert(db.tables["log"], ("x",))
+    writing(txn).end_statement()
+    with pytest.raises(ConflictError, match="has read") if changed_key == 1 else nullcontext():
+        txn.commit()
 
 
 def test_too_many_keys_become_a_guard_for_the_table(db: Database) -> None:

@@ -84,7 +84,7 @@ def test_a_commit_ends_the_snapshot_that_its_routine_has_moved(database, other):
         con.create_function("interfere", [], "integer", lambda: other.execute(WRITE).rowcount)
         con.execute(f"CREATE FUNCTION f() RETURNS void LANGUAGE plpgsql AS 'BEGIN PERFORM interfere(); {WRITE}; END'")
         con.execute("SELECT f()")
-    assert database.engine.snapshots.all_open() == []  # None would stop the thinning of version chains.
+    assert not database.engine.snapshots.moving  # It would hinder the thinning of version chains.
 
 
 def test_a_cursor_keeps_its_versions_until_it_is_closed(database, other, con):

@@ -37,7 +37,6 @@ def database() -> Iterator[Database]:
     ("sql", "lock"),
     [
         ("CREATE TEMPORARY TABLE scratch (id integer)", "engine.commit_lock"),
-        ("BEGIN ISOLATION LEVEL SERIALIZABLE", "engine.recent.lock"),
         ("SET statement_timeout = '1h'", "watch._lock"),
     ],
 )

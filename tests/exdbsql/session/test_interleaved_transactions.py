@@ -92,7 +92,7 @@ class Two:
         A commit uses the lock table only while rows are guarded, for example by the priority of a replay.
         """
         needs_table = bool(self._lock_table.guarded) and self._lock_table.mutex.locked()
-        return self.engine.recent.lock.locked() or (commits and (needs_table or self.engine.commit_lock.locked()))
+        return commits and (needs_table or self.engine.commit_lock.locked())
 
     def hold(self, script: str, deed: str, earlier: str = "", *, commits: bool = True) -> None:
         """The other one, which has done `earlier`, does `deed` at each point; not within a commit if it `commits` itself."""
@@ -118,9 +118,9 @@ def two() -> Iterator[Two]:
 
 @pytest.mark.slow
 def test_a_serializable_transaction_ends_while_another_is_validated(two: Two) -> None:
-    """The older one takes with it the note of a commit, while the younger one goes through those of later ones."""
+    """The older one lets row versions go, while the younger one examines later ones."""
     older: list[Transaction] = []
-    for intruder in intruders(lambda: older.pop().rollback(), lambda: not two.engine.recent.lock.locked()):
+    for intruder in intruders(lambda: older.pop().rollback()):
         older.append(two.engine.begin(isolation="serializable"))
         play(two.other, ANEW)
         play(two.one, "BEGIN ISOLATION LEVEL SERIALIZABLE; UPDATE t SET n = 7 WHERE id = 2")

@@ -274,7 +274,6 @@ def test_cancelling_at_any_moment_leaves_nothing_behind(filled: Database, query:
     assert outcomes["57014"], "no cancel hit a statement"
     engine = filled.engine
     assert len(engine.snapshots) == 0
-    assert engine.recent.entries is None
     assert not engine.commit_lock.locked()
     assert query(con, "SELECT count(*) % 20 FROM scratch") == [(0,)]
     assert query(con, "SELECT count(DISTINCT price) FROM t WHERE id % 100 = 5") == [(1,)]

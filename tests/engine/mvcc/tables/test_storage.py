@@ -88,7 +88,8 @@ class History:
         self.changes.append({key for key, row in writes.items() if row or key in self.rows[-1]})
         self.rows.append(changed(self.rows[-1], writes))
         self.store.apply(self.store, version, writes)
-        self.store.storage.keep_versions(len(writes), lambda: list(range(version)))
+        if self.store.storage.keep_versions(len(writes)):
+            self.store.storage.thin(lambda begin, end: True)
 
     def views(self):
         """Yield each snapshot with none, few and many own writes, and the rows that it sees."""
