@@ -5,6 +5,7 @@ upper bound of their growth with `ceiling`. They call `check_growth`, which meas
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from sys import maxsize
 
 from exdbsql.engine.mvcc.base.row_sizes import refuse_for_lack_of_memory, refuse_growth
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
@@ -29,9 +30,10 @@ class MemoryAccount:
         used: the bytes of the rows, counted only if there is a limit.
         ceiling: `limit` less the scan caches, or 0 if they may have grown since they were measured.
         allowed_growth: while the process is short of memory, the bytes that one transaction may add; otherwise None.
+        largest_row: the most encoded bytes that the node's memory allows for a row that it replicates.
     """
 
-    __slots__ = ("_allows_disk", "_tables", "allowed_growth", "ceiling", "limit", "used")
+    __slots__ = ("_allows_disk", "_tables", "allowed_growth", "ceiling", "largest_row", "limit", "used")
 
     def __init__(
         self, limit: int | None, tables: Callable[[], Mapping[str, StoredTable]], allows_disk: Callable[[Table], bool]
@@ -39,6 +41,7 @@ class MemoryAccount:
         self.limit = limit
         self.used = self.ceiling = 0
         self.allowed_growth: int | None = None
+        self.largest_row = maxsize
         self._tables = tables
         self._allows_disk = allows_disk
 

@@ -9,7 +9,6 @@ from collections.abc import Collection
 from exdbsql.engine.mvcc.tables.overlay import Overlay
 from exdbsql.engine.mvcc.tables.storage import scan_state
 from exdbsql.engine.txn.serializable import SerializableTransaction
-from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
 
 
@@ -30,12 +29,16 @@ def reader_of(transaction: Transaction, tables: Collection[str]) -> Transaction:
 
 
 class SnapshotPin:
-    """Preserves the row versions of a snapshot between `hold` and `release`."""
+    """Preserves the row versions of a transaction's snapshot between `hold` and `release`.
 
-    def __init__(self, engine: EngineState, snapshot: int) -> None:
-        self.snapshot = snapshot
+    Attributes:
+        locker: that of the transaction. It identifies the session, which may outlive the transaction.
+    """
+
+    def __init__(self, transaction: Transaction) -> None:
+        self.snapshot, self.locker = transaction.snapshot, getattr(transaction, "locker", None)
         self.is_open = False
-        self._engine = engine
+        self._engine = transaction._database
 
     def hold(self) -> None:
         """Call this while a transaction still has the snapshot."""

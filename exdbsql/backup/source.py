@@ -41,6 +41,7 @@ from exdbsql.schema.types.codec import pack
 
 if TYPE_CHECKING:
     from exdbsql.engine.history.segments import Mark
+    from exdbsql.engine.txn.row_locker import RowLocker
     from exdbsql.replication.replicator import Replication
 
 PIECE_BYTES: Final = 60 * 1024
@@ -78,11 +79,12 @@ class BackupSource:
         self._replication = replication
         self._streams: dict[object, Generator[Any]] = {}
 
-    def step(self, session: object, step: str) -> Any:
+    def step(self, session: object, step: str, locker: RowLocker | None = None) -> Any:
         """Serve a request of :func:`exdbsql.backup.writer.write_backup`.
 
         "begin all|one current|stale" returns the encoded BackupInfo. "read" returns a piece of the file and the number of
-        rows so far, or None at the end. "end" releases the snapshot.
+        rows so far, or None at the end. "end" releases the snapshot. A node that is short of memory ends the session of
+        `locker` if the backup has the oldest snapshot.
         """
         match step.split():
             case ["end"]:
@@ -90,11 +92,12 @@ class BackupSource:
             case ["begin", *_] if session in self._streams:
                 raise BusyError("this connection is already running a backup")
             case ["begin", "all" | "one" as nodes, "current" | "stale" as age]:
-                self._streams[session] = self._stream(VERSION, all_nodes=nodes == "all", allow_stale=age == "stale")
+                stream = self._stream(VERSION, locker, all_nodes=nodes == "all", allow_stale=age == "stale")
+                self._streams[session] = stream
             case ["begin"] | ["begin", "all"]:
                 # A client of 0.5.0 sends a bare "begin" by default, and means one node. It gets all nodes on purpose,
                 # because its user has not accepted a partial backup. Only a newer client can ask for less.
-                self._streams[session] = self._stream(PREVIOUS_VERSION, all_nodes=True, allow_stale=False)
+                self._streams[session] = self._stream(PREVIOUS_VERSION, locker, all_nodes=True, allow_stale=False)
             case words if words != ["read"]:
                 raise ProtocolError(f"unknown backup step {step!r}")
         stream = self._streams.get(session)
@@ -144,8 +147,13 @@ class BackupSource:
             snapshot.capture_in_cluster(self._replication, all_nodes=all_nodes, allow_stale=allow_stale)
         return snapshot.manifest(self.schema if isinstance(self.schema, str) else self.schema.to_sql())
 
-    def _stream(self, client_version: int, *, all_nodes: bool, allow_stale: bool) -> Generator[Any]:
+    def _stream(
+        self, client_version: int, locker: RowLocker | None, *, all_nodes: bool, allow_stale: bool
+    ) -> Generator[Any]:
         with ExitStack() as stack:
+            if locker is not None:  # This snapshot is older than those of the backup, which have no session.
+                stack.callback((marker := self._engine.begin(read_only=True)).end)
+                marker.locker = locker
             snapshot = _Snapshot(self._engine, stack)
             manifest = self._capture(snapshot, all_nodes=all_nodes, allow_stale=allow_stale)
             yield info_to_bytes(manifest.info, client_version)

@@ -423,7 +423,7 @@ class NodeCalls:
         """Run one step of a backup. This also works without a cluster."""
         if step != "end":
             self._session.require_superuser("back up the database")
-        return self._database.backups.step(self._session, step)
+        return self._database.backups.step(self._session, step, self._session.coordination)
 
 
 class ClusterSession(CommandSession, Protocol):

@@ -61,6 +61,7 @@ class KeyChanges:
 
     def __init__(self, txn: Transaction, *, locks_rows: bool) -> None:
         self._txn, self._snapshot = ref(txn), txn.snapshot
+        self.locker = getattr(txn, "locker", None)  # It identifies the session that keeps the snapshot.
         current = (store for store in txn.origins if txn.definitions.tables.get(store.name) is store)
         self._origins = {store.definition.id: dict(txn.origins[store]) for store in current}
         self._reinsertions = txn.reinsertions = txn.reinsertions or Reinsertions()

@@ -14,11 +14,16 @@ from typing import Final
 MIN_BUDGET_BYTES: Final = 256 * 2**20
 """An empty node needs about a third of this."""
 
+PEAK: Final = 1.25
+"""A node's process stays below so many times its budget."""
+
 _UNITS: Final = {"MB": 2**20, "GB": 2**30, "TB": 2**40}
 
 
 def budget_bytes(share: str) -> int | None:
     """The bytes of a share such as "50%" or "2GB". A percentage gives None if the machine's memory is unknown.
+
+    A percentage includes the `PEAK`, because the kernel kills a process that passes its container's limit once.
 
     Raises:
         ValueError: the text is neither, or is out of range.
@@ -34,7 +39,7 @@ def budget_bytes(share: str) -> int | None:
     if not 1 <= number <= 100:
         raise ValueError(f"expected a percentage between 1% and 100%, not {share}")
     total = usable_bytes()
-    return None if total is None else max(total * number // 100, MIN_BUDGET_BYTES)
+    return None if total is None else max(int(total * number / 100 / PEAK), MIN_BUDGET_BYTES)
 
 
 def size_bytes(size: str) -> int:

@@ -322,8 +322,8 @@ def open_configured(
         **({} if cluster is None or is_embedded else {"start_timeout_s": START_TIMEOUT_S}),
     )
     if budget is not None:
-        database.watch.budget = MemoryBudget(database.engine, budget)
-        database.engine.disk.add_ticker(Ticker("memory", database.watch.budget.tick, database.engine.supervisor))
+        database.watch.use_budget(memory := MemoryBudget(database.engine, budget))
+        database.engine.disk.add_ticker(Ticker("memory", memory.tick, database.engine.supervisor))
     database.engine.history.limit_bytes = size_bytes(section.history_limit) if section.history_limit else LIMIT_BYTES
     database.finish_opening(
         archive, section.without_archive, archive_marker(name, state_dir, params, is_disk=section.is_disk)

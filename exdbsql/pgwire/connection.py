@@ -72,8 +72,10 @@ class PostgresConnection(ScheduledConnection[bytes]):
         elif self._session.copying is not None:
             self._session.cancel()
 
-    def _has_work(self) -> bool:
-        return super()._has_work() or self._handler.is_within_message
+    _length_of = staticmethod(len)
+
+    def _is_within_message(self) -> bool:
+        return self._handler.is_within_message
 
     def _refuse(self, error: Error) -> None:
         if not self._is_closing:

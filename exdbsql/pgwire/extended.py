@@ -15,6 +15,7 @@ from exdbsql.pgwire.statements import DESCRIBED_LATE, NO_ROWS, NamedStatement, P
 from exdbsql.scheduling.executors import Executor
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, ProgrammingError
+from exdbsql.schema.memory.size_limits import SMALL
 from exdbsql.schema.values.date_style import DEFAULT
 from exdbsql.session.forecast import FEW_BYTES
 from exdbsql.session.plans import SHORT_TEXT
@@ -104,7 +105,9 @@ class ExtendedProtocol:
                 session.pipeline.lock_weakly(plan.table_locks)
             if name and (key := decode_text(name, output.encoding)) in session.block.cursors:
                 raise ProgrammingError(f'cursor "{key}" already exists', sqlstate=states.DUPLICATE_CURSOR)
-            if output.date_style is DEFAULT:
+            if len(rest) > SMALL:  # The values can be far larger than their text, so they obey the memory limits.
+                values = session.run_cancellable(output.date_style.run, statement.decode, rest, output.encoding)
+            elif output.date_style is DEFAULT:
                 values = statement.decode(rest, output.encoding)
             else:
                 values = output.date_style.run(statement.decode, rest, output.encoding)

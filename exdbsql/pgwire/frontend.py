@@ -7,7 +7,8 @@ import struct
 from typing import Final
 
 from exdbsql.common.binary_values import INT32, read_fields
-from exdbsql.schema.errors import ProtocolError
+from exdbsql.common.large_input import COPIES, LARGE_BYTES, STREAM_COPIES, LargeMessage
+from exdbsql.schema.errors import Error, ProtocolError
 
 QUERY, PARSE, BIND, DESCRIBE, EXECUTE, CLOSE, FLUSH, SYNC, FUNCTION_CALL, TERMINATE = b"QPBDECHSFX"
 COPY_DATA, COPY_DONE, COPY_FAIL, PASSWORD = b"dcfp"
@@ -17,6 +18,8 @@ RUN: Final = 256
 optional, its Execute without a row limit, and Sync. The body is that Describe message, or empty."""
 INVALID: Final = 257
 """The type that stands for an invalid header. The body is that header, and no message follows."""
+DISCARDED: Final = 258
+"""The type that stands for a message for which the node had no memory. The body is its real type."""
 _EXECUTE_AND_SYNC: Final = b"E\0\0\0\x09\0\0\0\0\0S\0\0\0\4"
 CANCEL_REQUEST, SSL_REQUEST, GSS_REQUEST = (1234 << 16 | code for code in (5678, 5679, 5680))
 STARTUP_LIMIT: Final = 10_000
@@ -72,23 +75,32 @@ def sasl_initial_response(body: bytes) -> tuple[str, str]:
 
 
 class MessageReader:
-    """Splits the bytes that follow the login into messages of at most `limit` bytes."""
+    """Splits the bytes that follow the login into messages of at most `limit` bytes.
+
+    Attributes:
+        large: the large message that is arriving, or None.
+        refusal: the error of the last `DISCARDED` message.
+    """
 
     def __init__(self, limit: int) -> None:
         self._limit = limit
         self._buffer = bytearray()
-        self._needed = 0
+        self._needed = self._large_kind = 0
+        self.large: LargeMessage | None = None
+        self.refusal: Error | None = None
 
     @property
     def is_within_message(self) -> bool:
         """Whether only a part of the last message has arrived."""
-        return bool(self._buffer)
+        return bool(self._buffer) or self.large is not None
 
     def feed(self, data: bytes) -> list[tuple[int, bytes, int]]:
         """For each message that `data` completes, return its type, its body, and the type of the next message.
 
         The last is 0 if nothing of that message has arrived. Only the end of `data` can become a `RUN`.
         """
+        if self.large is not None:
+            return self._feed_large(self.large, data)
         if self._buffer:
             self._buffer += data
             if len(self._buffer) < self._needed:
@@ -105,6 +117,11 @@ class MessageReader:
             if end == size:
                 return [*messages, (kind, data[at + 5 :], 0)]
             if end > size:
+                if length > LARGE_BYTES:
+                    self.large = LargeMessage(length - 4, STREAM_COPIES if kind == COPY_DATA else COPIES)
+                    self._large_kind = kind
+                    self.large.add(data[at + 5 :])
+                    return messages
                 self._needed = 1 + length
                 break
             if size - end <= _LONGEST_RUN and (run := _RUNS.get(data[end:])):
@@ -113,6 +130,14 @@ class MessageReader:
             at = end
         self._buffer += data[at:]
         return messages
+
+    def _feed_large(self, large: LargeMessage, data: bytes) -> list[tuple[int, bytes, int]]:
+        rest, kind = large.add(data), self._large_kind
+        if large.missing:
+            return []
+        self.large, self.refusal = None, large.error
+        body = (kind, large.take()) if large.error is None else (DISCARDED, bytes([kind]))
+        return [(*body, rest[0] if rest else 0), *self.feed(rest)]
 
     def refuse(self, header: bytes, following: int) -> None:
         """Raise the error of an `INVALID` message."""

@@ -55,8 +55,12 @@ class MessageHandler:
         self._in_cluster = not self.session.coordination.manager.is_standalone
         self._rest_of_query: list[Statement] | None = None
         """Within a Query, the statements that have not begun, the last one first."""
-        self._closing: Steps = {TERMINATE: self._terminate, frontend.INVALID: self._reader.refuse}
-        ignored: Steps = dict.fromkeys(frontend.KINDS, _ignore) | self._closing
+        self._in_any_state: Steps = {
+            TERMINATE: self._terminate,
+            frontend.INVALID: self._reader.refuse,
+            frontend.DISCARDED: self._discarded,
+        }
+        ignored: Steps = dict.fromkeys(frontend.KINDS, _ignore) | self._in_any_state
         self._skipping: Steps = ignored | dict.fromkeys((SYNC, frontend.RUN), self._sync)
         self._normal: Steps = self._skipping | {
             QUERY: self._query,
@@ -76,6 +80,8 @@ class MessageHandler:
         output = self._output
         commit_ids.current.set(None)
         self.session.consistency.note_arrival()
+        if self._reader.large is not None:
+            self._reader.large.admit(self.session.reservation)
         messages = self._reader.feed(data)
         ahead = runs_ahead(messages) if self._in_cluster and len(messages) > _ONE_RUN else {}
         for at, (kind, body, following) in enumerate(messages):
@@ -228,6 +234,10 @@ class MessageHandler:
         self._steps, self._rest_of_query, output.must_flush = self._normal, None, True
         self._executor.request += 1
 
+    def _discarded(self, body: bytes, following: int) -> None:
+        if self._steps[body[0]] is not _ignore and self._reader.refusal is not None:
+            self._fail(self._reader.refusal, body[0])
+
     def _flush(self, body: bytes, following: int) -> None:
         self._output.must_flush = True
 
@@ -244,7 +254,7 @@ class MessageHandler:
         if self._copying.incoming is None:
             return False
         self._steps = {kind: partial(_refuse_during_copy, kind) for kind in frontend.KINDS}
-        self._steps |= self._closing | {
+        self._steps |= self._in_any_state | {
             frontend.COPY_DATA: self._copy_data,
             frontend.COPY_DONE: self._copy_done,
             frontend.COPY_FAIL: self._copy_fail,

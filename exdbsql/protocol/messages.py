@@ -31,8 +31,10 @@ The node caches prepared statements by text, so there is no prepare operation.
 import struct
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
+from math import inf
 from typing import Any, Final
 
+from exdbsql.common.large_input import COPIES, LARGE_BYTES, STREAM_COPIES, LargeMessage
 from exdbsql.common.result import ColumnInfo, Shape
 from exdbsql.schema import errors
 from exdbsql.schema import sqlstate as states
@@ -44,6 +46,8 @@ VERSION: Final = 3
 LENGTH = struct.Struct(">I")
 HANDSHAKE_LIMIT: Final = 64 * 1024
 DEFAULT_FRAME_LIMIT: Final = 64 * 1024 * 1024
+_HEAD_BYTES: Final = 64
+"""So many bytes of a request include its ID and its operation."""
 PAGE_ROWS: Final = 2000
 """The rows of a page. The client sends it negated, which asks a node of 0.5.0 for columnar pages and compact replies."""
 COMPACT: Final = 0x94
@@ -96,10 +100,17 @@ class FrameReader:
         limit: bytes that one frame may have; raised by the owner when the handshake is over.
         buffer: received bytes that have not been decoded.
         length: the length of the frame that `feed` yielded last.
+        large: the large request that is arriving, or None.
+
+    Args:
+        has_requests: whether a large frame is a request. It is then not decoded, and `feed` yields its ID, its operation
+            and a `LargeMessage`.
     """
 
-    def __init__(self, limit: int = HANDSHAKE_LIMIT) -> None:
-        self.limit = limit
+    def __init__(self, limit: int = HANDSHAKE_LIMIT, *, has_requests: bool = False) -> None:
+        self.limit, self._largest_decoded = limit, LARGE_BYTES if has_requests else inf
+        self.large: LargeMessage | None = None
+        self._head: list[Any] = []
         self.buffer = bytearray()
         self.length = 0
 
@@ -110,12 +121,18 @@ class FrameReader:
             ProtocolError: a frame that is too long, not msgpack, or not a list. The stream is lost then.
         """
         length = self.length = len(data) - 4
-        if 0 < length <= self.limit and LENGTH.unpack_from(data)[0] == length and not self.buffer:
+        if 0 < length <= self.limit and LENGTH.unpack_from(data)[0] == length and not (self.buffer or self.large):
             return (decode(data[4:]),)
         return self._split(data)
 
     def _split(self, data: bytes) -> Iterator[list[Any]]:
-        buffer = self.buffer
+        buffer, large = self.buffer, self.large
+        if large is not None:
+            data = large.add(data)
+            if large.missing:
+                return
+            self.large, self.length = None, large.length
+            yield [*self._head, large]
         buffer += data
         while len(buffer) >= 4:
             (length,) = LENGTH.unpack_from(buffer)
@@ -123,10 +140,19 @@ class FrameReader:
                 raise too_long(length, self.limit)
             end = 4 + length
             if len(buffer) < end:
+                if length > self._largest_decoded and len(buffer) >= _HEAD_BYTES:
+                    self._begin_large(length)
                 return
             message, self.length = decode(buffer[4:end]), length
             del buffer[:end]
             yield message
+
+    def _begin_large(self, length: int) -> None:
+        start = bytes(self.buffer[4:])
+        self._head = codec.first_elements(start[:_HEAD_BYTES], 2)
+        self.large = LargeMessage(length, STREAM_COPIES if self._head[1] == "copydata" else COPIES)
+        self.large.add(start)
+        self.buffer.clear()
 
 
 def too_long(length: int, limit: int) -> ProtocolError:
@@ -134,13 +160,13 @@ def too_long(length: int, limit: int) -> ProtocolError:
     return ProtocolError(f"frame of {length} bytes exceeds the limit of {limit}")
 
 
-def decode(body: bytes | bytearray) -> list[Any]:
-    """The message in a frame's body.
+def decode(body: bytes | bytearray, in_steps: bool = False) -> list[Any]:
+    """The message in a frame's body. `in_steps` is that of `codec.unpack`.
 
     Raises:
         ProtocolError: not a msgpack list.
     """
-    message = codec.unpack(body)
+    message = codec.unpack(body, None, True, in_steps)
     if type(message) is not list or not message:
         raise ProtocolError(f"a frame must contain a list, not {type(message).__name__}")
     return message
@@ -213,6 +239,8 @@ def check_request(message: list[Any]) -> str:
     expected = OPERATIONS.get(operation)
     if expected is None:
         raise ProtocolError(f"unknown operation {operation!r}")
+    if expected and arguments and type(arguments[0]) is LargeMessage:  # Its arguments are checked once it is decoded.
+        return operation
     if len(arguments) != len(expected) or not all(map(isinstance, arguments, expected)):
         raise ProtocolError(f"wrong arguments for {operation}")
     return operation

@@ -620,8 +620,8 @@ class Replication:
         is_long: bool,
     ) -> bytes:
         """Check the size of a command, add its notifications, and record the node-local part of its commit."""
-        if len(command) > large_rows.ROW_LIMIT:
-            large_rows.check_commit(prepared)
+        if len(command) > (limit := large_rows.row_limit(self._engine)):
+            large_rows.check_commit(prepared, limit)
         if len(command) > _UNTESTED_BYTES:
             self._require_room_for(prepared, len(command))
         if sent is not None and not self._engine.dictionary.access.admissions:
@@ -638,10 +638,13 @@ class Replication:
             command = self._stages.shorten(token, command)
         return command if sent is None else with_notifications(sent, command)  # the gate cannot look into a stage
 
+    def room_shortage(self) -> Error | None:
+        """The error of a write that needs room, if the voters' disks are too full for it."""
+        return quorum_shortage(self.node.status(), self._engine.disk.reserve.is_nearly_full)
+
     def _require_room(self, transaction: Transaction, size: int = 0) -> None:
         """Raise 53100 before the first part of a commit enters the log. Its `size` is stored twice."""
-        reserve = self._engine.disk.reserve
-        shortage = quorum_shortage(self.node.status(), reserve.is_nearly_full)
+        reserve, shortage = self._engine.disk.reserve, self.room_shortage()
         if (shortage or not reserve.has_room(2 * size)) and needs_room(self._engine, transaction):
             reserve.require(2 * size)
             if shortage is not None:

@@ -38,6 +38,7 @@ from exdbsql.schema.errors import Error, OperationalError
 from exdbsql.session.session import Client, Session
 
 QUEUE_LIMIT: Final = 64
+QUEUE_BYTES: Final = 512 * 1024
 GOODBYE_S: Final = 0.1
 TERMINATE_S: Final = 2.0
 CANCEL_AGAIN_S: Final = 0.05
@@ -92,7 +93,7 @@ class ScheduledConnection[Input](asyncio.Protocol, ABC):
     def __init__(self, service: BaseService, session: Session) -> None:
         self._service, self._fibers = service, service.fibers
         self._session, self._executor = session, Executor(session, service.database, service.pools)
-        self._descriptor = -1
+        self._descriptor, self._reservation = -1, session.reservation
         self._queue: deque[Input] = deque()
         self._running: Input | None = None
         self._is_running = self._is_closing = self._is_lost = self._is_plain = self._writes_directly = False
@@ -127,6 +128,14 @@ class ScheduledConnection[Input](asyncio.Protocol, ABC):
     @abstractmethod
     def _refuse_queue(self, error: Error) -> None:
         """Answer the queued input with the error of a shutdown."""
+
+    @abstractmethod
+    def _length_of(self, data: Input, /) -> int:
+        """The bytes of one input."""
+
+    @abstractmethod
+    def _is_within_message(self) -> bool:
+        """Whether only a part of the last message has arrived."""
 
     # --- output ------------------------------------------------------------------------------------------------------
 
@@ -199,14 +208,17 @@ class ScheduledConnection[Input](asyncio.Protocol, ABC):
                 self._fibers.begin(self._serve, self._queue.popleft())
             else:
                 self._read_if_room()
-        if self._queue and len(self._queue) >= QUEUE_LIMIT:
+        if self._queue and self._is_queue_above(1):
             self._may_read = False
             self._transport.pause_reading()
 
     def _read_if_room(self) -> None:
-        if not self._may_read and len(self._queue) <= QUEUE_LIMIT // 2:
+        if not self._may_read and not self._is_queue_above(0.5):
             self._may_read = True
             self._transport.resume_reading()
+
+    def _is_queue_above(self, share: float) -> bool:
+        return len(self._queue) >= QUEUE_LIMIT * share or sum(map(self._length_of, self._queue)) >= QUEUE_BYTES * share
 
     def _serve(self, received: Input) -> None:
         """Answer the input in this fiber, and then what has been queued."""
@@ -233,8 +245,16 @@ class ScheduledConnection[Input](asyncio.Protocol, ABC):
             self._after_serving()
             raise
         self._running, self._is_running, self._served_at = None, False, monotonic()
+        if self._reservation.size:
+            self._after_large_input()
         if not (self._may_serve and self._may_read) or self._when_idle is not None:
             self._after_serving()
+
+    def _after_large_input(self) -> None:
+        if self._is_within_message():
+            self._reservation.suspend()
+        else:
+            self._reservation.release()
 
     def _after_serving(self) -> None:
         """Do what had to wait until the connection's fiber has no more work."""
@@ -337,7 +357,13 @@ class ScheduledConnection[Input](asyncio.Protocol, ABC):
 
     def _has_work(self) -> bool:
         """Whether a request, a transaction, a COPY or a result is unfinished, or an advisory lock guards other work."""
-        if self._is_running or self._queue or not self._may_write or self._has_unread_input():
+        if (
+            self._is_running
+            or self._queue
+            or not self._may_write
+            or self._is_within_message()
+            or self._has_unread_input()
+        ):
             return True
         session = self._session
         return session.state != "idle" or bool(session.block.cursors or session.coordination.advisory)
@@ -353,8 +379,12 @@ class ScheduledConnection[Input](asyncio.Protocol, ABC):
         return False
 
     def _end_by_command(self, error: Error) -> None:
-        """``pg_terminate_backend``, or the loss of an advisory lock. A client that does not read is cut off."""
-        if self in self._service.links:
+        """``pg_terminate_backend``, or the loss of a lock or a snapshot. A client that does not read is cut off."""
+        if self not in self._service.links:
+            return
+        if not self._is_running and error.sqlstate == states.SNAPSHOT_TOO_OLD:  # An idle client learns the cause.
+            self._terminate(error)
+        else:
             self.end(error)
             asyncio.get_running_loop().call_later(TERMINATE_S, self.cut_off)
 

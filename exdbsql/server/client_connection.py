@@ -16,7 +16,7 @@ from exdbsql.scheduling.scheduler import BaseService, ScheduledConnection
 from exdbsql.schema.errors import Error, OperationalError
 from exdbsql.schema.sqlstate import CANNOT_CONNECT_NOW
 from exdbsql.schema.threads.cancellation import StatementCancelled
-from exdbsql.server.request_handler import Request, RequestHandler
+from exdbsql.server.request_handler import ADMIT, Request, RequestHandler
 from exdbsql.session.session import Session
 
 log = logging.getLogger("exdbsql.service")
@@ -31,7 +31,7 @@ class ClientConnection(ScheduledConnection[Request]):
 
     def __init__(self, service: BaseService, session: Session, frame_limit: int, greeting: dict[str, Any]) -> None:
         super().__init__(service, session)
-        self._reader = FrameReader(frame_limit)
+        self._reader = FrameReader(frame_limit, has_requests=True)
         replication = service.database.replication
         names = None if replication is None else commit_ids.new_session()
         self._welcome = {**greeting, "names": names, "database": session.database_name}
@@ -60,6 +60,9 @@ class ClientConnection(ScheduledConnection[Request]):
                     self._close()
                 else:
                     self._queue.append((message[0], operation, message[2:], self._reader.length))
+            large = self._reader.large
+            if large is not None and large.error is None and not self._reservation.covers(large.needed_bytes):
+                self._queue.append((-1, ADMIT, [large], len(data)))  # Reading pauses if the handler waits for memory.
             self._run_next()
         except Error as error:
             self._run_next()
@@ -90,7 +93,13 @@ class ClientConnection(ScheduledConnection[Request]):
     def _has_work(self) -> bool:
         if self._session.settings.before is not None:  # A SET has preceded the first statement, and awaits its commit.
             return True
-        return super()._has_work() or self._handler.has_unread_results or bool(self._reader.buffer)
+        return super()._has_work() or self._handler.has_unread_results
+
+    def _length_of(self, request: Request) -> int:
+        return request[3]
+
+    def _is_within_message(self) -> bool:
+        return bool(self._reader.buffer) or self._reader.large is not None
 
     def _awaits_events(self) -> bool:
         match self._running:
@@ -105,4 +114,5 @@ class ClientConnection(ScheduledConnection[Request]):
 
     def _refuse_queue(self, error: Error) -> None:
         while self._queue:
-            self._write(self._handler.refuse(self._queue.popleft(), error))
+            if (request := self._queue.popleft())[1] != ADMIT:
+                self._write(self._handler.refuse(request, error))

@@ -13,6 +13,7 @@ from exdbsql.commands.copy.copy_in import CopyIn
 from exdbsql.commands.copy.copy_out import CopyOut
 from exdbsql.commands.result_rows import FilePages
 from exdbsql.common.interface import IDLE, OPEN
+from exdbsql.common.large_input import LargeMessage
 from exdbsql.common.pages import MIN_ROWS, pack_columns, suits_columns
 from exdbsql.common.result import Answer, Row
 from exdbsql.engine.query.runtime.spilling.row_file import RowFile
@@ -26,6 +27,7 @@ from exdbsql.scheduling.executors import Executor
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.dictionary_wire import dictionary_for_client
 from exdbsql.schema.errors import Error, InternalError, OperationalError, ProtocolError
+from exdbsql.schema.memory.size_limits import SMALL
 from exdbsql.schema.threads.jobs import Slice
 from exdbsql.schema.threads.time_slices import QUICK_S
 from exdbsql.schema.types import codec
@@ -34,6 +36,9 @@ from exdbsql.session.forecast import FEW_BYTES
 
 Request = tuple[int, str, list[Any], int]
 """Request ID, operation, arguments and length in bytes."""
+
+ADMIT: Final = "admit"
+"""The operation with which a connection has memory reserved for the `LargeMessage` that is arriving. It has no reply."""
 
 MAX_OPEN_RESULTS: Final = 100
 MAX_PAGE_ROWS: Final = 100_000
@@ -92,6 +97,11 @@ class RequestHandler:
         request_id, operation, arguments, length = request
         executor, names = self._executor, self._bound or self._names
         try:
+            if arguments and type(large := arguments[0]) is LargeMessage:
+                large.admit(self.session.reservation)
+                if operation == ADMIT:
+                    return b""
+                arguments[:] = executor.offload_statement(partial(self.session.run_cancellable, _arguments_in, large))
             if operation[-1] == NAMED:
                 operation = operation[:-1]
                 if not self._is_in_cluster or not self._is_logged(operation, arguments):
@@ -168,13 +178,20 @@ class RequestHandler:
             return self._incoming.is_logged
         sql, parameters = arguments[:2]
         if operation != "execute":
-            rows = codec.unpack_rows(parameters) if operation == "executemany" else parameters
+            rows = self._unpacked_rows(parameters) if operation == "executemany" else parameters
             parameters = rows[0] if rows else None
         session = self.session
         planned = session.known_plan(sql)
         if planned is not None and session.forecast.never_blocks(planned):
             return session.is_logged(sql, parameters)
         return self._executor.offload_statement(partial(session.is_logged, sql, parameters))
+
+    def _unpacked_rows(self, packed: bytes) -> list[Row]:
+        """Many rows are decoded in the pool, within the memory limits."""
+        if len(packed) <= SMALL:
+            return codec.unpack_rows(packed)
+        unpack = partial(codec.unpack_rows, packed, in_steps=True)
+        return self._executor.offload_statement(partial(self.session.run_cancellable, unpack))
 
     def refuse(self, request: Request, error: Error) -> bytes:
         """The reply to a request that is not carried out."""
@@ -238,7 +255,7 @@ class RequestHandler:
         match operation:
             case "executemany":
                 sql, rows = arguments
-                return self._answer(session.run_many(sql, codec.unpack_rows(rows)), 0)
+                return self._answer(session.run_many(sql, self._unpacked_rows(rows)), 0)
             case "executenamed":
                 return self._answer(session.run_many(*arguments), 0)
             case "next":
@@ -248,7 +265,7 @@ class RequestHandler:
             case "copydata":
                 self._incoming.write(_text_or_bytes(*arguments))
             case "copyrows":
-                self._incoming.write_rows(codec.unpack_rows(*arguments))
+                self._incoming.write_rows(self._unpacked_rows(*arguments))
             case "copydone":
                 incoming, self._copy_in = self._incoming, None
                 return self._answer(incoming.finish(), 0)
@@ -385,6 +402,12 @@ class RequestHandler:
         self.session.close()
         if self._names is not None:
             self.session.database.system_keeper.last_commits.end(self._names)
+
+
+def _arguments_in(large: LargeMessage) -> list[Any]:
+    message = messages.decode(large.take(), in_steps=True)
+    messages.check_request(message)
+    return message[2:]
 
 
 def _is_recent(issued: tuple[int, int], now: tuple[int, int]) -> bool:

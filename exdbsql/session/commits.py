@@ -7,6 +7,7 @@ from time import perf_counter
 from exdbsql.cluster.replica.lock_epochs import locks_lost
 from exdbsql.cluster.threads import callbacks
 from exdbsql.commands.configuration.settings import Settings
+from exdbsql.common.large_input import COPIES, LARGE_BYTES
 from exdbsql.engine.bulk.publication import late_run_to_await
 from exdbsql.engine.ddl.ddl_commits import is_repeatable
 from exdbsql.engine.ddl.rebase import rebase
@@ -15,6 +16,7 @@ from exdbsql.engine.ddl.table_locks import implied_locks, indexed_tables, is_con
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.txn.certifying.certification import WINDOW
 from exdbsql.engine.txn.integrity.constraints import unique_conflict, was_looked_for
+from exdbsql.engine.txn.large.spilling import largest_piece
 from exdbsql.engine.txn.system.transaction_ids import FIRST_SITE_ID, lost_id, write_outcome
 from exdbsql.engine.txn.transaction import Transaction, goes_through_log
 from exdbsql.engine.txn.triggers.deferred import fire_deferred
@@ -27,6 +29,7 @@ from exdbsql.schema.model.objects.table import REPLICATED
 from exdbsql.schema.model.statements.ddl_statements import DdlStatement
 from exdbsql.schema.threads.cancellation import BUSY
 from exdbsql.schema.threads.preemption import blocking, give_way
+from exdbsql.session.limits.reservations import Reservation
 from exdbsql.session.locking.coordination import SessionCoordination
 from exdbsql.session.statement_timer import StatementTimer
 from exdbsql.session.transactions.attempts import retry
@@ -52,7 +55,9 @@ class Committer:
         timer: StatementTimer,
         consistency: Consistency,
         check_login: Callable[[Transaction, bool], None],
+        reservation: Reservation,
     ) -> None:
+        self._reservation = reservation
         self.settings, self._block, self._locks, self._guard, self._timer = settings, block, locks, guard, timer
         self._database, self._engine, self._consistency = locks.database, locks.database.engine, consistency
         self._check_login, self.records_requests = check_login, False
@@ -225,6 +230,13 @@ class Committer:
 
     def commit_transaction(self, transaction: Transaction) -> None:
         """Every transaction of a session commits through this method. If it raises, the caller must roll back."""
+        if (transaction.bytes_bound > LARGE_BYTES or transaction.has_spilled) and self._reservation.is_limited:
+            with self._reservation.holding(COPIES * largest_piece(transaction), "the commit"):
+                self._commit_transaction(transaction)
+        else:
+            self._commit_transaction(transaction)
+
+    def _commit_transaction(self, transaction: Transaction) -> None:
         locks = self._locks
         try:
             if self._engine.history.is_recording:

@@ -49,6 +49,7 @@ from exdbsql.session.databases import (
 )
 from exdbsql.session.forecast import Forecast
 from exdbsql.session.limits.memory_budget import HISTORY_BYTES
+from exdbsql.session.limits.reservations import Reservation
 from exdbsql.session.limits.watchdog import Limits
 from exdbsql.session.locking.coordination import SessionCoordination
 from exdbsql.session.owner import SessionOwner
@@ -110,6 +111,7 @@ class Session:
         notices: those that the client has not received yet.
         prepared: statements that PREPARE has given a name.
         copying: the COPY FROM that is under way.
+        reservation: the memory that it has set aside for large input or a large commit.
         history_bytes: the size up to which a cursor without SCROLL keeps the rows that it has passed, or None for any.
         may_use_files: whether COPY may read and write files of this process's machine.
     """
@@ -150,7 +152,10 @@ class Session:
         timer = self.timer = StatementTimer(
             self.pid, self.settings, block, plans, self.consistency, database.statistics
         )
-        committer = Committer(self.settings, block, locks, guard, timer, self.consistency, plans.check_commit)
+        self.reservation = Reservation(database.watch.reservations, self.cancellation)
+        committer = Committer(
+            self.settings, block, locks, guard, timer, self.consistency, plans.check_commit, self.reservation
+        )
         self.committer = committer
         self.check_held = self.settings.check_growth = HeldState(database.engine, block, self.prepared).check_growth
         utilities = Utilities(self, block, guard, timer, committer, self.check_held)
@@ -391,7 +396,7 @@ class Session:
     def abandon(self) -> None:
         """`close` for a destructor. It uses a new thread if this one may hold a lock, or closing may wait for it."""
         may_have_sent = self.block.early is not None and self.block.transaction is not None
-        is_locked = self.engine.commit_lock.locked() or self.engine.recent.lock.locked()
+        is_locked = self.engine.commit_lock.locked()
         if may_have_sent or is_locked or self.block.locks.may_block_close or is_background_thread():
             self.engine.supervisor.start_bare("end-session", self.close)
         else:
@@ -400,6 +405,7 @@ class Session:
     def _close(self) -> None:
         self.block.rollback()
         self.streams.close()
+        self.reservation.release()
         self.block.locks.close()
         self.block.temporary.forget()
         self.host.forget()

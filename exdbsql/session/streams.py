@@ -228,7 +228,7 @@ class Streams:
     def _suspended(
         self, planned: PlannedStatement, transaction: Transaction, rows: Iterator[Row], first: list[Row]
     ) -> RowStream:
-        pin = SnapshotPin(transaction._database, transaction.snapshot)
+        pin = SnapshotPin(transaction)
         stream = RowStream(self._guard, planned, pin, rows, _measured_columns(planned, transaction), first)
         pin.hold()
         if self._open is None:

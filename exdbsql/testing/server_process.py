@@ -40,7 +40,7 @@ class TemporaryDatabase:
         self._resident_at_start = resident_bytes()
         database = Database(name, Engine(Dictionary(), memory_limit=memory_bytes and row_limit(memory_bytes)))
         if memory_bytes is not None:
-            database.watch.budget = MemoryBudget(database.engine, memory_bytes)
+            database.watch.use_budget(MemoryBudget(database.engine, memory_bytes))
         self._service = SqlService(database, Address("127.0.0.1", 0))
         self._service.start()
         login = SUPERUSER if can_name_accounts() else f"{SUPERUSER}:{quote(account_password(), safe='')}"

@@ -41,6 +41,7 @@ import msgpack
 
 from exdbsql.schema.errors import DatabaseError, DataError, InternalError, ProtocolError
 from exdbsql.schema.memory.packers import Packers
+from exdbsql.schema.threads.preemption import give_way
 from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.nested_types import structure_from_wire, structure_to_wire
 from exdbsql.schema.types.registry import TYPES
@@ -95,6 +96,7 @@ _PACKABLE_INTEGERS: Final = range(-(2**63), 2**64)
 _ONLY_TUPLES: Final = frozenset({tuple})
 _ExtType: Final = msgpack.ExtType
 _unpackb: Final = msgpack.unpackb
+_STEP_BYTES: Final = 64 * 1024
 _new_tuple: Final[Any] = tuple.__new__
 _uint32: Final = struct.Struct(">I")
 _int32: Final = struct.Struct(">i")
@@ -132,12 +134,25 @@ def pack_rows(rows: Iterable[Sequence[Any]]) -> bytes:
     return pack(rows if isinstance(rows, (list, tuple)) else list(rows))
 
 
-def unpack_rows(data: bytes | bytearray | memoryview, *, max_bytes: int | None = None) -> list[tuple[Any, ...]]:
+def unpack_rows(
+    data: bytes | bytearray | memoryview, *, max_bytes: int | None = None, in_steps: bool = False
+) -> list[tuple[Any, ...]]:
     """The rows that `pack_rows` made `data` from, each a tuple. Raises ProtocolError as `unpack` does."""
-    rows = unpack(data, max_bytes, use_list=False)
+    rows = unpack(data, max_bytes, False, in_steps)
     if type(rows) is not tuple or not _ONLY_TUPLES.issuperset(map(type, rows)):
         raise ProtocolError("malformed row data")
     return list(rows)
+
+
+def first_elements(start: bytes, count: int) -> list[Any]:
+    """The first elements of a packed list, from some of its bytes. Raises ProtocolError if these lack them."""
+    unpacker = msgpack.Unpacker(max_buffer_size=len(start), read_size=len(start))
+    try:
+        unpacker.feed(start)
+        unpacker.read_array_header()
+        return [unpacker.unpack() for _ in range(count)]
+    except (ValueError, msgpack.OutOfData) as problem:
+        raise ProtocolError("cannot unpack the start of a list") from problem
 
 
 def is_identical(left: tuple[Any, ...] | None, right: tuple[Any, ...] | None) -> bool:
@@ -145,15 +160,18 @@ def is_identical(left: tuple[Any, ...] | None, right: tuple[Any, ...] | None) ->
     return left is right or (left == right and pack(left) == pack(right))
 
 
-def unpack(data: bytes | bytearray | memoryview, max_bytes: int | None = None, use_list: bool = True) -> Any:
+def unpack(
+    data: bytes | bytearray | memoryview, max_bytes: int | None = None, use_list: bool = True, in_steps: bool = False
+) -> Any:
     """The value that `pack` made `data` from. Lists and tuples come back as lists, or without `use_list` as tuples.
 
     Raises ProtocolError where `data` is no such value, has trailing bytes, or is longer than `max_bytes`.
+    With `in_steps`, a statement can be cancelled meanwhile, for example because it takes too much memory.
     """
     if max_bytes is not None and len(data) > max_bytes:
         raise ProtocolError(f"a message of {len(data)} bytes is longer than the {max_bytes} allowed")
     try:
-        found = _unpackb(
+        found = (_unpack_in_steps if in_steps and len(data) > _STEP_BYTES else _unpackb)(
             data,
             ext_hook=restore,
             use_list=use_list,
@@ -167,6 +185,19 @@ def unpack(data: bytes | bytearray | memoryview, max_bytes: int | None = None, u
     except (ValueError, TypeError, OverflowError, RecursionError, struct.error, InvalidOperation, DataError) as problem:
         # msgpack raises its own errors as subclasses of ValueError; an unhashable key of a map is a TypeError.
         raise ProtocolError(f"cannot unpack {len(data)} bytes: {problem or type(problem).__name__}") from problem
+
+
+def _unpack_in_steps(data: bytes | bytearray | memoryview, **options: Any) -> Any:
+    """Like `msgpack.unpackb`, with yield points. The objects can take fifty times the memory of their bytes."""
+    unpacker = msgpack.Unpacker(max_buffer_size=len(data), read_size=_STEP_BYTES, **options)
+    for start in range(0, len(data), _STEP_BYTES):
+        give_way()
+        unpacker.feed(data[start : start + _STEP_BYTES])
+        for found in unpacker:
+            if unpacker.tell() < len(data):
+                raise ValueError("extra data")
+            return found
+    raise ValueError("incomplete input")
 
 
 def _with_ordered_floats(value: Any) -> Any:
@@ -333,7 +364,7 @@ def _restore_big_integer(data: bytes) -> int:
 
 
 def _restore_array(data: bytes, lower: int = 1) -> Array:
-    elements = unpack(data, None, use_list=False)
+    elements = unpack(data, None, False, True)
     if type(elements) is not tuple or any(isinstance(element, (tuple, dict)) for element in elements):
         raise ProtocolError("malformed array data")
     return Array.of_elements(elements, lower)

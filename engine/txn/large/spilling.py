@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Final
 from weakref import WeakKeyDictionary
 
 from exdbsql.engine.disk.key_space import BATCH_KEYS
-from exdbsql.engine.mvcc.base.row_sizes import COLUMN_BYTES, ROW_BYTES, rows_size_function
+from exdbsql.engine.mvcc.base.row_sizes import COLUMN_BYTES, ROW_BYTES, encoded_size, rows_size_function
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.overlay import Overlay
@@ -141,6 +141,19 @@ def review(txn: Transaction) -> None:
         if spilled >= BULK_BYTES:
             txn.is_bulk, txn.log = True, None
             txn.limit_reads(MOST_KEYS)
+
+
+def largest_piece(txn: Transaction) -> int:
+    """Estimate the most bytes that a commit encodes at once: its widest row, unless all its rows are small together."""
+    size = 0
+    for overlay in txn.by_table.values():
+        if isinstance(overlay.writes, SpilledWrites):
+            size = max(size, overlay.writes.widest)
+        elif overlay.size > BULK_BYTES and (size_of := overlay.store.size_of) is not None:
+            size = max(
+                size, encoded_size(max(filter(None, yielding(overlay.writes.values())), key=size_of, default=()))
+            )
+    return max(size, min(txn.bytes_bound, BULK_BYTES))
 
 
 def must_move(database: EngineState, store: StoredTable, writes: SpilledWrites, freed: int = 0) -> bool:

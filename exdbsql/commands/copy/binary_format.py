@@ -34,7 +34,13 @@ class BinaryReader:
         self._decoders = [binary_codec(kind, encoding).decode for kind in kinds]
         self._buffer = bytearray()
         self._row: list[Any] | None = None
+        self._row_bytes = 0
         self._has_header = self._has_ended = False
+
+    @property
+    def unfinished_bytes(self) -> int:
+        """The bytes that have arrived of the row whose end has not."""
+        return len(self._buffer) + self._row_bytes
 
     def feed(self, data: bytes | str, *, last: bool) -> Iterator[Row]:
         """Yield the rows that `data` completes."""
@@ -84,7 +90,8 @@ class BinaryReader:
                 raise _invalid("invalid field size")
             row.append(None if length == -1 else decode(bytes(buffer[4 : 4 + length])))
             del buffer[: 4 + max(length, 0)]
-        self._row = None
+            self._row_bytes += length
+        self._row, self._row_bytes = None, 0
         return tuple(row)
 
 

@@ -7,7 +7,7 @@ rows as one statement. The database does not change before that, so an aborted C
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
 from functools import partial
 from itertools import compress
@@ -22,6 +22,7 @@ from exdbsql.commands.copy.reading import RowReader, place, type_mismatch
 from exdbsql.commands.copy.writing import RowWriter
 from exdbsql.commands.planning.statement_cache import DefinitionsChanged, PlannedStatement
 from exdbsql.commands.syntax.copy_syntax import Copy
+from exdbsql.common.large_input import COPIES, LARGE_BYTES, Reserving
 from exdbsql.common.result import Answer, Shape
 from exdbsql.engine.mvcc.base.row_sizes import refuse_for_lack_of_memory, refuse_growth, rows_size_function
 from exdbsql.engine.mvcc.base.versions import Row
@@ -58,6 +59,10 @@ class CopyingSession(ClusterSession, Protocol):
     """A session with its running COPY FROM."""
 
     copying: CopyIn | None
+
+    @property
+    def reservation(self) -> Reserving:
+        """The memory that it has set aside."""
 
 
 class CopyIn:
@@ -173,12 +178,13 @@ class CopyIn:
         self._session.block.fail()
 
     def _feed(self, data: bytes | str, last: bool = False) -> None:
-        if self._binary is None:
-            self._reader.feed(data, last=last)
-        elif data or self._received:  # write_rows needs no header
-            self._add_decoded(self._binary.feed(data, last=last))
-        self._received += len(data)
-        self._keep_rows()
+        with self._room_for_record():
+            if self._binary is None:
+                self._reader.feed(data, last=last)
+            elif data or self._received:  # write_rows needs no header
+                self._add_decoded(self._binary.feed(data, last=last))
+            self._received += len(data)
+            self._keep_rows()
         engine = self._session.engine
         if engine.placement.allows_disk(self._table):
             return
@@ -188,6 +194,19 @@ class CopyIn:
         if engine.memory.allowed_growth is not None and self._received > engine.memory.allowed_growth:
             self._forget_rows()
             raise refuse_for_lack_of_memory(self._received)
+
+    @contextmanager
+    def _room_for_record(self) -> Iterator[None]:
+        """Reserve the memory of a large record, which the next piece may complete."""
+        size = (self._binary or self._reader).unfinished_bytes
+        with ExitStack() as stack:
+            if size > LARGE_BYTES:
+                subject = f"a COPY record of more than {size} bytes"
+                try:
+                    stack.enter_context(self._session.reservation.holding(COPIES * size, subject))
+                except Error as error:
+                    raise error if self._binary else self._reader.at_unfinished(error) from None
+            yield
 
     def _forget_rows(self) -> None:
         self._reader.take()

@@ -85,6 +85,17 @@ class RowReader:
         except Error as error:
             raise self._placed(error, self._line + 1) from None
 
+    @property
+    def unfinished_bytes(self) -> int:
+        """The memory of the record whose end has not arrived."""
+        return self._records.rest_bytes
+
+    def at_unfinished(self, error: Error) -> Error:
+        """Give an error the first line of that record. A quote without an end is the usual cause of a huge one."""
+        if self._records.in_quotes:
+            error.hint = "The record has a quoted field without an end. Look for a stray quote from this line on."
+        return self._placed(error, self._line + 1)
+
     def _text(self, data: bytes | str, last: bool) -> str:
         text = self._decoder.decode(b"", True) + data if isinstance(data, str) else self._decoder.decode(data, last)
         if text and not self._has_text:

@@ -28,14 +28,15 @@ class Records:
 
     Attributes:
         newline: the record terminator, once detected.
+        in_quotes: whether the text so far ends within a quoted field.
     """
 
     def __init__(self, options: CopyOptions) -> None:
         self._options = options
         self._simple_quotes = options.escape == options.quote
         self._rest: list[str] = []
-        self._rest_length = 0
-        self._in_quotes = False
+        self._rest_length, self._is_ascii = 0, True
+        self.in_quotes = False
         self._held_back = ""
         self.newline = ""
 
@@ -61,7 +62,7 @@ class Records:
         if not end:
             return self._keep(text)
         block = "".join(self._rest) + text[:end] if self._rest else text[:end]
-        self._rest, self._rest_length, self._in_quotes = [], 0, False
+        self._rest, self._rest_length, self.in_quotes = [], 0, False
         if end < len(text):
             self._keep(text[end:])
         return block
@@ -70,6 +71,11 @@ class Records:
     def rest(self) -> str:
         """The text behind the last whole record."""
         return "".join(self._rest) + self._held_back
+
+    @property
+    def rest_bytes(self) -> int:
+        """About the bytes of `rest`. One character outside ASCII can widen all others in a string."""
+        return self._rest_length * (1 if self._is_ascii else 2) + len(self._held_back)
 
     def finish(self) -> str:
         """The last record, where the stream ends without a newline.
@@ -80,7 +86,7 @@ class Records:
         text = self.rest
         if not self.newline and self._held_back == "\r":
             self._find_newline(self._held_back if self._options.is_csv else text)
-        if self._in_quotes:
+        if self.in_quotes:
             raise DataError("unterminated CSV quoted field", sqlstate=states.BAD_COPY_FILE_FORMAT)
         self._rest, self._held_back = [], ""
         return text
@@ -89,9 +95,10 @@ class Records:
         self._rest_length += len(text)
         if self._rest_length > LONGEST_RECORD:
             raise value_too_large(f"record is longer than {LONGEST_RECORD} characters")
+        self._is_ascii = text.isascii() and (self._is_ascii or not self._rest)
         self._rest.append(text)
         if self._options.is_csv:
-            self._in_quotes = self.quoted_after(text, self._in_quotes)
+            self.in_quotes = self.quoted_after(text, self.in_quotes)
         return ""
 
     def quoted_after(self, text: str, in_quotes: bool) -> bool:
@@ -109,7 +116,7 @@ class Records:
         return in_quotes
 
     def _find_newline(self, text: str) -> bool:
-        start, inside = 0, self._in_quotes
+        start, inside = 0, self.in_quotes
         for found in re.finditer(r"\r\n|\r|\n", text):
             if self._options.is_csv:
                 inside = self.quoted_after(text[start : found.start()], inside)
@@ -126,11 +133,11 @@ class Records:
         if not self._options.is_csv:
             return self._last_end_of_text(text)
         quote = self._options.quote
-        if not self._in_quotes and quote not in text:
+        if not self.in_quotes and quote not in text:
             return text.rfind(self.newline) + len(self.newline) if self.newline in text else 0
         if not self._simple_quotes:
             return self._last_end_by_steps(text)
-        odd = self._in_quotes ^ bool(text.count(quote) & 1)
+        odd = self.in_quotes ^ bool(text.count(quote) & 1)
         end = len(text)
         while (at := text.rfind(self.newline, 0, end)) >= 0:
             odd ^= bool(text.count(quote, at, end) & 1)
@@ -148,7 +155,7 @@ class Records:
         return 0
 
     def _last_end_by_steps(self, text: str) -> int:
-        found, start, inside = 0, 0, self._in_quotes
+        found, start, inside = 0, 0, self.in_quotes
         while (at := text.find(self.newline, start)) >= 0:
             inside = self.quoted_after(text[start:at], inside)
             start = at + len(self.newline)

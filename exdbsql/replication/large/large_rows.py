@@ -9,16 +9,15 @@ Only the origin of a commit checks the limit, so a larger row that is already st
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from exdbsql.engine.mvcc.base.versions import Row
+from exdbsql.engine.mvcc.base.row_sizes import encoded_size
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.txn.altering.resolved_ddl import chunks_of
 from exdbsql.engine.txn.commits import PreparedCommit
+from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import OperationalError
-from exdbsql.schema.memory.size_limits import byte_length
 from exdbsql.schema.threads.preemption import yielding
-from exdbsql.schema.types.codec import pack
 
 ROW_LIMIT: Final = 256 << 20
 """A node cannot answer its peers while it encodes or decodes a row."""
@@ -56,34 +55,36 @@ class Joiner:
         return b"".join(pieces)
 
 
-def check_rows(writes: Writes) -> None:
+def row_limit(engine: EngineState) -> int:
+    """The most bytes of a replicated row. The other nodes are assumed to have as much memory as this one."""
+    return min(ROW_LIMIT, engine.memory.largest_row)
+
+
+def check_rows(writes: Writes, limit: int) -> None:
     """Raise 54000 if a row exceeds the limit."""
-    if isinstance(writes, SpilledWrites) and writes.widest <= ROW_LIMIT // 64:  # The stored form can be more compact.
+    if isinstance(writes, SpilledWrites) and writes.widest <= limit // 64:  # The stored form can be more compact.
         return
     for row in filter(None, yielding(writes.values())):
-        _check(_size_of(row))
+        _check(encoded_size(row), limit)
 
 
-def check_commit(prepared: PreparedCommit) -> None:
+def check_commit(prepared: PreparedCommit, limit: int) -> None:
     """Like `check_rows`, for all rows of a commit and for the values that its DDL gives to a row."""
     for table in prepared.write_set.tables:
-        check_rows(table.rows)
+        check_rows(table.rows, limit)
     resolved = prepared.definitions and prepared.definitions.resolved
     for change in resolved.tables if resolved else ():
         if change.mapping is not None:
             constants = tuple(source.constant for source in change.mapping.sources)
-            _check(_size_of(constants) + max(map(len, chunks_of(change)), default=0))
+            _check(encoded_size(constants) + max(map(len, chunks_of(change)), default=0), limit)
 
 
-def _size_of(row: Row) -> int:
-    return sum([byte_length(value if isinstance(value, str | bytes) else pack(value)) for value in row])
-
-
-def _check(size: int) -> None:
-    if size > ROW_LIMIT:
+def _check(size: int, limit: int) -> None:
+    if size > limit:
+        cause = "" if limit == ROW_LIMIT else " It follows from this node's memory."
         raise OperationalError(
-            f"row is too big: size {size}, maximum size {ROW_LIMIT}",
+            f"row is too big: size {size}, maximum size {limit}",
             sqlstate=sqlstate.PROGRAM_LIMIT_EXCEEDED,
-            detail="The limit applies to the replicated tables of a cluster.",
+            detail=f"The limit applies to the replicated tables of a cluster.{cause}",
             hint="Divide the value among several rows, or store it as a large object.",
         )

@@ -13,7 +13,7 @@ from typing import Any, Final, Protocol
 
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.replication.large.early_data import Sending
-from exdbsql.replication.large.large_rows import check_rows, in_pieces
+from exdbsql.replication.large.large_rows import check_rows, in_pieces, row_limit
 from exdbsql.replication.large.site_lag import LAG_S, SiteLag
 from exdbsql.replication.large.staged_rows import OutgoingRows
 from exdbsql.replication.large.stages import DISCARD, JOIN, PART, Stages, discarded_conflict, staging_command
@@ -67,7 +67,7 @@ class StageSender:
             give_way()
 
         for writes in rows.tables.values():
-            check_rows(writes)
+            check_rows(writes, row_limit(transaction._database))
         rows.stage = self._send(token, in_pieces(rows.parts()), check, sites := SiteLag(self.node))
         sites.wait()  # A site that has not seen the stage cannot begin its preparation.
         builds.elapsed_s += sites.worked_s

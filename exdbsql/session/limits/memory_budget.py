@@ -36,6 +36,9 @@ _EXHAUSTED: Final = 0.95
 _MUCH_REUSABLE: Final = 0.1
 """While so much of the budget is free for reuse, INSERT needs more memory only while it runs."""
 
+_ROWS_PER_BUDGET: Final = 24
+"""A node that is nearly full must still apply the largest row of another node."""
+
 _COLLECTING: Final = Priority(20, inf, shortest_s=1.0)
 _TRIMMING: Final = Priority(20, inf, shortest_s=0.05)
 _UNWIND_S: Final = 1.0
@@ -53,11 +56,13 @@ class MemoryBudget:
 
     Attributes:
         statement_bytes: the default of `work_mem`.
+        scarce_bytes: the size of the process from which statements may not enlarge it.
     """
 
     def __init__(self, engine: EngineState, total_bytes: int) -> None:
-        self.statement_bytes = total_bytes // 4
-        self._engine, self._total_bytes, self._full_bytes = engine, total_bytes, int(total_bytes * _FULL)
+        self.statement_bytes, self.scarce_bytes = total_bytes // 4, int(total_bytes * _SCARCE)
+        engine.memory.largest_row = total_bytes // _ROWS_PER_BUDGET
+        self.engine, self.total_bytes, self._full_bytes = engine, total_bytes, int(total_bytes * _FULL)
         self._collection, self._trim = PROCESS_JOBS.job(COLLECTION, _COLLECTING), PROCESS_JOBS.job(TRIM, _TRIMMING)
         self._warn_at, self._unwound_at = 0.0, inf
         self._has_much_reusable = False
@@ -66,7 +71,7 @@ class MemoryBudget:
     def is_scarce(self, resident: int, command: str = "") -> bool:
         """Whether a statement with this command tag must not enlarge a process of this size."""
         may_use_all = command == "DELETE" or (command == "INSERT" and self._has_much_reusable)
-        return command != "TRUNCATE" and resident > self._total_bytes * (1 if may_use_all else _SCARCE)
+        return command != "TRUNCATE" and resident > self.total_bytes * (1 if may_use_all else _SCARCE)
 
     def release_soon(self) -> None:
         """Return the memory of a failing statement to the system, once the statement has freed it."""
@@ -75,7 +80,7 @@ class MemoryBudget:
 
     def enforce(self) -> int:
         """Restrict the engine's writes according to the size of the process, and return that size."""
-        engine, resident, now = self._engine, resident_bytes(), monotonic()
+        engine, resident, now = self.engine, resident_bytes(), monotonic()
         if now >= self._unwound_at:  # A new job has no rest, so the statement's garbage refuses no later write.
             self._collection, self._unwound_at = PROCESS_JOBS.job(COLLECTION, _COLLECTING), inf
         if resident > self._full_bytes:
@@ -83,11 +88,11 @@ class MemoryBudget:
                 run_if_due(self._trim, release_free_memory)  # Memory that is already free must refuse no write.
             resident = resident_bytes()
         reusable = self._reusable_bytes(resident)
-        self._has_much_reusable = reusable > self._total_bytes * _MUCH_REUSABLE
+        self._has_much_reusable = reusable > self.total_bytes * _MUCH_REUSABLE
         if resident <= self._full_bytes:
             engine.memory.allowed_growth = None
             return resident
-        is_exhausted = resident > self._total_bytes * (1 if self._has_much_reusable else _EXHAUSTED)
+        is_exhausted = resident > self.total_bytes * (1 if self._has_much_reusable else _EXHAUSTED)
         engine.memory.allowed_growth = min(reusable, SMALL_BYTES) if is_exhausted else max(reusable, SMALL_BYTES)
         engine.memory.ceiling = 0  # fast paths then leave the check to `check_growth`
         if now >= self._warn_at:
@@ -95,7 +100,7 @@ class MemoryBudget:
             log.warning(
                 "the node uses %d of its %d MB of memory: transactions that add many rows fail with 53200",
                 resident // 2**20,
-                self._total_bytes // 2**20,
+                self.total_bytes // 2**20,
             )
         return resident
 
@@ -106,14 +111,14 @@ class MemoryBudget:
         return False
 
     def _collect(self) -> None:
-        self._engine.memory.forget_scans()
+        self.engine.memory.forget_scans()
         evict_caches()
-        collect_all(self._engine.created_at)  # Plans are reference cycles.
+        collect_all(self.engine.created_at)  # Plans are reference cycles.
         release_free_memory()
 
     def _reusable_bytes(self, resident: int) -> int:
         """Take a sample, and estimate the memory that removed rows have left free within the process."""
-        row_bytes, returned = self._engine.memory.used, max(self._resident_with_room - resident, 0)
+        row_bytes, returned = self.engine.memory.used, max(self._resident_with_room - resident, 0)
         self._room_for_rows -= returned
         self._resident_with_room -= returned
         if row_bytes >= self._room_for_rows:

@@ -33,6 +33,8 @@ from exdbsql.schema.threads.preemption import unpatched
 from exdbsql.schema.threads.supervisor import PROCESS, Supervisor
 from exdbsql.session.limits.memory_budget import SMALL_BYTES, MemoryBudget
 from exdbsql.session.limits.process_memory import IS_MEASURABLE, page_faults, resident_bytes
+from exdbsql.session.limits.reservations import Reservations
+from exdbsql.session.limits.snapshot_limit import SnapshotLimit
 
 _LONGEST_PAUSE_S: Final = 0.05
 _SHORTEST_PAUSE_S: Final = 0.001
@@ -105,18 +107,27 @@ class Watchdog:
     """Enforces the statement limits of one database.
 
     Attributes:
-        budget: the memory of the node, or None. It must be set before the first session opens.
+        budget: the memory of the node, or None.
+        reservations: what the sessions have set aside of it.
         is_running: whether the thread exists.
     """
 
     def __init__(self, supervisor: Supervisor = PROCESS) -> None:
         self._supervisor = supervisor
         self.budget: MemoryBudget | None = None
+        self.reservations = Reservations()
+        self._snapshot_limit: SnapshotLimit | None = None
         self._limits: dict[Cancellation, Limits] = {}
         self._seen: dict[Cancellation, _Seen] = {}
         self._lock = new_lock(is_native=True)
         self._changes = unpatched("queue", "SimpleQueue")()
         self.is_running = False
+
+    def use_budget(self, budget: MemoryBudget) -> None:
+        """Limit the node's memory. Call this before the first session opens."""
+        self.budget, self._snapshot_limit = budget, SnapshotLimit(budget.engine, budget.total_bytes)
+        if IS_MEASURABLE:
+            self.reservations.limit_bytes = budget.scarce_bytes
 
     def default_work_memory(self, row_limit: int | None) -> int | None:
         """The bytes that a statement may take if `work_mem` is 0, or None for any number."""
@@ -180,6 +191,8 @@ class Watchdog:
     def _look(self, watched: list[tuple[Cancellation, Limits]]) -> None:
         if self.budget is not None and IS_MEASURABLE:
             resident = self.budget.enforce()
+            if self._snapshot_limit is not None:
+                self._snapshot_limit.watch(resident)
         else:
             resident = resident_bytes() if any(limits.memory_bytes is not None for _, limits in watched) else 0
         before, self._seen = self._seen, {}  # without sessions that are gone

@@ -383,13 +383,18 @@ class SessionCoordination(SessionLocks):
     def _lose_advisory_lock(self, cause: str) -> None:
         """End the session. Callable from any thread."""
         log.warning("ending session %d, which lost an advisory lock. %s", self.notifications.pid, cause)
-        self.ended_by = OperationalError(
+        error = OperationalError(
             "terminating connection because the session lost an advisory lock or a replication slot",
             sqlstate=sqlstate.ADMIN_SHUTDOWN,
             detail=cause,
             hint="Connect again and take the lock again. Another session may have held it meanwhile.",
         )
-        self.end_session(self.ended_by)
+        self.end_with(error)
+
+    def end_with(self, error: Error) -> None:
+        """End the session from any thread. Its next use raises the error, also in an embedded database."""
+        self.ended_by = error
+        self.end_session(error)
 
     def advisory_unlock(self, shared: bool, *key: int) -> bool:
         """Undo one session-level `advisory_lock`. Return whether the session had the lock."""

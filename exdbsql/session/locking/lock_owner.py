@@ -87,7 +87,7 @@ class LockOwner:
         while_waiting: called repeatedly during a wait for a lock, or None.
         verifies: whether the session may hold table or advisory locks, which a commit must verify.
         grants: counts the granted requests.
-        ended_by: the error with which the loss of a lock has ended the session, or None.
+        ended_by: the error with which the loss of a lock or a snapshot has ended the session, or None.
         lock_timeout_s: the setting, or infinity.
     """
 

@@ -49,7 +49,7 @@ def test_the_least_limit_of_the_control_groups_counts(tmp_path, groups, mounts, 
 
 
 @pytest.mark.parametrize(
-    ("share", "expected"), [("100%", 4000), ("25%", 1000), ("1%", 256), ("512MB", 512), ("8 GB", 8192)]
+    ("share", "expected"), [("100%", 3200), ("25%", 800), ("1%", 256), ("512MB", 512), ("8 GB", 8192)]
 )
 def test_a_share_is_resolved(monkeypatch, share, expected):
     monkeypatch.setattr(machine_memory, "usable_bytes", lambda: 4000 * MB)

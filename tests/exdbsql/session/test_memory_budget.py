@@ -12,6 +12,8 @@ import pytest
 import exdbsql as exdb
 from exdbsql.daemon.config import load_config
 from exdbsql.daemon.node import open_configured
+from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.threads.cancellation import Cancellation
 from exdbsql.session.limits import memory_budget, watchdog
@@ -115,7 +117,7 @@ class Statement(Cancellation):
 def test_only_the_statements_that_took_the_memory_fail(monkeypatch, used, base, expected):
     monkeypatch.setattr(watchdog, "page_faults", lambda thread=None: sum(used) if thread is None else used[thread])
     watch, statements = Watchdog(), [Statement() for _ in used]
-    watch.budget = memory_budget.MemoryBudget(None, 1000 * MB)
+    watch.budget = memory_budget.MemoryBudget(Engine(Dictionary()), 1000 * MB)
     watch._seen = {one: watchdog._Seen(1, 0.0, base * MB, thread) for thread, one in enumerate(statements)}
     watch._limit_memory(dict.fromkeys(statements, 100 * MB), (base + sum(used)) * MB)
     assert [one.reason for one in statements] == expected
@@ -133,7 +135,7 @@ def test_only_the_statements_that_took_the_memory_fail(monkeypatch, used, base, 
 def test_statements_that_make_room_get_more_memory(monkeypatch, command, resident, expected):
     monkeypatch.setattr(watchdog, "page_faults", lambda thread=None: 0)
     watch, statement = Watchdog(), Statement()
-    statement.command, watch.budget = command, memory_budget.MemoryBudget(None, 1000 * MB)
+    statement.command, watch.budget = command, memory_budget.MemoryBudget(Engine(Dictionary()), 1000 * MB)
     watch._seen = {statement: watchdog._Seen(1, 0.0, (resident - 50) * MB)}
     watch._limit_memory({statement: 100 * MB}, resident * MB)
     assert statement.reason is expected

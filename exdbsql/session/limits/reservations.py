@@ -1,0 +1,132 @@
+"""Sets memory aside before a session buffers, decodes or commits something large.
+
+The watchdog only sees memory that is already in use, and it cannot interrupt a call into C or a commit. Sessions that
+take such steps together could therefore pass the node's limit. They reserve the memory first:
+
+1. Input of at most `LARGE_BYTES` needs no reservation. Neither does the work for other nodes.
+2. A reservation succeeds if it fits beside the present size of the process and all other reservations.
+3. Otherwise the session waits for the others, at most for `WAIT_S`. It then fails with 53200, and at once if it is alone.
+4. A client that sends slowly holds its reservation for `HOLD_S`. Afterwards it counts only while the node handles a piece.
+"""
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from math import inf
+from time import monotonic
+from typing import Final
+
+from exdbsql.cluster.threads import fibers
+from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.memory.allocator import release_free_memory, release_when_quiet
+from exdbsql.schema.sqlstate import OUT_OF_MEMORY
+from exdbsql.schema.threads.cancellation import Cancellation
+from exdbsql.schema.threads.locks import new_lock
+from exdbsql.session.limits.process_memory import resident_bytes
+
+WAIT_S: Final = 10.0
+HOLD_S: Final = 3.0
+_POLL_S: Final = 0.02
+
+
+class Reservations:
+    """The reservations of one node.
+
+    Attributes:
+        limit_bytes: what the process and the reservations may take together.
+    """
+
+    def __init__(self) -> None:
+        self.limit_bytes: float = inf
+        self._held: dict[Reservation, None] = {}
+        self._lock = new_lock(is_native=True)
+
+    def bytes_beside(self, own: Reservation | None) -> int:
+        """The sum of the other reservations. Any thread may ask."""
+        now = monotonic()
+        return sum(one.size for one in list(self._held) if one is not own and now < one.lapses_at)
+
+    def _take(self, reservation: Reservation, size: int) -> bool:
+        with self._lock:
+            if resident_bytes() + self.bytes_beside(reservation) + size > self.limit_bytes:
+                return False
+            reservation.size, reservation.lapses_at, self._held[reservation] = size, inf, None
+            return True
+
+
+class Reservation:
+    """The memory that one session has set aside.
+
+    Attributes:
+        size: its bytes.
+        lapses_at: the time of `monotonic` from which it no longer counts.
+    """
+
+    def __init__(self, node: Reservations, running: Cancellation) -> None:
+        self.size, self.lapses_at = 0, inf
+        self._node, self._running, self._taken_at = node, running, 0.0
+
+    @property
+    def is_limited(self) -> bool:
+        """Whether the node has a limit on its memory."""
+        return self._node.limit_bytes != inf
+
+    def covers(self, size: int) -> bool:
+        """Whether the session holds so many bytes now."""
+        return size <= self.size and monotonic() < self.lapses_at
+
+    def reserve(self, size: int, subject: str) -> None:
+        """Hold at least `size` bytes until `release`. `subject` names their use in the error.
+
+        Raises:
+            OperationalError: they do not fit (53200), or the wait is cancelled (57014).
+        """
+        if self.covers(size):
+            self.lapses_at = inf
+            return
+        is_first = not self.size
+        if not self._node._take(self, size):
+            self._running.wait(self._wait, size, subject)
+        if is_first:
+            self._taken_at = monotonic()
+
+    def _wait(self, size: int, subject: str) -> None:
+        node, deadline, self.lapses_at = self._node, monotonic() + WAIT_S, 0.0  # Two waiters must not block each other.
+        is_trimmed = False
+        while not node._take(self, size):
+            if node.bytes_beside(self) and size < node.limit_bytes and monotonic() < deadline:
+                fibers.sleep(_POLL_S)
+                self._running.check()
+            elif is_trimmed:
+                raise _no_room(size, subject)
+            else:
+                release_free_memory()
+                is_trimmed = True
+
+    def suspend(self) -> None:
+        """Note that the session waits for more input (rule 4)."""
+        self.lapses_at = min(self.lapses_at, self._taken_at + HOLD_S)
+
+    def release(self) -> None:
+        """Give the memory back. This takes no lock, so a finalizer may call it."""
+        if self.size:
+            self.size = 0
+            self._node._held.pop(self, None)
+            release_when_quiet()
+
+    @contextmanager
+    def holding(self, size: int, subject: str) -> Iterator[None]:
+        """Like `reserve`, for one block. A reservation from before it stays."""
+        end: Callable[[], object] = bool if self.size else self.release
+        try:
+            self.reserve(size, subject)
+            yield
+        finally:
+            end()
+
+
+def _no_room(size: int, subject: str) -> OperationalError:
+    return OperationalError(
+        f"out of memory: {subject} needs about {size // 2**20 + 1} MB, which the node cannot spare",
+        sqlstate=OUT_OF_MEMORY,
+        hint="Send smaller values or fewer rows at once, or raise the node's memory.",
+    )
