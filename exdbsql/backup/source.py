@@ -41,7 +41,6 @@ from exdbsql.schema.types.codec import pack
 
 if TYPE_CHECKING:
     from exdbsql.engine.history.segments import Mark
-    from exdbsql.engine.txn.row_locker import RowLocker
     from exdbsql.replication.replicator import Replication
 
 PIECE_BYTES: Final = 60 * 1024
@@ -79,7 +78,7 @@ class BackupSource:
         self._replication = replication
         self._streams: dict[object, Generator[Any]] = {}
 
-    def step(self, session: object, step: str, locker: RowLocker | None = None) -> Any:
+    def step(self, session: object, step: str, locker: Any = None) -> Any:
         """Serve a request of :func:`exdbsql.backup.writer.write_backup`.
 
         "begin all|one current|stale" returns the encoded BackupInfo. "read" returns a piece of the file and the number of
@@ -92,8 +91,9 @@ class BackupSource:
             case ["begin", *_] if session in self._streams:
                 raise BusyError("this connection is already running a backup")
             case ["begin", "all" | "one" as nodes, "current" | "stale" as age]:
-                stream = self._stream(VERSION, locker, all_nodes=nodes == "all", allow_stale=age == "stale")
-                self._streams[session] = stream
+                self._streams[session] = self._stream(
+                    VERSION, locker, all_nodes=nodes == "all", allow_stale=age == "stale"
+                )
             case ["begin"] | ["begin", "all"]:
                 # A client of 0.5.0 sends a bare "begin" by default, and means one node. It gets all nodes on purpose,
                 # because its user has not accepted a partial backup. Only a newer client can ask for less.
@@ -147,9 +147,7 @@ class BackupSource:
             snapshot.capture_in_cluster(self._replication, all_nodes=all_nodes, allow_stale=allow_stale)
         return snapshot.manifest(self.schema if isinstance(self.schema, str) else self.schema.to_sql())
 
-    def _stream(
-        self, client_version: int, locker: RowLocker | None, *, all_nodes: bool, allow_stale: bool
-    ) -> Generator[Any]:
+    def _stream(self, client_version: int, locker: Any, *, all_nodes: bool, allow_stale: bool) -> Generator[Any]:
         with ExitStack() as stack:
             if locker is not None:  # This snapshot is older than those of the backup, which have no session.
                 stack.callback((marker := self._engine.begin(read_only=True)).end)

@@ -49,7 +49,7 @@ class ReplicationHandler(MessageHandler):
         self._sender: Sender | None = None
         self.heard_at = self._pinged_at = 0.0
         self.timeout_s, self.unread = inf, b""
-        self._streaming = dict.fromkeys((*frontend.KINDS, frontend.RUN), self._in_stream) | self._closing
+        self._streaming = dict.fromkeys((*frontend.KINDS, frontend.RUN), self._in_stream) | self._in_any_state
         self._streaming |= {frontend.COPY_DATA: self._feedback, frontend.COPY_DONE: self._end_stream}
 
     @property

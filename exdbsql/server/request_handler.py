@@ -191,7 +191,8 @@ class RequestHandler:
         if len(packed) <= SMALL:
             return codec.unpack_rows(packed)
         unpack = partial(codec.unpack_rows, packed, in_steps=True)
-        return self._executor.offload_statement(partial(self.session.run_cancellable, unpack))
+        rows: list[Row] = self._executor.offload_statement(partial(self.session.run_cancellable, unpack))
+        return rows
 
     def refuse(self, request: Request, error: Error) -> bytes:
         """The reply to a request that is not carried out."""

@@ -1,3 +1,5 @@
+"""Arguments: the seconds, the seed, and optionally the names of the mistakes."""
+
 import sys
 import tempfile
 from collections import Counter
