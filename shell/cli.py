@@ -32,6 +32,7 @@ from exdbsql.shell.subcommands.join_options import join_options, join_settings
 from exdbsql.shell.subcommands.paths import LocalPath
 from exdbsql.shell.subcommands.server_options import ConnectingCommand
 from exdbsql.shell.subcommands.status import status
+from exdbsql.shell.subcommands.temporary_folder import prepare_temporary_folder
 
 if TYPE_CHECKING:
     from datetime import datetime
@@ -50,6 +51,7 @@ def main() -> None:
         # The C locale names no encoding beyond ASCII, so UTF-8 is used, as for files.
         if isinstance(stream, io.TextIOWrapper) and codecs.lookup(stream.encoding).name == "ascii":
             stream.reconfigure(encoding="utf-8", errors=stream.errors)
+    prepare_temporary_folder(cleans=click.get_current_context().invoked_subcommand == entrypoint.name)
 
 
 @main.command()

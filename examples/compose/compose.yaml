@@ -23,7 +23,8 @@ x-node: &node
   stop_grace_period: 30s
   mem_limit: 2g
   read_only: true
-  tmpfs: [/tmp]
+  # This is memory. The large temporary files are on the volume.
+  tmpfs: ["/tmp:size=64m"]
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
 

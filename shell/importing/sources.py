@@ -100,11 +100,13 @@ def _plain_file(source: str) -> Iterator[Path]:
     with ExitStack() as stack:
         path = given = Path(os.path.expanduser(source))
         if source == "-" or not (strict_paths.is_file(path) or strict_paths.is_dir(path)):
-            path = Path(stack.enter_context(TemporaryDirectory()), "stdin" if source == "-" else given.name)
+            path = Path(
+                stack.enter_context(TemporaryDirectory(prefix="exdbsql-")), "stdin" if source == "-" else given.name
+            )
             with nullcontext(sys.stdin.buffer) if source == "-" else given.open("rb") as pipe, path.open("wb") as copy:
                 shutil.copyfileobj(pipe, copy)
         if strict_paths.is_file(path) and _head(path).startswith(b"\x1f\x8b"):
-            path = _decompress(path, Path(stack.enter_context(TemporaryDirectory())), source)
+            path = _decompress(path, Path(stack.enter_context(TemporaryDirectory(prefix="exdbsql-"))), source)
         try:
             yield path
         except Error as error:
