@@ -1,13 +1,14 @@
 # The image for one server or a node of a cluster. docs/guide/containers.md describes its use.
-FROM python:3.14-slim AS build
+FROM python:3.14-slim-trixie AS build
 WORKDIR /source
 COPY . .
 RUN python -m venv /opt/exdbsql && /opt/exdbsql/bin/pip install --no-cache-dir '.[disk,encryption,object-store,vector]'
 
-FROM python:3.14-slim
+FROM python:3.14-slim-trixie
 # psql and the decompressors run the scripts in /docker-entrypoint-initdb.d.
+# ICU has the collations. Its package is named after the version in this release of Debian.
 RUN apt-get update \
-    && apt-get install --yes --no-install-recommends postgresql-client xz-utils zstd \
+    && apt-get install --yes --no-install-recommends ca-certificates libicu76 postgresql-client xz-utils zstd \
     && rm -rf /var/lib/apt/lists/*
 # Group 0 may write too, for platforms that assign another user.
 RUN useradd --uid 10001 --user-group --no-create-home --home-dir /tmp exdbsql \
@@ -17,7 +18,10 @@ COPY --from=build /opt/exdbsql /opt/exdbsql
 
 # The data is in a subfolder, because the root of a volume can contain lost+found.
 # The host * stands for IPv4 and IPv6. The cluster port follows the SQL port in that.
+# Temporary files can be as large as the database, and /tmp may be memory. The program creates TMPDIR.
 ENV PATH=/opt/exdbsql/bin:$PATH \
+    LANG=C.UTF-8 \
+    TMPDIR=/var/lib/exdbsql/tmp \
     EXDBSQL_DATABASE_STATE_DIR=/var/lib/exdbsql/data \
     EXDBSQL_SQL_LISTEN=*:5500 \
     EXDBSQL_HTTP_LISTEN=*:5700 \

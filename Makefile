@@ -34,7 +34,7 @@ help:
 	@echo "make test-clients   run PostgreSQL's clients against three nodes; needs psql, pgbench, npm, Java and JDBC"
 	@echo "make test-object-store  test backups and archives on an S3 server; needs root, rclone and PostgreSQL"
 	@echo "make test-debezium  follow three nodes with Debezium through restarts and an upgrade; needs root, a JDK and pgbench"
-	@echo "make test-containers  run the Dockerfile, the Compose file and the Helm chart in namespaces; needs root"
+	@echo "make test-containers  run the Dockerfile, the Compose file and the Helm chart in namespaces; needs root and mmdebstrap"
 	@echo "make test-applications  install third-party applications and run them on three nodes; APPLICATIONS selects some"
 	@echo "make test-integrations  test Dask, Arrow, pandas, polars and the status page; needs Chromium and promtool"
 	@echo "make conformance    run Django's, SQLAlchemy's, psycopg2's and PostgreSQL's own test suites (docs/reference/conformance.md)"
@@ -147,8 +147,11 @@ test-debezium: $(VENV)/debezium
 $(VENV)/containers: | $(INSTALLED)
 	@$(PIP_INSTALL) --target $@ 'django>=6.1,<6.2' 'psycopg-pool>=3.2'
 
+$(VENV)/debian: Dockerfile tests/containers/debian.py | $(INSTALLED)
+	$(BIN)/python -m tests.containers.debian $@
+
 # The PID namespace ends every container with the tests.
-test-containers: $(VENV)/containers
+test-containers: $(VENV)/containers $(VENV)/debian
 	PYTHONPATH=$(abspath $<) unshare --net --pid --fork --kill-child --mount-proc \
 		sh -c 'ip link set lo up && "$$@"' sh $(BIN)/python -m pytest -q tests/containers
 

@@ -1,7 +1,8 @@
 """Stands in for a container engine, with bubblewrap.
 
-An image has this machine's /usr and Python, and the package as the Dockerfile installs it. Its libraries are those of the
-tests. A container has its own network, mounts, process IDs and host name, no capabilities, and a read-only root.
+An image has the system files of debian.py, and the package as the Dockerfile installs it. Python and its libraries are
+those of the tests. A container has its own network, mounts, process IDs and host name, no capabilities, and a read-only
+root.
 """
 
 import http.client
@@ -18,14 +19,21 @@ from collections import defaultdict
 from contextlib import closing, suppress
 from pathlib import Path
 
-from tests.containers.network import GATEWAY, Network, run
+from tests.containers.debian import DOCKERFILE
+from tests.containers.network import GATEWAY, IPV6_GATEWAY, Network, run
 from waiting import eventually
 
 ROOT = Path(__file__).parents[2]
 LIBRARIES = sysconfig.get_path("purelib")
 SYSTEM_PATH = "/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-SYSTEM_FILES = ("/usr", "/bin", "/sbin", "/lib", "/lib64", "/etc/alternatives", "/etc/ld.so.cache")
+DEBIAN = Path(sys.prefix, "debian")
 _OFFLINE = ("--no-index", "--no-build-isolation", "--no-compile")
+
+
+def system_mounts(root: Path) -> dict:
+    """The programs and libraries of a system. The engine adds files to /etc, so that is mounted in parts."""
+    names = ("usr", "bin", "sbin", "lib", "lib64", "etc/alternatives", "etc/ld.so.cache", "etc/ssl")
+    return {f"/{name}": root / name for name in names if (root / name).exists()}
 
 
 class Image:
@@ -33,9 +41,7 @@ class Image:
 
     def __init__(self, folder: Path) -> None:
         lines = defaultdict(list)
-        for word, rest in re.findall(
-            r"^([A-Z]+) (.+)", (ROOT / "Dockerfile").read_text().replace("\\\n", ""), re.MULTILINE
-        ):
+        for word, rest in re.findall(r"^([A-Z]+) (.+)", DOCKERFILE, re.MULTILINE):
             lines[word].append(rest)
         (self.volume,), (self.user,) = lines["VOLUME"], lines["USER"]
         self.entrypoint, self.command = json.loads(*lines["ENTRYPOINT"]), json.loads(*lines["CMD"])
@@ -43,8 +49,9 @@ class Image:
         words = shlex.split(lines["ENV"][0].replace("$PATH", SYSTEM_PATH))
         self.environment = dict(word.split("=", 1) for word in words)
         prefix = lines["COPY"][-1].split()[-1]
-        paths = (*SYSTEM_FILES, os.path.realpath(sys.base_prefix), LIBRARIES)
-        self.mounts = {path: path for path in paths if os.path.exists(path)}
+        python = os.path.realpath(sys.base_prefix)
+        assert not python.startswith("/usr"), "a Python in /usr would bring this machine's files into the image"
+        self.mounts = system_mounts(DEBIAN) | {python: python, LIBRARIES: LIBRARIES}
         self.mounts[prefix] = folder / "environment"
         # The libraries have no bytecode, and compiling all of it would take longer than this shared cache.
         self.bytecode = volume(folder / "bytecode", self.user)
@@ -84,7 +91,9 @@ def volume(path: Path, user: str) -> Path:
 class Container:
     """A container that keeps its address until `remove`. Each mapping of mounts goes from the inner path to the outer."""
 
-    def __init__(self, image: Image, network: Network, folder: Path, hostname: str, user: str | None = None) -> None:
+    def __init__(
+        self, image: Image, network: Network, folder: Path, hostname: str, user: str | None = None, *, ipv6=False
+    ) -> None:
         self.image, self.hostname, self.user = image, hostname, user or image.user
         self.environment: dict[str, str] = {}
         self.writable, self.read_only = {}, {}
@@ -93,13 +102,14 @@ class Container:
         folder.mkdir(parents=True)
         self._namespace = subprocess.Popen(["unshare", "--net", "sh", "-c", "echo; exec cat"], stdin=-1, stdout=-1)
         self._namespace.stdout.readline()
-        self.address = network.attach(self._namespace.pid)
+        self.address = network.attach(self._namespace.pid, ipv6=ipv6)
+        self._name_server = IPV6_GATEWAY if ipv6 else GATEWAY
 
     def start(self, command: list[str] | None = None) -> Container:
         """Start the image's command, or another one, as process 1."""
         files = {
             "hosts": f"127.0.0.1 localhost\n{self.address} {self.hostname} {self.hostname.partition('.')[0]}\n",
-            "resolv.conf": f"nameserver {GATEWAY}\n",
+            "resolv.conf": f"nameserver {self._name_server}\n",
             "passwd": f"exdbsql:x:{self.image.user}::/tmp:/bin/sh\n",
         }
         for name, text in files.items():
@@ -128,7 +138,7 @@ class Container:
         return self
 
     def _variables(self) -> dict[str, str]:
-        given = {"HOME": "/tmp", "LANG": "C.UTF-8", "PYTHONPYCACHEPREFIX": "/bytecode"}
+        given = {"HOME": "/tmp", "PYTHONPYCACHEPREFIX": "/bytecode", "PYTHONTZPATH": "/usr/share/zoneinfo"}
         return given | self.image.environment | self.environment
 
     def _as_user(self, command: list[str]) -> list[str]:

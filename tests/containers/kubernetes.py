@@ -23,7 +23,7 @@ from pathlib import Path
 import trustme
 
 from tests.containers.engine import Container, Image, volume
-from tests.containers.network import GATEWAY, Network, run
+from tests.containers.network import IPV6_GATEWAY, Network, run
 from waiting import eventually
 
 SERVER = "https://127.0.0.1:6443"
@@ -34,7 +34,7 @@ LAG_S = 2.0
 
 
 class Kubernetes:
-    """A cluster with one machine and the namespace "default", which enforces the restricted Pod Security level.
+    """An IPv6 cluster with one machine. Its namespace "default" enforces the restricted Pod Security level.
 
     Attributes:
         containers: the running ones, by the name of their pod.
@@ -79,7 +79,7 @@ class Kubernetes:
         self._start("etcd", f"--data-dir={self.folder}/etcd", "--unsafe-no-fsync")
         self._start(
             *("kube-apiserver", "--etcd-servers=http://127.0.0.1:2379", "--bind-address=127.0.0.1"),
-            *(f"--advertise-address={GATEWAY}", "--service-cluster-ip-range=10.96.0.0/24"),
+            *(f"--advertise-address={IPV6_GATEWAY}", "--service-cluster-ip-range=fd00:96::/112"),
             *(f"--tls-cert-file={certificate}", f"--tls-private-key-file={key}", f"--token-auth-file={tokens}"),
             *(f"--service-account-key-file={key}", f"--service-account-signing-key-file={key}"),
             f"--service-account-issuer={SERVER}",
@@ -176,7 +176,7 @@ class Kubernetes:
                     _relay(client, server)
 
         address = self.address_of(*key)
-        run("ip", "address", "replace", address[0], "dev", "lo")
+        run("ip", "address", "replace", address[0], "dev", "lo", "nodad")
         server = self._stack.enter_context(_Proxy(address, forward))
         threading.Thread(target=server.serve_forever, daemon=True).start()
         self._stack.callback(server.shutdown)
@@ -186,7 +186,7 @@ class Kubernetes:
 
 
 class _Proxy(socketserver.ThreadingTCPServer):
-    daemon_threads, request_queue_size = True, 128
+    address_family, daemon_threads, request_queue_size = socket.AF_INET6, True, 128
 
 
 def _relay(first: socket.socket, second: socket.socket) -> None:
@@ -216,7 +216,8 @@ class Pod:
                 return
         cluster.call("POST", f"{self._path}/binding", {"metadata": {"name": self._name}, "target": {"name": "machine"}})
         hostname = "{hostname}.{subdomain}.default.svc.cluster.local".format_map(self._spec)
-        container = self._container = Container(cluster.image, cluster.network, self._folder, hostname, self._user)
+        container = Container(cluster.image, cluster.network, self._folder, hostname, self._user, ipv6=True)
+        self._container = container
         try:
             container.environment = self._environment()
             for mount in self._settings["volumeMounts"]:

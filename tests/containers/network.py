@@ -5,8 +5,14 @@ import socket
 import socketserver
 import subprocess
 import threading
+from ipaddress import ip_address
 
 GATEWAY = "10.80.0.1"
+IPV6_GATEWAY = "fd00:80::1"
+
+
+class _NameServer(socketserver.UDPServer):
+    address_family = socket.AF_INET6  # It also receives IPv4.
 
 
 def run(*command, **options) -> str:
@@ -25,16 +31,25 @@ class Network:
         self._numbers = itertools.count(2)
         run("ip", "link", "add", "bridge0", "address", "02:00:00:00:00:01", "up", "type", "bridge")
         run("ip", "address", "add", f"{GATEWAY}/16", "dev", "bridge0")
-        self._server = socketserver.UDPServer((GATEWAY, 53), self._answer)
+        run("ip", "address", "add", f"{IPV6_GATEWAY}/64", "dev", "bridge0", "nodad")
+        self._server = _NameServer(("::", 53), self._answer)
         threading.Thread(target=self._server.serve_forever, daemon=True).start()
 
-    def attach(self, pid: int) -> str:
-        """Connect the namespace of a process to the bridge, and return its address, which is never used again."""
+    def attach(self, pid: int, *, ipv6: bool) -> str:
+        """Connect the namespace of a process to the bridge, and return its address, which is never used again.
+
+        With `ipv6`, only loopback has IPv4. Otherwise IPv6 is disabled.
+        """
         number = next(self._numbers)
-        address, link = f"10.80.{number // 250}.{number % 250 + 1}", f"veth{number}"
+        link, inside = f"veth{number}", ("nsenter", "--target", str(pid), "--net")
+        if ipv6:
+            address, suffix = f"fd00:80::{number:x}", "/64 nodad"
+        else:
+            address, suffix = f"10.80.{number // 250}.{number % 250 + 1}", "/16"
+            run(*inside, "tee", "/proc/sys/net/ipv6/conf/all/disable_ipv6", input="1")
         run("ip", "link", "add", link, "up", "master", "bridge0", "type", "veth", "peer", "eth0", "netns", str(pid))
-        commands = f"link set lo up\naddress add {address}/16 dev eth0\nlink set eth0 up\n"
-        run("nsenter", "--target", str(pid), "--net", "ip", "-batch", "-", input=commands)
+        commands = f"link set lo up\naddress add {address}{suffix} dev eth0\nlink set eth0 up\n"
+        run(*inside, "ip", "-batch", "-", input=commands)
         return address
 
     def _answer(self, request, client, server) -> None:
@@ -44,9 +59,10 @@ class Network:
             labels.append(query[end + 1 : end + 1 + length].decode())
             end += 1 + length
         address = self.names.get(".".join(labels).lower())
-        has_record = address is not None and query[end + 1 : end + 3] == b"\0\1"
+        data, kind = ip_address(address).packed if address else b"", query[end + 1 : end + 3]
+        has_record = (kind, len(data)) in ((b"\0\1", 4), (b"\0\x1c", 16))  # A and AAAA
         header = query[:2] + bytes([0x85, 0x80 if address else 0x83, 0, 1, 0, has_record, 0, 0, 0, 0])
-        record = b"\xc0\x0c\0\1\0\1\0\0\0\1\0\4" + socket.inet_aton(address) if has_record else b""
+        record = b"\xc0\x0c" + kind + b"\0\1\0\0\0\1\0" + bytes([len(data)]) + data if has_record else b""
         sender.sendto(header + query[12 : end + 5] + record, client)
 
     def close(self) -> None:

@@ -6,13 +6,14 @@ import shutil
 import signal
 import subprocess
 import time
+from pathlib import Path
 
 import psycopg
 import pytest
 
 from tests.containers import guide
 from tests.containers.clients import no_failed_request, query
-from tests.containers.engine import ROOT, Container, volume
+from tests.containers.engine import ROOT, Container, system_mounts, volume
 from tests.containers.network import run
 from waiting import eventually
 
@@ -41,18 +42,19 @@ class Project:
         container = self.containers[name] = Container(self._image, self._network, folder, folder.name)
         self._stack.callback(container.remove)
         container.environment = service.get("environment", {})
-        container.writable = {path: volume(folder / "tmp", container.user) for path in service.get("tmpfs", ())}
+        in_memory = (mount.partition(":")[0] for mount in service.get("tmpfs", ()))
+        container.writable = {path: volume(folder / "tmp", container.user) for path in in_memory}
         for mount in service["volumes"]:
             if mount["type"] == "bind":
                 container.read_only[mount["target"]] = mount["source"]
             else:
                 container.writable[mount["target"]] = volume(self._folder / mount["source"], container.user)
-        if name not in NODES:  # This machine's /usr has no mount point for HAProxy's configuration.
+        if name not in NODES:  # HAProxy comes from this machine, whose /usr has no mount point for its configuration.
             ((target, source),) = container.read_only.items()
             copy = folder / "local" / os.path.relpath(target, "/usr/local")
             copy.parent.mkdir(parents=True)
             shutil.copy(source, copy)
-            container.read_only = {"/usr/local": folder / "local"}
+            container.read_only = system_mounts(Path("/")) | {"/usr/local": folder / "local"}
         self._network.names[name] = container.address
         return container.start(service["command"])
 

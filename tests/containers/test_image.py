@@ -5,14 +5,16 @@ import itertools
 import lzma
 import re
 import shlex
+from importlib.metadata import distribution
 
 import psycopg
 import pytest
+from packaging.requirements import Requirement
 
-import exdbsql
 from exdbsql.shell.connection.targets import connect_to
 from tests.containers import guide
 from tests.containers.clients import query
+from tests.containers.debian import DOCKERFILE
 from tests.containers.engine import Container, volume
 from waiting import eventually
 
@@ -72,6 +74,52 @@ def test_the_command_of_the_guide(create, image):
     assert query(url, "TABLE kept") == [(47,)]
 
 
+def binaries(requirement: Requirement) -> set[str]:
+    """The extension modules of a distribution and of all that it requires."""
+    package = distribution(requirement.name)
+    found = {str(file.locate()) for file in package.files if file.suffix == ".so"}
+    for one in map(Requirement, package.requires or ()):
+        if not one.marker or any(one.marker.evaluate({"extra": extra}) for extra in ("", *requirement.extras)):
+            found |= binaries(one)
+    return found
+
+
+def test_the_packages_have_all_that_the_product_loads(create):
+    server = create(POSTGRES_PASSWORD="secret").start().wait_ready()
+    modules = binaries(Requirement("exdbsql" + re.search(r"'\.(\[.+])'", DOCKERFILE)[1]))
+    assert any("rocksdict" in path for path in modules)
+    linked = server.execute("ldd", *modules)
+    assert linked.returncode == 0 and "not found" not in linked.stdout, linked.stdout + linked.stderr
+
+    # The Python of the tests may bring its own ICU and certificates, so those of the system are also checked directly.
+    assert "libicui18n.so" in server.execute("ldconfig", "-p").stdout
+    assert server.execute("grep", "-q", "BEGIN CERTIFICATE", "/usr/lib/ssl/cert.pem").returncode == 0
+    assert server.execute("locale", "charmap").stdout == "UTF-8\n"
+    programs = "bash gzip xz zstd psql pg_dump pg_restore"
+    assert server.execute("sh", "-ec", f"for name in {programs}; do $name --version; done").returncode == 0
+    statement = """
+        SELECT 'ä' < 'b' COLLATE "de-x-icu", extract(hour FROM timestamptz '2024-01-01 12:00Z' AT TIME ZONE 'US/Eastern')
+    """
+    assert query(target(server), statement) == [(True, 7)]
+
+
+def test_temporary_files_are_on_the_volume_and_a_start_deletes_those_of_a_killed_command(create, tmp_path):
+    server = create(POSTGRES_PASSWORD="secret")
+    server.start(["sh", "-c", "exdbsql verify /missing; python -c 'import tempfile; print(tempfile.gettempdir())'"])
+    server.process.wait(60)
+    assert server.log.endswith(f"{server.image.volume}/tmp\n")
+
+    temporary = tmp_path / "data/tmp"
+    (temporary / "exdbsql-restore-1").mkdir()
+    (temporary / "of-the-user").touch()
+    server.start().wait_ready()
+    assert [path.name for path in temporary.iterdir()] == ["of-the-user"]
+
+    (in_use := temporary / "exdbsql-restore-2").mkdir()
+    assert create(POSTGRES_PASSWORD="").start().process.wait(60) == 1
+    assert in_use.exists()
+
+
 def test_the_backup_and_the_archive_of_the_guide(create, tmp_path):
     (variable,) = re.findall("`(EXDBSQL_ARCHIVE.+?)`", guide.TEXT)
     server = create(POSTGRES_PASSWORD="choose-your-own", **{variable: "/archive"})
@@ -81,8 +129,11 @@ def test_the_backup_and_the_archive_of_the_guide(create, tmp_path):
     done = server.execute("sh", "-ec", f"cd /tmp; {command}; exdbsql restore db.backup ./copy")
     assert done.returncode == 0, done.stderr
     assert server.stop() == 0
-    exdbsql.restore(tmp_path / "archive", tmp_path / "from_archive")
-    for folder in (tmp_path / "tmp/copy", tmp_path / "from_archive"):
+
+    del server.writable["/tmp"]
+    server.start(["sh", "-ec", f"exdbsql verify /archive; exdbsql restore /archive {server.image.volume}/copy"])
+    assert server.process.wait(90) == 0, server.log
+    for folder in (tmp_path / "tmp/copy", tmp_path / "data/copy"):
         with connect_to(str(folder), "postgres") as con:
             assert con.execute("TABLE kept").fetchall() == [(47,)]
 
@@ -211,7 +262,7 @@ def test_mistakes_create_no_database(create, tmp_path, variables, message):
     server.writable["/var/lib/postgresql/data"] = volume(tmp_path / "postgresql", server.user)
     assert server.start().process.wait(60) == 1
     assert message in server.log
-    assert [path.name for path in (tmp_path / "data").iterdir()] == ["lost+found"]
+    assert sorted(path.name for path in (tmp_path / "data").iterdir()) == ["lost+found", "tmp"]
 
 
 def test_a_restart_undoes_the_settings_of_a_failed_script(create, scripts):
