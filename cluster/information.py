@@ -76,8 +76,8 @@ class MemberInfo:
     Attributes:
         state: "active" (connected, or this node itself), "offline", or "unknown" (address not known here, or this node
             is detached). A ``hub_only`` node shows the other nodes of rank 0 as "unlinked".
-        counts: its rank counts in the quorum now. An active node's does not where it came back without memory and too
-            few others remember (R6).
+        counts: its rank counts in the quorum now. That of an active node does not if the node is silent, or if it has
+            lost its state and too few others have theirs (R6).
         silent_s: for how long a node has not answered that counts as active still, in s; else 0.
     """
 
@@ -97,7 +97,7 @@ class QuorumReport:
 
     Attributes:
         has_quorum: writing is possible now.
-        present_rank: sum of the ranks of the members that this node is connected to, and its own.
+        present_rank: the sum of the ranks that count, including this node's.
         total_rank: sum of the ranks of all members.
         members: every member with its state.
         reason: one sentence for people.

@@ -30,6 +30,7 @@ Cluster ids derive from the founder's random incarnation. A node with the marker
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from exdbsql.cluster.core import lineage
@@ -45,10 +46,6 @@ STATELESS: Final = (WAITING, FOUNDED, ASKING)
 DISCOVERY_ROUNDS: Final = 3
 """Rounds (retry_ms each) that a node waits for those it has not heard of before it founds without them."""
 SPREAD: Final = 0x9E3779B97F4A7C15
-_FOUNDS_WITH_ALL: Final = (
-    "; every listed node must answer that it is empty: start them all, and read their logs; only if one is lost for good,"
-    ' restore a backup, take it out of every list, or set founding = "quorum"'
-)
 
 
 class Fact(NamedTuple):
@@ -530,8 +527,12 @@ class Bootstrap:
 
     # ---- for people ----
 
-    def waiting_text(self) -> str:
-        """What this node waits for, with the nodes named."""
+    def waits_for_all(self) -> bool:
+        """Whether this node would found a cluster once every listed node has answered that it is empty."""
+        return self.core.config.founds_with_all and self._is_free()
+
+    def waiting_text(self, alive: Collection[int]) -> str:
+        """What this node waits for. The host has heard of the nodes in `alive`, although they are not connected."""
         c = self.core
         if c.phase == WAITING:
             asked = (
@@ -541,33 +542,21 @@ class Bootstrap:
             )
             if c.config.hub_only:
                 asked &= c.sites.hub().keys()
-            missing = sorted(asked - {c.id} - self.facts.keys())
+            unheard = _clause("not heard of", asked.difference([c.id], self.facts, alive))
             if not self._is_free():
-                return f"the cluster that it left; not heard of: {_names(missing)}"
-            advice = _FOUNDS_WITH_ALL if c.config.founds_with_all and self.may_hold_data() else ""
-            return f"a cluster to join or to found; not heard of: {_names(missing)}{self._differing_lists()}{advice}"
+                return f"the cluster that it left{unheard}"
+            return f"a cluster to join or to found{unheard}{self._differing_lists()}"
         if c.phase == FOUNDED:
             founder = "" if self.founder is None else f" with node {self.founder}"
             return f"an election in the cluster that it founds{founder}"
         everyone = self._everyone() - {c.id}
-        silent = sorted(everyone.difference(self.facts, c.sites.unlinked()))
-        astray = sorted(
-            i for i in everyone.intersection(self.facts) if self.facts[i].hello.cluster not in (0, c.cluster)
-        )
-        elsewhere = f"; members of another cluster: {_names(astray)}" if astray else ""
+        unheard = _clause("not heard of", everyone.difference(self.facts, c.sites.unlinked(), alive))
+        astray = {i for i in everyone.intersection(self.facts) if self.facts[i].hello.cluster not in (0, c.cluster)}
         or_all = "" if c.rollback.is_asking else ", or for all members"
-        holds = "its data directory is an older copy" if c.rollback.is_asking else "holds nothing"
+        holds = "has an older copy of its data directory" if c.rollback.is_asking else "holds nothing"
         return (
             f"members of cluster {c.cluster:016x} that hold its state and have at least half of all ranks{or_all}; this"
-            f" node was one, and {holds}; not heard of: {_names(silent)}{elsewhere}{self._recovery_advice()}"
-        )
-
-    def _recovery_advice(self) -> str:
-        if not (holders := self.holders()):
-            return ""
-        return (
-            "; if no other member can return with its data, run ALTER CLUSTER FORCE RECOVERY on "
-            f"{'one of ' if holders[1:] else ''}{_names(holders)}"
+            f" node {holds}{unheard}{_clause('members of another cluster', astray)}"
         )
 
     def _differing_lists(self) -> str:
@@ -587,5 +576,5 @@ def _ranks(ranks: dict[int, int]) -> str:
     return " ".join(f"{node_id}={rank}" for node_id, rank in sorted(ranks.items()))
 
 
-def _names(ids: list[int]) -> str:
-    return ", ".join(f"node {i}" for i in ids) or "none"
+def _clause(label: str, ids: set[int]) -> str:
+    return f"; {label}: {', '.join(f'node {i}' for i in sorted(ids))}" if ids else ""

@@ -26,6 +26,7 @@ from exdbsql.cluster.core.ready import Checkpoint, Ready, Save, Stopped
 from exdbsql.cluster.core.settings import ReplicaConfig
 from exdbsql.cluster.core.sites import LEADER_TIMEOUT_BEATS
 from exdbsql.cluster.features import SUPPORTED_LEVEL
+from exdbsql.cluster.replica.advice import FULL_CONTACT, named
 from exdbsql.cluster.replica.agreements import (
     BARRIER,
     CHECKED,
@@ -65,6 +66,8 @@ class Replica:
         """Whether `ready()` may have work for the host."""
         self.unleased_reads = 0
         """The number of reads that had to ask the leader. The host resets it."""
+        self.contact = FULL_CONTACT
+        """The host's view of the connections. Only the status uses it."""
         self._outbox = Outbox(config.hub_only)
         self._retry_ms = LEADER_TIMEOUT_BEATS * config.site_heartbeat_ms if config.hub_only else 4 * config.election_ms
         self._put_off = False
@@ -430,7 +433,8 @@ class Replica:
             )
         if self.core.repair.needed:
             raise ClusterError(
-                "this node is damaged and cannot apply its log", hint="Force the recovery of another node."
+                "this node is damaged and cannot apply its log",
+                hint="A sound leader repairs it. Force the recovery of another node only if no quorum can return.",
             )
         if self.config.hub_only:
             raise ClusterError(
@@ -438,7 +442,8 @@ class Replica:
             )
         if self.config.founds_with_all and (holders := self.core.bootstrap.holders()):
             raise ClusterError(
-                f"this node is empty, and node {holders[0]} has data", hint=f"Force the recovery of node {holders[0]}."
+                f"this node is empty, and node {holders[0]} has data",
+                hint=f"Check the status of {named(holders)}. Force the recovery there only if no quorum can return.",
             )
         self.has_ready = True
         return self.core.fork()
@@ -452,9 +457,8 @@ class Replica:
 
     def status(self) -> ReplicaStatus:
         """The replica's current status."""
-        return status_of(
-            self.core, self.applier.applied_term == self.core.term, self._own.may_propose, self.applier.check.finding
-        )
+        caught_up = self.applier.applied_term == self.core.term
+        return status_of(self.core, caught_up, self._own.may_propose, self.applier.check.finding, self.contact)
 
     @property
     def feature_level(self) -> int:
@@ -480,7 +484,7 @@ class Replica:
 
     def quorum_report(self) -> QuorumCount:
         """The current quorum arithmetic."""
-        return count_of(self.core)
+        return count_of(self.core, self.contact)
 
     def has_quorum(self) -> bool:
         """Whether this node and those it is connected to are a quorum and it is in a cluster: cheap."""

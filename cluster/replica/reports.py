@@ -28,7 +28,7 @@ def members_of(status: ReplicaStatus, silences: Silences = _NONE) -> list[Member
             state=_member_state(status, member),
             is_leader=member.node_id == status.leader,
             is_self=member.node_id == status.node_id,
-            counts=member.node_id in status.present - status.without_memory,
+            counts=member.node_id in status.present - status.without_memory - status.contact.silent,
             silent_s=silences.get(member.node_id, 0.0),
         )
         for member in sorted(status.members)
@@ -69,7 +69,7 @@ def report_of(
             for member in configured
         ]
     return QuorumReport(
-        has_quorum=status.has_quorum,
+        has_quorum=status.has_answering_quorum,
         present_rank=status.present_rank,
         total_rank=status.total_rank or sum(member.qrank for member in members),
         members=tuple(members),
@@ -94,6 +94,8 @@ def state_of(
     """
     meets_with = ", ".join(f"node {i}" for i in missing_in_barrier)
     waits_for = status.waiting_for or (meets_with and f"barrier() to be called at {meets_with}, as elsewhere")
+    if status.is_unanswered and state in ("ready", "catching up"):
+        state, waits_for = "without quorum", waits_for or "a quorum that answers"
     return ClusterState(
         state="held up" if held_up_by else state,
         since=since,
@@ -145,9 +147,11 @@ def sum_in_words(status: ReplicaStatus) -> str:
     if status.asks_application and status.phase not in IN_CLUSTER:
         sentence = "no quorum: this node is not in a running cluster"
     elif status.asks_application:
-        sentence = "quorum: quorumCallback says yes" if status.has_quorum else "no quorum: quorumCallback says no"
+        sentence = (
+            "quorum: quorumCallback says yes" if status.has_answering_quorum else "no quorum: quorumCallback says no"
+        )
     else:
-        verdict = "quorum" if status.has_quorum else "no quorum"
+        verdict = "quorum" if status.has_answering_quorum else "no quorum"
         sentence = f"{verdict}: ranks present {status.present_rank} of {status.total_rank}, more than half is needed"
     if status.forgotten:
         sentence += f"; {status.forgotten}"

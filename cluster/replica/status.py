@@ -9,6 +9,7 @@ from exdbsql.cluster.core.health_states import CATCHING_UP
 from exdbsql.cluster.core.phases import ASKING, ENDED, FOUNDED, IN_CLUSTER, NORMAL, WAITING
 from exdbsql.cluster.core.raft import Core
 from exdbsql.cluster.core.ready import OutcomesDiffer
+from exdbsql.cluster.replica.advice import FULL_CONTACT, Contact, advice, obstacles
 
 _REPORTED_BYTES: Final = 1_000_000
 
@@ -34,6 +35,10 @@ class ReplicaStatus:
         sites: the connected members that are sites.
         health: the state of each present member (R19).
         lost: the present members that nothing waits for.
+        present_rank: the sum of the ranks that count. Those of silent members do not.
+        has_quorum: the core's view, which counts a silent member until its connection is closed.
+        is_unanswered: the core has a quorum only because it counts silent members.
+        advice: the remedy at the end of `waiting_for`, or "".
     """
 
     node_id: int
@@ -63,6 +68,14 @@ class ReplicaStatus:
     confined: frozenset[int] = frozenset()
     health: Mapping[int, str] = field(default_factory=dict)
     lost: frozenset[int] = frozenset()
+    contact: Contact = FULL_CONTACT
+    is_unanswered: bool = False
+    advice: str = ""
+
+    @property
+    def has_answering_quorum(self) -> bool:
+        """Whether the members that answer now are a quorum. Reports use this, and decisions use `has_quorum`."""
+        return self.has_quorum and not self.is_unanswered
 
     @property
     def awaited(self) -> frozenset[int]:
@@ -81,7 +94,7 @@ class QuorumCount:
 
     Attributes:
         present, missing: members by whether this node is connected to them (itself is present).
-        without_memory, forgotten: as in :class:`ReplicaStatus`.
+        without_memory, forgotten, present_rank, is_unanswered: as in :class:`ReplicaStatus`.
     """
 
     has_quorum: bool
@@ -92,9 +105,12 @@ class QuorumCount:
     present_rank: int
     total_rank: int
     text: str
+    is_unanswered: bool
 
 
-def status_of(core: Core, caught_up: bool, may_propose: bool, divergence: OutcomesDiffer | None) -> ReplicaStatus:
+def status_of(
+    core: Core, caught_up: bool, may_propose: bool, divergence: OutcomesDiffer | None, contact: Contact
+) -> ReplicaStatus:
     """The core's current status.
 
     Args:
@@ -102,9 +118,13 @@ def status_of(core: Core, caught_up: bool, may_propose: bool, divergence: Outcom
         caught_up: an entry of the term that is going on has been applied here.
         may_propose: the log that is applied here says that this incarnation of the node has begun.
         divergence: the finding of the comparison of outcomes.
+        contact: the host's view of the connections.
     """
-    count = count_of(core)
-    waiting_for = _waiting_for(core, caught_up, may_propose, count)
+    count = count_of(core, contact)
+    waiting_for, remedy = _waiting_for(core, caught_up, may_propose, count, contact), ""
+    if not count.has_quorum and core.phase not in ENDED:
+        remedy = "; ".join(filter(None, (*obstacles(core, contact), advice(core, contact))))
+        waiting_for += remedy and f"; {remedy}"
     if core.repair.needed and core.phase not in ENDED:
         waiting_for = "a sound leader to repair its damaged files" + (waiting_for and f", and {waiting_for}")
     if divergence is not None:
@@ -137,19 +157,21 @@ def status_of(core: Core, caught_up: bool, may_propose: bool, divergence: Outcom
         confined=core.sites.confined,
         health={member.node_id: core.health.state_of(member.node_id) for member in count.present},
         lost=core.health.lost(),
+        contact=contact,
+        is_unanswered=count.is_unanswered,
+        advice=remedy,
     )
 
 
-def _waiting_for(core: Core, caught_up: bool, may_propose: bool, count: QuorumCount) -> str:
+def _waiting_for(core: Core, caught_up: bool, may_propose: bool, count: QuorumCount, contact: Contact) -> str:
     if core.phase in ENDED:
         return f"its next start: it is {core.phase}"
     if core.phase in (WAITING, FOUNDED, ASKING):
-        return core.bootstrap.waiting_text()
+        return core.bootstrap.waiting_text(contact.half_connected)
     if not count.has_quorum:
-        advice = "; if no other member can return with its data, run ALTER CLUSTER FORCE RECOVERY on this node"
-        return f"a quorum: {count.text}{advice if count.without_memory and core.phase == NORMAL else ''}"
+        return f"a quorum: {count.text}"
     if core.leader is None:
-        return "the end of an election"
+        return "a quorum that answers" if count.is_unanswered else "the end of an election"
     if (incoming := core.following.incoming) is not None and incoming.size >= _REPORTED_BYTES:
         return f"its state, which comes from node {core.leader}: {incoming.size / 1e6:.0f} MB received"
     if core.phase != NORMAL:
@@ -167,13 +189,13 @@ def _waiting_for(core: Core, caught_up: bool, may_propose: bool, count: QuorumCo
     return ""
 
 
-def count_of(core: Core) -> QuorumCount:
+def count_of(core: Core, contact: Contact) -> QuorumCount:
     """The core's current quorum arithmetic."""
-    here, counting = {core.id, *core.present}, core.counting()
+    here, counting = {core.id, *core.present}, core.counting() - contact.silent
     members = core.configuration.members
     present = tuple(m for m in members if m.node_id in here)
     missing = tuple(m for m in members if m.node_id not in here and (m.rank or not core.config.hub_only))
-    without_memory = tuple(m for m in present if m.node_id not in counting)
+    without_memory = tuple(m for m in present if m.node_id not in counting and m.node_id not in contact.silent)
     present_rank = sum(m.rank for m in members if m.node_id in counting)
     total_rank = sum(m.rank for m in members)
     has = core.has_quorum()
@@ -185,14 +207,17 @@ def count_of(core: Core) -> QuorumCount:
         text = f"ranks present {present_rank} of {total_rank}, more than {total_rank / 2:g} needed"
     if missing:
         text += f"; missing: {_named(missing)}"
+    if silent := [m for m in present if m.node_id in contact.silent]:
+        text += f"; silent: {_named(silent)}"
+    is_unanswered = has and bool(silent) and not core.rule.is_quorum(core.configuration, counting)
     forgotten = "" if has else _forgotten(core, without_memory, 2 * present_rank > total_rank)
     if forgotten:
         text += f"; {forgotten}"
-    return QuorumCount(has, present, missing, without_memory, forgotten, present_rank, total_rank, text)
+    return QuorumCount(has, present, missing, without_memory, forgotten, present_rank, total_rank, text, is_unanswered)
 
 
 def _forgotten(core: Core, without_memory: Sequence[Member], enough_ranks: bool) -> str:
-    """What nodes that came back without memory have to do with the lack of a quorum, in words."""
+    """Describe how members that have lost their state prevent a quorum, or return ""."""
     if without_memory:
         return f"without memory, and not counted before enough others remember: {_named(without_memory)}"
     if not enough_ranks or core.phase not in IN_CLUSTER or core.rule.callback is not None:
