@@ -28,9 +28,10 @@ def foreign_member_warning(node_id: int, address: str, its_cluster: str, own_clu
     """The text for the status and the log. It is true on both sides, because neither knows whose rows matter."""
     return (
         f"Node {node_id} at {address or 'an unknown address'} holds the data of cluster {its_cluster}, but this node "
-        f"belongs to cluster {own_cluster}. Choose the cluster to keep. If it has no quorum, run ALTER CLUSTER FORCE "
-        "RECOVERY on one of its nodes. Run ALTER CLUSTER DETACH on all nodes of the other cluster, and then ALTER "
-        "CLUSTER JOIN 'id', which saves their rows to files. If such a node exits at its start, move its state folder away."
+        f"belongs to cluster {own_cluster}. Choose the cluster to keep. If it has no quorum once all nodes with its "
+        "data are running, run ALTER CLUSTER FORCE RECOVERY on one of them. Run ALTER CLUSTER DETACH on all nodes of "
+        "the other cluster, and then ALTER CLUSTER JOIN 'id', which saves their rows to files. If such a node exits at "
+        "its start, move its state folder away."
     )
 
 

@@ -413,9 +413,14 @@ class ClusterNode:
             raise no_quorum_error(self.quorum_report())
         self.refuse_if_left_behind()
 
+    @property
+    def is_left_behind(self) -> bool:
+        """Whether the other nodes have continued without this one for several seconds."""
+        return self._listener.runtime.replica.core.health.is_left_behind
+
     def refuse_if_left_behind(self) -> None:
         """Raise NoQuorumError if this node has been sick for so long that its clients should turn to the others."""
-        if self._listener.runtime.replica.core.health.is_left_behind and (state := self.health()) != HEALTHY:
+        if self.is_left_behind and (state := self.health()) != HEALTHY:
             raise NoQuorumError(
                 f"node {self.node_id} is {state}, and the other nodes continue without it",
                 hint="Connect to another node, and run the transaction again.",
@@ -423,7 +428,7 @@ class ClusterNode:
 
     def is_hung(self) -> bool:
         """Whether this node has been stalled for so long that its clients should turn to the others."""
-        return self._runtime.replica.core.health.is_left_behind and self.health() == STALLED
+        return self.is_left_behind and self.health() == STALLED
 
     def can_commit(self) -> bool:
         """Whether the node has a quorum and is not cut off. Silent members still count towards the quorum."""

@@ -44,6 +44,7 @@ from exdbsql.cluster.host.work_watch import WorkWatch
 from exdbsql.cluster.information import NodeInfo
 from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.cluster.parameters import ClusterParams, ClusterWindow
+from exdbsql.cluster.replica.advice import Contact
 from exdbsql.cluster.replica.disk import DiskWriter, LogDisk
 from exdbsql.cluster.replica.file_spool import FileSpool
 from exdbsql.cluster.replica.gate import FRAMES_TO_SITES
@@ -477,6 +478,9 @@ class Runtime:
     def _refresh(self) -> None:
         self.locks.follow()
         self.ready_loop.reads.look()
+        if self._transport is not None:
+            self.silences = self._transport.silences()
+            self.replica.contact = Contact(frozenset(self.silences), self._transport.half_connected())
         status = self.replica.status()
         if status.phase == RECOVERING and not self._machine.holds_its_log:
             try:
@@ -505,7 +509,6 @@ class Runtime:
             if not self.was_ready:
                 self._compare_rank(status)
             self.was_ready = True
-        self.silences = {} if self._transport is None else self._transport.silences()
         self._why_no_leader = why_no_leader(status, self.silences)
         if self._why_no_leader and status.waiting_for and status.divergence is None:
             status = replace(status, waiting_for=f"{status.waiting_for}; {self._why_no_leader}")

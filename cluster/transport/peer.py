@@ -27,6 +27,7 @@ class Peer:
         incarnation: of the process that the connections lead to; meaningless while there are none.
         cluster_id: of the cluster that it ran in when this node, which was in none, let it in; else 0.
         up: what the owner was told last.
+        changed_at: the event loop's time at which a connection was last added or removed.
         outgoing: by channel, the connection that we dialled.
         incoming: by channel, the connection that the peer dialled.
         waiting: by channel, frames for a bulk connection until it is there.
@@ -42,6 +43,7 @@ class Peer:
     rebuffs: int = 0
     cluster_id: int = 0
     up: bool = False
+    changed_at: float = 0.0
     wanted: bool = False
     is_site: bool = False
     is_one_way: bool = False

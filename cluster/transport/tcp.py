@@ -333,6 +333,19 @@ class TcpTransport:
         silences = {peer: now - link.last_heard for peer, link in links.items() if link is not None}
         return {peer.node_id: silent for peer, silent in silences.items() if silent > self._detector.overdue_s(peer)}
 
+    def half_connected(self) -> dict[int, str | None]:
+        """The nodes with a control connection in one direction only, for longer than a start or a failure explains.
+
+        The value is the address at which this node cannot reach the peer, or None if the peer's connection is missing.
+        """
+        now = self._loop.time()
+        return {
+            peer.node_id: None if CONTROL in peer.outgoing else " or ".join(peer.addresses()) or "any known address"
+            for peer in self._peers.values()
+            if not peer.is_one_way and (CONTROL in peer.outgoing) != (CONTROL in peer.incoming)
+            if now - peer.changed_at > self._detector.overdue_s(peer)
+        }
+
     def round_trip_s(self) -> float:
         """The round-trip time to the nearest peer that is no site, in seconds, or 0 if unknown."""
         return min(map(Link.round_trip_s, self._hub_links()), default=0.0)
@@ -828,7 +841,7 @@ class TcpTransport:
 
     def _update(self, peer: Peer) -> None:
         """Tell the owner if the peer has come up or gone down."""
-        up = peer.is_complete()
+        up, peer.changed_at = peer.is_complete(), self._loop.time()
         if up and not peer.up:
             peer.up = True
             self._said = {message: node_id for message, node_id in self._said.items() if node_id != peer.node_id}

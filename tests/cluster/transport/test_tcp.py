@@ -12,6 +12,7 @@ import pytest
 from exdbsql.cluster.information import NodeInfo
 from exdbsql.cluster.parameters import TcpParameters
 from exdbsql.cluster.transport.discover import ask_who_is_there, discover
+from exdbsql.cluster.transport.failure_detector import FailureDetector
 from exdbsql.cluster.transport.frames import CONTROL, MEMBERS
 from exdbsql.cluster.transport.handshake import PROTOCOL_VERSION, Hello, Refusal, check_hello
 from exdbsql.cluster.transport.link import SAMPLES
@@ -113,6 +114,23 @@ def test_one_address_is_enough_for_both_directions() -> None:
         assert b.frames == [(0, i) for i in range(100)]
         assert a.transport.up_peers() == [1]
         assert a.transport.traffic.sent > 0 and a.transport.traffic.received > 0
+
+    play(scenario)
+
+
+def test_both_ends_know_which_address_cannot_be_dialled(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def scenario(start: Callable[..., Awaitable[Owner]], ports: list[int]) -> None:
+        a, b = await start(0), await start(1)
+        b.addr = f"127.0.0.1:{ports[2]}"  # It advertises a port on which nothing listens.
+        monkeypatch.setattr(FailureDetector, "overdue_s", lambda self, peer: 3600)
+        b.transport.connect_to(0, a.addr)
+        await until(lambda: ("admitted", 0) in b.told)
+        assert a.transport.half_connected() == b.transport.half_connected() == {}, "an ordinary start looks the same"
+        monkeypatch.setattr(FailureDetector, "overdue_s", lambda self, peer: -1)
+        assert (a.transport.half_connected(), b.transport.half_connected()) == ({1: b.addr}, {0: None})
+        a.transport.connect_to(1, f"127.0.0.1:{ports[1]}")
+        await until(lambda: ("up", 1) in a.told and ("up", 0) in b.told)
+        assert a.transport.half_connected() == b.transport.half_connected() == {}
 
     play(scenario)
 
