@@ -34,6 +34,9 @@ def disk_error(problem: Exception, subject: str = "") -> Exception:
 
 def damaged(what: str, subject: str = "") -> DiskError:
     """Return the error for a damaged or missing file, which `what` names. `subject` is what was being read."""
-    hint = 'Restore a backup, or save the readable rows with "exdbsql salvage".'
+    hint = (
+        "A cluster node repairs itself from the other nodes. Without a sound node, restore a backup, or save the "
+        'readable rows with "exdbsql salvage".'
+    )
     context = subject and f"could not read {subject}: "
     return DiskError(f"{context}a table file is damaged: {what}", sqlstate=sqlstate.DATA_CORRUPTED, hint=hint)

@@ -99,7 +99,7 @@ class ReadableFiles:
         raise OperationalError(
             f"{self._checkpoint}: the definitions of the tables are unreadable, so no row can be saved",
             sqlstate=DATA_CORRUPTED,
-            hint="Restore a backup.",
+            hint="If another node of a cluster has the data, start this one with an empty folder. Else restore a backup.",
         )
 
     def _contents(self, engine: Engine, records: Iterator[bytes | None], scratch: Path) -> Iterator[bytes]:
