@@ -21,8 +21,7 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import Any, Final
 
-from exdbsql.cluster.core.health_states import STALLED
-from exdbsql.cluster.information import ExchangeReport, MemberInfo, QuorumReport
+from exdbsql.cluster.information import ExchangeReport, MemberInfo
 from exdbsql.commands.cluster_calls import ClusterSession, NodeCalls, SessionWait
 from exdbsql.commands.configuration.setting_definitions import OF_TRANSACTION, shown_name
 from exdbsql.commands.configuration.settings import Settings
@@ -31,9 +30,9 @@ from exdbsql.commands.context import CommandSession
 from exdbsql.commands.syntax.control import Show
 from exdbsql.commands.syntax.exchange_syntax import QUARANTINE_HINT
 from exdbsql.common.result import Answer, ColumnInfo, Row, Shape
+from exdbsql.monitoring.cluster_status import cluster_status
 from exdbsql.monitoring.homes import home_statuses
-from exdbsql.monitoring.status import cluster_status
-from exdbsql.monitoring.warnings import cluster_warnings
+from exdbsql.monitoring.verdict import ACCEPTED, LOCAL, cluster_warnings
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.bound.binder import shown_entry
 from exdbsql.schema.changes.entries import security_of
@@ -293,9 +292,6 @@ def _indexes(names: Names, tables: Any) -> Answer:
 
 # --- the cluster -----------------------------------------------------------------------------------------------------
 
-FORGOTTEN_AFTER_MS: Final = 30_000
-"""After so long without a quorum, although all members are connected, an operator is told what only he can do."""
-
 _CLUSTER: Final = _shape("SHOW", "property", "value")
 _NODES: Final = _shape("SHOW", "node:integer", "address", "rank:integer", "state", "role")
 _HOMES: Final = _shape("SHOW", "database", "node:integer", "state")
@@ -330,11 +326,12 @@ def _quorum(session: ClusterSession) -> Answer:
 
 
 def _state_of(member: MemberInfo) -> str:
-    return _with_silence(member) if member.counts or member.state != "active" else "active, without memory"
+    is_empty = member.state == "active" and not (member.counts or member.silent_s)
+    return "active, without memory" if is_empty else _with_silence(member)
 
 
 def _with_silence(member: MemberInfo) -> str:
-    """A connected node that does not answer may be busy, or cut off: which, only time tells."""
+    """A connected node that does not answer may be busy, hung or cut off."""
     return f"{member.state}, silent for {member.silent_s:.0f} s" if member.silent_s else member.state
 
 
@@ -342,13 +339,14 @@ def _cluster(session: ClusterSession) -> Answer:
     calls = session.cluster
     report = calls.node.quorum_report()
     state, info = calls.node.cluster_state(), calls.info()
+    status = cluster_status(calls.replication)
     since = datetime.fromtimestamp(state.since, UTC).isoformat(" ", "seconds")
     facts: dict[str, Any] = {
         "node": info.node_id,
         "state": state.state,
         "since": since,
         "waits for": state.waits_for or "nothing",
-        "can write to replicated tables": _may_write(calls, state.state, has_quorum=report.has_quorum),
+        "can write to replicated tables": _may_write(calls, status.verdict.writes),
         "why": report.reason,
         "for": f"{report.since_ms / 1000:.1f} s",
         "cluster id": f"{state.cluster_id:016x}" if state.cluster_id else "none yet",
@@ -366,7 +364,6 @@ def _cluster(session: ClusterSession) -> Answer:
         "bytes sent": info.bytes_sent,
         "bytes received": info.bytes_recv,
     }
-    status = cluster_status(calls.node)
     tolerated = status.quorum.tolerated_failures
     facts["voters that may fail"] = "unknown: quorumCallback decides" if tolerated is None else tolerated
     if warnings := "\n".join(cluster_warnings(status)):
@@ -380,28 +377,17 @@ def _cluster(session: ClusterSession) -> Answer:
         facts["change of members"] = state.change
     if state.reasons:
         facts["other nodes say"] = "\n".join(state.reasons)
-    if _have_forgotten(report, state.state):
-        facts["what helps"] = (
-            "all members are connected, but too few have kept their state: run ALTER CLUSTER FORCE RECOVERY "
-            'on the node with the highest "log: applied here" to continue from its data'
-        )
+    if status.verdict.remedy:
+        facts["what helps"] = status.verdict.remedy
     return _answer(_CLUSTER, [(name, str(value)) for name, value in facts.items()])
 
 
-def _have_forgotten(report: QuorumReport, state: str) -> bool:
-    """Whether nobody is left to wait for. Only after a while: nodes may be busy, or about to elect a leader."""
-    is_over = report.since_ms >= FORGOTTEN_AFTER_MS and all(member.state == "active" for member in report.members)
-    return is_over and not report.has_quorum and state in ("without quorum", "recovering")
-
-
-def _may_write(calls: NodeCalls, state: str, *, has_quorum: bool) -> str:
-    if state in ("detached", "diverged", "stopped") and calls.replication.is_detached:  # by its own wish
+def _may_write(calls: NodeCalls, writes: str) -> str:
+    if writes == LOCAL:
         return "on this node alone"
     if calls.replication.confined:
         return "no: this node is a confined site"
-    node = calls.replication.node
-    is_serving = state == "ready" or (state == "stopping" and node.is_draining)
-    return "yes" if has_quorum and is_serving and node.health() != STALLED else "no"
+    return "yes" if writes == ACCEPTED else "no"
 
 
 def _unshipped(session: ClusterSession) -> Answer:

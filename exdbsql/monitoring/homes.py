@@ -28,8 +28,11 @@ def home_statuses(dictionary: Dictionary, replication: Replication) -> Iterator[
         yield HomeStatus(gate.shown(database), home and home.node, state)
 
 
-def home_warnings(homes: tuple[HomeStatus, ...], problems: Mapping[str, str | None]) -> Iterator[str]:
-    """`problems` has the errors of the keeper by shown name, or None for a role that may not read them."""
+def home_warnings(homes: tuple[HomeStatus, ...], problems: Mapping[str, str | None], has_quorum: bool) -> Iterator[str]:
+    """`problems` has the errors of the keeper by shown name, or None for a role that may not read them.
+
+    A node without a quorum cannot tell whether a home is offline.
+    """
     for one in homes:
         name, move = f'database "{one.database}"', f"ALTER CLUSTER MOVE HOME OF {quote_name(one.database)} TO NODE id"
         if one.state == "pending":
@@ -37,8 +40,11 @@ def home_warnings(homes: tuple[HomeStatus, ...], problems: Mapping[str, str | No
                 f"The {name} has no home yet, so each voter serves its own rows. It gets one once the cluster is "
                 f"upgraded and all voters have exchanged their rows and quarantines, or from {move}."
             )
-        elif one.state in ("offline", "lost"):
+        elif one.state == "lost" or (one.state == "offline" and has_quorum):
             state = "is offline" if one.state == "offline" else "is no voter any more"
-            yield f"The home of {name}, node {one.node_id}, {state}. To go on without its latest rows, run {move} FORCE."
+            yield (
+                f"The home of {name}, node {one.node_id}, {state}. If it will not return, run {move} FORCE, which goes "
+                "on without its latest rows."
+            )
         if one.database in problems:
             yield f"This voter cannot exchange {name} with the others: {problems[one.database] or 'see its log'}."

@@ -3,16 +3,13 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from itertools import accumulate, chain
+from itertools import chain
 from time import monotonic, perf_counter, time
 from typing import TYPE_CHECKING, Final, Protocol
 
 from exdbsql.backup.source import BackupSource
-from exdbsql.cluster.core.configuration import Member
-from exdbsql.cluster.core.health_states import FULL, HEALTHY, SLOW
-from exdbsql.cluster.core.phases import NORMAL
 from exdbsql.cluster.features import VERSION
 from exdbsql.cluster.threads import fibers
 from exdbsql.engine.database import Database as Engine
@@ -22,23 +19,22 @@ from exdbsql.engine.mvcc.base.row_sizes import KEY_ENTRY_BYTES, row_size_functio
 from exdbsql.engine.mvcc.places import row_cache_counts
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.monitoring.certificates import CertificateWatch
+from exdbsql.monitoring.cluster_status import cluster_status
 from exdbsql.monitoring.homes import home_statuses, home_warnings
 from exdbsql.monitoring.query_text import HIDDEN
 from exdbsql.monitoring.readiness import STOPPING, why_not_ready
 from exdbsql.monitoring.sites import site_statuses
 from exdbsql.monitoring.statistics import Statistics
 from exdbsql.monitoring.status_types import (
-    ClusterStatus,
     ConnectionStatus,
     DiskStatus,
-    MemberStatus,
-    QuorumStatus,
     SnapshotStatus,
     Status,
     TableStatus,
     TaskStatus,
 )
-from exdbsql.monitoring.warnings import certificate_warnings, cluster_warnings
+from exdbsql.monitoring.verdict import cluster_warnings
+from exdbsql.monitoring.warnings import certificate_warnings
 from exdbsql.replication.durability.storage_health import has_failing_storage, storage_state
 from exdbsql.schema.lexer.stored_names import split_name
 from exdbsql.schema.model.objects.access import SUPERUSER, Access, ObjectKey
@@ -48,7 +44,6 @@ from exdbsql.schema.threads.supervisor import PROCESS
 
 if TYPE_CHECKING:
     from exdbsql.cluster.host.node import ClusterNode
-    from exdbsql.cluster.replica.status import ReplicaStatus
     from exdbsql.engine.durability.storage import Storage
     from exdbsql.engine.txn.transaction import Transaction
     from exdbsql.replication.durability.node_storage import NodeStorage
@@ -60,9 +55,6 @@ LOCK_POLL_S: Final = 0.02
 
 SAMPLE_ROWS: Final = 32
 """The memory estimate reads this many rows at each end of a table."""
-
-_SAVING: Final = (HEALTHY, FULL, SLOW)
-"""The states of health in which a voter saves and acknowledges new entries. A recovering node is catching up."""
 
 
 class MonitoredBlock(Protocol):
@@ -114,7 +106,7 @@ def database_status(database: MonitoredDatabase, user: str = SUPERUSER, *, table
     health, wants_clients = storage_state(database.engine), True
     if database.replication is not None:
         node = database.replication.node
-        cluster, role = cluster_status(node), "detached" if node.is_detached else node.status().role
+        cluster, role = cluster_status(database.replication), "detached" if node.is_detached else node.status().role
         health, wants_clients = node.health(), node.wants_clients()
     if wants_clients and has_failing_storage(database.engine):
         health, wants_clients = storage_state(database.engine), False
@@ -139,9 +131,10 @@ def database_status(database: MonitoredDatabase, user: str = SUPERUSER, *, table
         () if database.replication is None else tuple(home_statuses(database.engine.dictionary, database.replication))
     )
     problems = {} if database.home_keeper is None else database.home_keeper.problems
+    has_quorum = cluster is not None and cluster.quorum.has_quorum
     warnings = (
         *(cluster_warnings(cluster) if cluster else ()),
-        *home_warnings(homes, problems if access.is_superuser(user) else dict.fromkeys(problems)),
+        *home_warnings(homes, problems if access.is_superuser(user) else dict.fromkeys(problems), has_quorum),
         *certificate_warnings(certificates, sites, time()),
     )
     if not access.is_superuser(user):
@@ -288,69 +281,3 @@ def _disk(disk: Disk) -> DiskStatus | None:
     if not disk.is_open:
         return None
     return DiskStatus(disk.file_bytes(), disk.memory_bytes, *row_cache_counts(disk))
-
-
-def cluster_status(node: ClusterNode) -> ClusterStatus:
-    """The cluster as a node sees it."""
-    report, state, info = node.quorum_report(), node.cluster_state(), node.info()
-    status, foreign = node.status(), node.member_progress.foreign.clusters
-    health = {**status.health, node.node_id: node.health()}
-    available = available_nodes(status, health)
-    round_trips_s = {node.node_id: 0.0} | {one: round(ms / 1000, 6) for one, ms in node.round_trips.measured_ms.items()}
-    members = tuple(
-        MemberStatus(
-            *(one.node_id, one.addr, one.qrank, one.state, one.is_leader, one.is_self, one.counts, one.silent_s),
-            *node.progress_of(one.node_id),
-            health.get(one.node_id) if one.state == "active" else None,
-            round_trips_s.get(one.node_id) if one.state == "active" else None,
-            one.state == "active" and one.node_id in available if one.qrank else None,
-            f"{foreign[one.node_id]:016x}" if one.node_id in foreign else None,
-        )
-        for one in report.members
-    )
-    return ClusterStatus(
-        cluster_id=f"{state.cluster_id:016x}" if state.cluster_id else None,
-        node_id=info.node_id,
-        state=state.state,
-        waits_for=state.waits_for,
-        term=state.term,
-        leader=state.leader,
-        commit=state.commit,
-        applied=state.applied,
-        feature_level=node.feature_level,
-        quorum=QuorumStatus(
-            *(report.has_quorum, report.present_rank, report.total_rank // 2 + 1, report.total_rank, report.reason),
-            tolerated_failures(status, available, has_quorum=report.has_quorum),
-        ),
-        members=members,
-        remote_commits=info.rtrans_commit,
-        remote_rollbacks=info.rtrans_rback,
-        bytes_sent=info.bytes_sent,
-        bytes_received=info.bytes_recv,
-    )
-
-
-def available_nodes(status: ReplicaStatus, health: Mapping[int, str]) -> set[int]:
-    """The nodes on which a quorum could rely now. `health` has the states of the connected ones."""
-    available = {node_id for node_id, state in health.items() if state in _SAVING} - status.without_memory
-    return available if status.phase == NORMAL else available - {status.node_id}
-
-
-def tolerated_failures(status: ReplicaStatus, available: Collection[int], *, has_quorum: bool) -> int | None:
-    """The number of available voters that may fail, whichever they are. It is None under a `quorumCallback`.
-
-    During a change of members, both lists must keep their quorum (R7).
-    """
-    if not has_quorum:
-        return 0
-    if status.asks_application:
-        return None
-    return min(_tolerated(members, available) for members in (status.members, status.outgoing or status.members))
-
-
-def _tolerated(members: Iterable[Member], available: Collection[int]) -> int:
-    """In the worst case, the highest ranks fail first."""
-    ranks = {member.node_id: member.rank for member in members if member.rank}
-    present = sorted((rank for node_id, rank in ranks.items() if node_id in available), reverse=True)
-    spare = sum(present) - (sum(ranks.values()) // 2 + 1)
-    return sum(lost <= spare for lost in accumulate(present))

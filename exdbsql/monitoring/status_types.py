@@ -20,6 +20,7 @@ class MemberStatus:
         round_trip_s: the least time that an active member took to answer one of the last five pings.
         is_available: whether a quorum could rely on this voter now. It is None for rank 0.
         foreign_cluster_id: the other cluster whose data it holds.
+        is_half_connected: an offline member is running, but one of the two nodes cannot dial the other.
     """
 
     node_id: int
@@ -38,11 +39,12 @@ class MemberStatus:
     round_trip_s: float | None = None
     is_available: bool | None = None
     foreign_cluster_id: str | None = None
+    is_half_connected: bool = False
 
 
 @lazy_dataclass(frozen=True)
 class QuorumStatus:
-    """The sums of the ranks.
+    """The sums of the ranks. A silent member does not count.
 
     Attributes:
         tolerated_failures: how many more voters may fail, whichever they are. It is None under a `quorumCallback`.
@@ -54,6 +56,24 @@ class QuorumStatus:
     total_rank: int
     reason: str
     tolerated_failures: int | None = None
+
+
+@lazy_dataclass(frozen=True)
+class Verdict:
+    """The health of the cluster, as far as the reporting node can tell. The last three fields are sentences.
+
+    Attributes:
+        state: "healthy", "degraded" or "unavailable".
+        writes: whether this node's writes to replicated tables are "accepted", "delayed", "refused" or "local".
+        effect: the same for people.
+        cause, remedy: what is wrong, and what to do. Each may be "".
+    """
+
+    state: str
+    writes: str
+    effect: str
+    cause: str
+    remedy: str
 
 
 @lazy_dataclass(frozen=True)
@@ -70,6 +90,7 @@ class ClusterStatus:
     applied: int
     feature_level: int
     quorum: QuorumStatus
+    verdict: Verdict
     members: tuple[MemberStatus, ...]
     remote_commits: int
     remote_rollbacks: int

@@ -54,8 +54,14 @@ def _summary(status: Document, previous: Document | None) -> Iterator[tuple[str,
         yield "Quorum", f"{'yes' if cluster['quorum']['has_quorum'] else 'NO'}, {reason}"
         if (tolerated := cluster["quorum"]["tolerated_failures"]) is not None:
             yield "May fail", f"{tolerated or 'NO'} more {'voter' if tolerated == 1 else 'voters'}"
+        if verdict := cluster.get("verdict"):  # A node of the previous release reports none.
+            yield "Writes", "accepted" if verdict["writes"] == "accepted" else verdict["writes"].upper()
+            if verdict["cause"]:
+                yield "Diagnosis", f"{verdict['effect']} {verdict['cause']}"
+            if verdict["remedy"]:
+                yield "What to do", verdict["remedy"]
         yield "Features", f"level {cluster['feature_level']} is active"
-        if cluster["waits_for"]:
+        if cluster["waits_for"] and not (verdict and verdict["cause"].startswith("It waits for")):
             yield "Waits for", cluster["waits_for"]
     for home in status.get("homes", ()):  # A node of the previous release reports none.
         node = "none" if home["node_id"] is None else f"node {home['node_id']}"
@@ -125,7 +131,8 @@ def _member(member: Document) -> Document:
         "in another cluster": member["foreign_cluster_id"],
         "leader": member["is_leader"],
         "this node": member["is_self"],
-        "rank not counted": member["state"] == "active" and not member["counts"],
+        "rank not counted": member["state"] == "active" and not (member["counts"] or member["silent_s"]),
+        "connected in one direction only": member.get("is_half_connected"),
         f"silent for {member['silent_s']:.0f} s": member["silent_s"],
     }
     lag, round_trip_s = member["lag_entries"], member["round_trip_s"]

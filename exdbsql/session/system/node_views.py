@@ -7,7 +7,7 @@ from datetime import timedelta
 from ipaddress import ip_address
 
 from exdbsql.engine.history.weights import LSN_SHIFT
-from exdbsql.monitoring.status import cluster_status
+from exdbsql.monitoring.cluster_status import cluster_status
 from exdbsql.monitoring.status_types import ClusterStatus
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import OperationalError
@@ -23,7 +23,7 @@ class NodeViews:
 
     def _cluster(self) -> ClusterStatus | None:
         replication = self._database.replication
-        return None if replication is None else cluster_status(replication.node)
+        return None if replication is None else cluster_status(replication)
 
     def _standby(self) -> ClusterStatus | None:
         return self._cluster() if self._session.settings.is_standby() else None

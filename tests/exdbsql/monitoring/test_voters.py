@@ -7,7 +7,9 @@ import pytest
 
 from exdbsql.cluster.core.configuration import Configuration, Member
 from exdbsql.cluster.core.quorum import QuorumRule
-from exdbsql.monitoring.status import available_nodes, database_status, tolerated_failures
+from exdbsql.cluster.replica.advice import Contact
+from exdbsql.monitoring.cluster_status import available_nodes, spare_voters
+from exdbsql.monitoring.status import database_status
 from tests.exdbsql.real_nodes import nodes
 from waiting import eventually
 
@@ -26,12 +28,12 @@ def test_the_figure_agrees_with_the_quorum_rule(outgoing):
         lists = Configuration(1, members(ranks), outgoing and members(outgoing))
         fatal = [len(failed) for failed in subsets(available) if not QuorumRule(0).is_quorum(lists, available - failed)]
         status = SimpleNamespace(members=lists.members, outgoing=lists.outgoing, asks_application=False)
-        assert tolerated_failures(status, available, has_quorum=True) == max(min(fatal) - 1, 0), (ranks, available)
+        assert spare_voters(status, available) == min(fatal) - 1, (ranks, available)
 
 
-def test_sick_and_recovering_voters_have_failed_already():
-    health = dict(enumerate(("healthy", "full", "slow", "catching up", "damaged", "stalled", "healthy")))
-    status = SimpleNamespace(node_id=0, phase="normal", without_memory={6})
+def test_sick_silent_and_recovering_voters_have_failed_already():
+    health = dict(enumerate(("healthy", "full", "slow", "catching up", "damaged", "stalled", "healthy", "healthy")))
+    status = SimpleNamespace(node_id=0, phase="normal", without_memory={6}, contact=Contact(frozenset({7})))
     assert available_nodes(status, health) == {0, 1, 2}
     status.phase = "recovering"
     assert available_nodes(status, health) == {1, 2}

@@ -7,7 +7,6 @@ import pytest
 
 import exdbsql as exdb
 from exdbsql import ClusterNodeParams as Node
-from exdbsql.commands import show
 from exdbsql.schema.types import codec
 from waiting import eventually
 
@@ -116,20 +115,21 @@ def test_a_node_that_waits_for_all_to_stop_says_so_everywhere(tmp_path: Path) ->
         stopping.join()
 
 
-def test_an_operator_hears_when_waiting_does_not_help(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_operator_hears_when_waiting_does_not_help(tmp_path: Path) -> None:
     """Two of three nodes in memory were started again at once: all are there, and one that remembers is too few."""
-    monkeypatch.setattr(show, "FORGOTTEN_AFTER_MS", 0)
     with nodes(tmp_path, (1, 1, 1)) as made:
         con = made.connect(0)
         for node_id in (1, 2):
             made.crash(node_id)
         eventually(lambda: dict(con.execute("SHOW CLUSTER").fetchall())["state"] == "without quorum")
-        assert "what helps" not in dict(con.execute("SHOW CLUSTER").fetchall())
+        assert dict(con.execute("SHOW CLUSTER"))["what helps"].startswith("Start nodes 1 and 2")
         for node_id in (1, 2):
             made.start(node_id)
         for node_id in (0, 1):
             shown = made.connect(node_id)
-            eventually(lambda shown=shown: "what helps" in dict(shown.execute("SHOW CLUSTER").fetchall()))
+            eventually(
+                lambda shown=shown: "All voters answer" in dict(shown.execute("SHOW CLUSTER")).get("what helps", "")
+            )
         con.execute("ALTER CLUSTER FORCE RECOVERY")
         eventually(lambda: dict(con.execute("SHOW CLUSTER").fetchall())["state"] == "ready")
 
