@@ -100,7 +100,7 @@ class _StatusCollector(Collector):
 
     def _durations(self, durations: Histogram) -> None:
         name, description = "exdbsql_statement_duration_seconds", "The durations of this node's statements and commits."
-        buckets = list(zip((*map(str, BOUNDS_S), "+Inf"), durations.counts, strict=True))
+        buckets = list(zip((*map(str, BOUNDS_S), "+Inf"), durations.published_counts(), strict=True))
         self._families[name] = HistogramMetricFamily(name, description, buckets, durations.sum_s)
 
     def _cluster(self, cluster: ClusterStatus) -> None:

@@ -16,6 +16,7 @@ from exdbsql.auth.tls_transport import TlsTransport
 from exdbsql.database.database import Database
 from exdbsql.metrics import prometheus
 from exdbsql.metrics.access import AccessRules, check_connect
+from exdbsql.metrics.history import History
 from exdbsql.metrics.statements import statements_report
 from exdbsql.monitoring.readiness import INITIALIZING, NOT_HOME, STOPPING
 from exdbsql.monitoring.statements import BOUNDS_S
@@ -53,9 +54,11 @@ class Routes:
     Only ``/statements.json`` waits for other nodes. It does so in `gatherers`, so that it delays no other path.
     """
 
-    def __init__(self, database: Database, rules: AccessRules, workers: Workers, gatherers: Workers) -> None:
+    def __init__(
+        self, database: Database, rules: AccessRules, history: History, workers: Workers, gatherers: Workers
+    ) -> None:
         self._database = database
-        self._rules = rules
+        self._rules, self._history = rules, history
         self._workers, self._gatherers = workers, gatherers
         # Read now, because an upgrade replaces the files under a running node.
         folder = files("exdbsql.metrics") / "page"
@@ -128,8 +131,10 @@ class Routes:
             body = prometheus.exposition(self._status(role), statements.histogram())
             return web.Response(body=body, headers={"Content-Type": prometheus.CONTENT_TYPE})
         if path == "/status.json":
-            durations = {"bounds_s": BOUNDS_S, **statements.histogram()._asdict()}
-            return web.json_response(asdict(self._status(role)) | {"statement_durations": durations})
+            histogram = statements.histogram()
+            durations = {"bounds_s": BOUNDS_S, "counts": histogram.published_counts(), "sum_s": histogram.sum_s}
+            further = {"statement_durations": durations, "history": self._history.report()}
+            return web.json_response(asdict(self._status(role)) | further)
         if path == "/statements.json":
             return web.json_response(statements_report(self._database, role))
         body, kind = self._files[path]

@@ -23,6 +23,7 @@ from exdbsql.common.address import Address
 from exdbsql.common.forking import close_in_children, let_go
 from exdbsql.database.database import Database
 from exdbsql.metrics.access import AccessRules
+from exdbsql.metrics.history import History
 from exdbsql.metrics.routes import Routes
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, OperationalError
@@ -67,7 +68,8 @@ class HttpService:
         rules = AccessRules(database, authenticator, hosts, allow_cleartext_passwords)
         self._workers = Workers(WORKERS, "http-worker", database.engine.supervisor)
         self._gatherers = Workers(GATHERERS, "http-gatherer", database.engine.supervisor)
-        self._routes = Routes(database, rules, self._workers, self._gatherers)
+        self._history = History(database)
+        self._routes = Routes(database, rules, self._history, self._workers, self._gatherers)
         self._certificate = authenticator.policy.certificate
         self._closing = asyncio.Event()
         port: Future[int] = Future()
@@ -76,6 +78,7 @@ class HttpService:
             self.address = Address(address.host, port.result())
         except (OSError, UnicodeError) as error:
             self._thread.join()
+            self._history.close()
             is_in_use = isinstance(error, OSError) and error.errno == errno.EADDRINUSE
             raise OperationalError(
                 f"cannot serve HTTP at {address}: {'the port is in use' if is_in_use else error}",
@@ -94,6 +97,7 @@ class HttpService:
     def close(self) -> None:
         """Close the port and its connections. Repeated calls have no effect."""
         if self._thread.is_alive():
+            self._history.close()
             with suppress(RuntimeError):  # another call has just closed the loop
                 self._loop.call_soon_threadsafe(self._closing.set)
             self._thread.join()

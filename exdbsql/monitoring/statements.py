@@ -5,8 +5,9 @@ number of calls that are only counted, and assumed to take as long. The general 
 and spends credit only on calls that were fast.
 """
 
-from itertools import accumulate
-from math import inf, sqrt
+from bisect import bisect_left
+from itertools import accumulate, pairwise
+from math import ceil, inf, log, sqrt
 from sys import getsizeof
 from time import time
 from typing import Final, NamedTuple
@@ -21,14 +22,35 @@ TIMED_FIRST: Final = 100
 CREDIT: Final = 255
 FAST_S: Final = 50e-6
 BOUNDS_S: Final = (FAST_S, *(step / 10**digits for digits in range(4, -1, -1) for step in (1, 2.5, 5)), 10.0, 60.0)
-"""The upper bounds of the histogram's buckets. A further bucket has no bound. Untimed calls belong to the first."""
+"""The upper bounds of the buckets that the HTTP port publishes. A further bucket has no bound."""
+
+
+def _subdivided(low: float, high: float) -> list[float]:
+    """Bounds above `low` and up to `high`, each at most a tenth above the one before."""
+    steps = ceil(log(high / low, 1.1))
+    return [*(low * (high / low) ** (step / steps) for step in range(1, steps)), high]
+
+
+FINE_BOUNDS_S: Final = tuple(bound for ends in pairwise((1e-7, *BOUNDS_S, 1e6)) for bound in _subdivided(*ends))
+"""The upper bounds of the buckets that statements are counted in. They include `BOUNDS_S`."""
+_PUBLISHED: Final = (*map(FINE_BOUNDS_S.index, BOUNDS_S), -1)
+
+
+def duration_in(bucket: int) -> float:
+    """The duration that represents a bucket of `FINE_BOUNDS_S`. It is within 5.5 % of each duration in the bucket."""
+    low, high = FINE_BOUNDS_S[max(bucket - 1, 0)], FINE_BOUNDS_S[min(bucket, len(FINE_BOUNDS_S) - 1)]
+    return float(f"{sqrt(low * high):.3g}")
 
 
 class Histogram(NamedTuple):
-    """The number of statements up to each of `BOUNDS_S`, followed by that of all, and the sum of their durations."""
+    """The number of statements up to each of `FINE_BOUNDS_S` and in all, and the sum of their durations."""
 
     counts: list[int]
     sum_s: float
+
+    def published_counts(self) -> list[int]:
+        """The counts for `BOUNDS_S`, followed by that of all statements."""
+        return [self.counts[bucket] for bucket in _PUBLISHED]
 
 
 class ShapeKey(NamedTuple):
@@ -50,7 +72,7 @@ class Usage:
     """
 
     __slots__ = (
-        *("_granted", "_granted_s", "_sample_s", "credit", "is_removed", "longest", "query", "rows"),
+        *("_granted", "_granted_s", "_sample_s", "_taken", "credit", "is_removed", "longest", "query", "rows"),
         *("seconds", "shortest", "squares", "timed"),
     )
 
@@ -60,6 +82,7 @@ class Usage:
         self.credit = self.rows = self.timed = self._granted = 0
         self.seconds = self.squares = self.longest = self._granted_s = self._sample_s = 0.0
         self.shortest = inf
+        self._taken = 0, 0.0
 
     def add(self, calls: int, rows: int, seconds: float) -> None:
         """Add calls that took `seconds` together."""
@@ -95,6 +118,14 @@ class Usage:
         """The number of untimed calls, and their assumed seconds."""
         return self._granted - self.credit, self._granted_s - self.credit * self._sample_s
 
+    def take_untimed(self) -> tuple[int, float]:
+        """The part of `untimed` that no earlier call has returned."""
+        (calls, seconds), (earlier, earlier_s) = self.untimed(), self._taken
+        if calls <= earlier:
+            return 0, 0.0
+        self._taken = calls, seconds
+        return calls - earlier, max(seconds - earlier_s, 0.0)
+
     def columns(self) -> dict[str, object]:
         """The figures under PostgreSQL's column names. There must be a timed call."""
         total = self.total_s
@@ -119,13 +150,13 @@ class StatementStatistics:
 
     Attributes:
         evictions: how often the least called tenth was removed.
-        buckets, seconds: the number of statements in each bucket and their durations, without the untimed calls that
-            the entries have. Sessions add to them without a lock, and no reset affects them.
+        buckets, seconds: the number of statements in each bucket of `FINE_BOUNDS_S`, and their durations. Sessions add
+            to them without a lock, and no reset affects them. Untimed calls are added when `histogram` is called.
     """
 
     def __init__(self) -> None:
         self.evictions = 0
-        self.buckets, self.seconds = [0] * (len(BOUNDS_S) + 1), 0.0
+        self.buckets, self.seconds = [0] * (len(FINE_BOUNDS_S) + 1), 0.0
         self.reset_at = time()
         self._entries: dict[ShapeKey, Usage] = {}
         self._text_bytes = 0
@@ -138,12 +169,16 @@ class StatementStatistics:
     def histogram(self) -> Histogram:
         """The durations since the database was opened. No figure ever decreases."""
         with self._lock:
-            buckets, seconds = self.buckets.copy(), self.seconds
-            for calls, assumed_s in map(Usage.untimed, self.entries().values()):
-                buckets[0] += calls
-                seconds += assumed_s
-        # The order of the additions changes when an entry is removed, and with it the last digits.
-        return Histogram(list(accumulate(buckets)), round(seconds, 6))
+            for usage in self.entries().values():
+                self._count_untimed(usage)
+            return Histogram(list(accumulate(self.buckets.copy())), round(self.seconds, 6))
+
+    def _count_untimed(self, usage: Usage) -> None:
+        calls, assumed_s = usage.take_untimed()
+        if calls:
+            bucket = bisect_left(FINE_BOUNDS_S, min(assumed_s / calls, FAST_S))
+            self.buckets[bucket] += calls
+            self.seconds += assumed_s
 
     def usage_of(self, role_id: int, database: str, query_id: int, query: str) -> Usage:
         """Find or add the entry of a normalized statement."""
@@ -166,9 +201,7 @@ class StatementStatistics:
                     self._text_bytes -= getsizeof(usage.query)
                     usage.is_removed = True
                     usage.set_credit(0)
-                    calls, assumed_s = usage.untimed()
-                    self.buckets[0] += calls
-                    self.seconds += assumed_s
+                    self._count_untimed(usage)
 
     def reset(self) -> None:
         """Remove all entries."""

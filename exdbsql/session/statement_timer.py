@@ -16,7 +16,15 @@ from exdbsql.commands.configuration.settings import Settings
 from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.common.result import Answer
 from exdbsql.monitoring.query_text import MAX_LENGTH, for_log, normalize
-from exdbsql.monitoring.statements import BOUNDS_S, CREDIT, FAST_S, NO_USAGE, TIMED_FIRST, StatementStatistics, Usage
+from exdbsql.monitoring.statements import (
+    CREDIT,
+    FAST_S,
+    FINE_BOUNDS_S,
+    NO_USAGE,
+    TIMED_FIRST,
+    StatementStatistics,
+    Usage,
+)
 from exdbsql.monitoring.statistics import Statistics
 from exdbsql.monitoring.status_types import SlowStatement
 from exdbsql.schema.errors import ConflictError
@@ -103,7 +111,7 @@ class StatementTimer:
             return
         now = self.ended = perf_counter()
         elapsed, statements = now - started, self._histogram
-        statements.buckets[0 if elapsed <= FAST_S else bisect_left(BOUNDS_S, elapsed)] += 1
+        statements.buckets[bisect_left(FINE_BOUNDS_S, elapsed)] += 1
         statements.seconds += elapsed
         seconds = elapsed if self.planned_at <= started else now - self.planned_at
         rows = answer[2] if answer[3] is None else len(answer[1] or ())
@@ -183,7 +191,7 @@ class StatementTimer:
         return seconds
 
     def _count(self, seconds: float) -> None:
-        self._histogram.buckets[bisect_left(BOUNDS_S, seconds)] += 1
+        self._histogram.buckets[bisect_left(FINE_BOUNDS_S, seconds)] += 1
         self._histogram.seconds += seconds
 
     def end_stream(self, sql: str) -> None:
