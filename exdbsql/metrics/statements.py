@@ -12,6 +12,8 @@ from exdbsql.database.database import Database
 from exdbsql.monitoring.query_text import HIDDEN, for_log, normalize
 from exdbsql.monitoring.status import may_read_statements
 from exdbsql.schema.errors import Error
+from exdbsql.schema.lexer.stored_names import split_name
+from exdbsql.schema.model.objects.access import ObjectKey
 
 MAX_SESSIONS: Final = 100
 MAX_COSTLIEST: Final = 10
@@ -32,7 +34,7 @@ def statements_report(database: Database, role: str) -> dict[str, object]:
     return {
         "scope": database.activity.scope,
         "omitted_nodes": omitted,
-        "sessions": [_session(row, now) for row in busy[:MAX_SESSIONS]],
+        "sessions": [_session(row, now) | {"awaits": _awaited(database, role, row)} for row in busy[:MAX_SESSIONS]],
         "unlisted_sessions": len(busy[MAX_SESSIONS:]),
         "hidden_sessions": sum("state" not in row for row in sessions),
         "costliest": _costliest(database, role),
@@ -65,6 +67,18 @@ def _session(row: dict[str, Any], now: float) -> dict[str, object]:
         # The missing end of a cut text may mention a password.
         "query": for_log(query) if len(query) < _CUT_LENGTH else normalize(query)[1] + "…",
     }
+
+
+def _awaited(database: Database, role: str, row: dict[str, Any]) -> list[dict[str, str | None]]:
+    """The locks that a session awaits. As in the status, the name of a table needs CONNECT on its database."""
+
+    def shown(stored_name: str) -> str | None:
+        its_database, schema, name = split_name(stored_name)
+        if not database.dictionary.access.allows(role, ObjectKey("database", its_database), "CONNECT"):
+            return None
+        return name if schema == "public" else f"{schema}.{name}"
+
+    return [{"type": kind, "table": relation and shown(relation)} for kind, relation in row["awaits"]]
 
 
 def _costliest(database: Database, role: str) -> list[dict[str, object]]:

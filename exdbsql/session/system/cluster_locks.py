@@ -14,7 +14,7 @@ from exdbsql.cluster.locks.table import LockInfo, LockWait, Owner, has_listed_ke
 from exdbsql.schema.isolation.lock_modes import RELATIONS
 from exdbsql.schema.model.objects.table import REPLICATED
 from exdbsql.session.session import Session, SessionRegistry
-from exdbsql.session.system.lock_status import Locker, blocking_pids, lock_rows, lockers_of
+from exdbsql.session.system.lock_status import Locker, blocking_pids, lock_rows, lock_type, locked_relation, lockers_of
 
 
 class LockReport(NamedTuple):
@@ -63,6 +63,16 @@ class ClusterLocks:
             return [] if self._has_leader else blocking_pids(self._database, pid, contested)
         owners = {*wait.ahead, *(owner for owner, _ in wait.holders)}
         return sorted(self._lockers[owner].pid for owner in owners if owner in self._lockers)
+
+    def awaited(self) -> dict[int, list[tuple[str, str | None]]]:
+        """By pid, the type of each lock that a session awaits, and the stored name of its relation, if it has one."""
+        found: dict[int, dict[tuple[str, str | None], None]] = {}
+        for lock in self._locks:
+            wait = self._waits.get(lock.owner)
+            if not lock.granted and lock.owner in self._lockers and (wait is None or wait.space == lock.space):
+                target = lock_type(lock.space), locked_relation(self._database, lock)
+                found.setdefault(self._lockers[lock.owner].pid, {})[target] = None
+        return {pid: list(targets) for pid, targets in found.items()}
 
     def rows(self, reader: Session) -> list[dict[str, object]]:
         """``pg_locks``."""

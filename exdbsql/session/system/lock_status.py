@@ -100,20 +100,29 @@ def lock_rows(
             "granted": lock.granted,
             "waitstart": since and datetime.fromtimestamp(since, UTC),
         }
-        table_id = lock.key if lock.space == modes.RELATIONS else None
         if row["locktype"] == "tuple":
-            table_id, row["mode"] = lock.space[1], _ROW_MODES.get(lock.mode, "ExclusiveLock")
+            row["mode"] = _ROW_MODES.get(lock.mode, "ExclusiveLock")
         elif isinstance(lock.key, tuple):
             high, low = lock.key if len(lock.key) == 2 else divmod(lock.key[0], 2**32)
             row |= {"classid": high % 2**32, "objid": low % 2**32, "objsubid": len(lock.key)}
-        if isinstance(table_id, int):
-            relation = database.engine.tables_by_id.get(table_id) or database.engine.dictionary.sequence_by_id(table_id)
-            row["relation"] = None if relation is None else database.engine.dictionary.oid_of.relation(relation.name)
+        if (relation := locked_relation(database, lock)) is not None:
+            row["relation"] = database.engine.dictionary.oid_of.relation(relation)
         rows[tuple(row.items())] = row
     own = _locker(reader, reader.dictionary)
     own_lock = {"locktype": "relation", "database": own.database, "relation": CATALOGS["pg_locks"]}
     own_lock |= {"mode": "AccessShareLock", "granted": True}
     return [*rows.values(), *_id_locks(lockers.values()), own.columns() | own_lock]
+
+
+def locked_relation(database: SessionRegistry, lock: LockInfo) -> str | None:
+    """The stored name of the table or sequence that a lock covers, wholly or in part."""
+    table_id = (
+        lock.space[1] if lock_type(lock.space) == "tuple" else lock.key if lock.space == modes.RELATIONS else None
+    )
+    if not isinstance(table_id, int):
+        return None
+    relation = database.engine.tables_by_id.get(table_id) or database.engine.dictionary.sequence_by_id(table_id)
+    return None if relation is None else relation.name
 
 
 def _id_locks(lockers: Iterable[Locker]) -> Iterator[dict[str, object]]:

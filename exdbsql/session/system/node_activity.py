@@ -37,7 +37,8 @@ class Overview(NamedTuple):
     """The sessions for the status page.
 
     Attributes:
-        sessions: the rows of ``pg_stat_activity`` by column name, with the further keys "node" and "blocked_by".
+        sessions: the rows of ``pg_stat_activity`` by column name, with the further keys "node", "blocked_by" and
+            "awaits". The last has the session's part of `ClusterLocks.awaited`.
         omitted: the voters that did not answer, with the reason.
     """
 
@@ -90,15 +91,23 @@ class NodeActivity:
         rows = self.report(_never_cancelled, "activity", roles)
         contested = cache(lambda: contested_locks(database, self._time_limit()))
         blockers_of: Callable[..., list[int]] = partial(blocking_pids, database)
+        awaited = {}
         if self.peers is not None and self.scope == "cluster":
             for part in self.gather("activity", (roles,), omitted, _never_cancelled):
                 rows += part
             reports = self.gather(BLOCKERS, (), omitted, _never_cancelled)
             reports.append(self.report(self._time_limit(), BLOCKERS))
-            blockers_of = ClusterLocks(database, reports).blocking_pids
+            locks = ClusterLocks(database, reports)
+            blockers_of, awaited = locks.blocking_pids, locks.awaited()
+        elif any(row.get("wait_event_type") == "Lock" for row in rows):
+            awaited = ClusterLocks(database, [self.report(self._time_limit(), LOCKS)]).awaited()
         for row in rows:
             node = None if self.peers is None else node_of(row["pid"])
-            row |= {"node": node, "blocked_by": blockers_of(row["pid"], contested)}
+            row |= {
+                "node": node,
+                "blocked_by": blockers_of(row["pid"], contested),
+                "awaits": awaited.get(row["pid"], []),
+            }
         return Overview(sorted(rows, key=lambda row: row["pid"]), omitted)
 
     def _time_limit(self) -> Callable[[], None]:

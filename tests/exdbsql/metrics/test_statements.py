@@ -11,10 +11,12 @@ import exdbsql
 from exdbsql.metrics import statements
 from exdbsql.metrics.service import WORKERS
 from exdbsql.monitoring.query_text import HIDDEN
+from exdbsql.schema.lexer.stored_names import stored_name
 from tests.exdbsql.busy_sessions import busy_sessions
 from waiting import DEADLINE_S, eventually
 
 HOLD = "SELECT pg_advisory_lock(1)"
+WAIT = "SET row_locks = wait"
 
 
 @pytest.fixture
@@ -43,6 +45,28 @@ def test_blockers_come_first_and_other_idle_sessions_are_left_out(http, start, m
     ]
     monkeypatch.setattr(statements, "MAX_SESSIONS", 1)
     assert ([one["pid"] for one in report(http)["sessions"]], report(http)["unlisted_sessions"]) == ([holder], 2)
+
+
+@pytest.mark.parametrize(
+    ("sql", "kind", "table"),
+    [
+        ("LOCK salary", "relation", "salary"),
+        ("SELECT FROM salary FOR UPDATE", "tuple", "salary"),
+        (HOLD, "advisory", None),
+    ],
+)
+def test_a_waiter_names_its_lock(http, start, sql, kind, table):
+    holder, waiter = start(WAIT, "BEGIN", sql, None), start(WAIT, "BEGIN", sql)
+    eventually(lambda: any(one["blocked_by"] for one in report(http)["sessions"]))
+    awaited = {one["pid"]: one["awaits"] for one in report(http)["sessions"]}
+    assert awaited == {holder: [], waiter: [{"type": kind, "table": table}]}
+
+
+def test_the_name_of_a_locked_table_needs_connect(database, admin):
+    admin.execute("CREATE DATABASE secret")
+    admin.execute("REVOKE CONNECT ON DATABASE secret FROM PUBLIC")
+    row = {"awaits": [("relation", stored_name("secret", "plans", "t"))]}
+    assert [statements._awaited(database, role, row)[0]["table"] for role in ("exdb", "ann")] == ["plans.t", None]
 
 
 @pytest.mark.parametrize(
