@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from types import TracebackType
 from typing import Any, Final, NoReturn, Self
 
+from exdbsql.engine.mvcc.base.generated_code import is_part, source_line
 from exdbsql.engine.routines.casts import Typed
 from exdbsql.engine.txn.routine_host import RoutineHost
 from exdbsql.engine.txn.transaction import Transaction
@@ -38,18 +39,25 @@ def add_context(error: Error, line: str) -> None:
 def locate(error: Error, contexts: Sequence[str]) -> None:
     """Add the context of the line at which the calling routine has got an error."""
     assert error.__traceback__ is not None
-    add_context(error, contexts[error.__traceback__.tb_lineno - 1])
+    add_context(error, _context(error.__traceback__, contexts))
+
+
+def _context(traceback: TracebackType, contexts: Sequence[str]) -> str:
+    """The context of the first entry of a traceback. A long routine continues in its parts."""
+    while traceback.tb_next is not None and is_part(traceback.tb_next.tb_frame):
+        traceback = traceback.tb_next
+    return contexts[source_line(traceback.tb_frame, traceback.tb_lineno) - 1]
 
 
 def call_stack() -> list[str]:
     """The context lines of the running routines and of their statements, innermost first."""
-    lines, frame = [], inspect.currentframe()
+    lines, frame, calls_part = [], inspect.currentframe(), False
     while frame is not None:
         if frame.f_code.co_name == "run_embedded":
             lines.append(frame.f_locals["shown"])
-        elif frame.f_code.co_name == "routine" and CONTEXTS in frame.f_globals:
-            lines.append(frame.f_globals[CONTEXTS][frame.f_lineno - 1])
-        frame = frame.f_back
+        elif CONTEXTS in frame.f_globals and (frame.f_code.co_name == "routine" or is_part(frame)) and not calls_part:
+            lines.append(frame.f_globals[CONTEXTS][source_line(frame, frame.f_lineno) - 1])
+        calls_part, frame = is_part(frame), frame.f_back
     return list(filter(None, lines))
 
 
@@ -92,7 +100,7 @@ class Protected:
             return False
         for position, handler in enumerate(self._handlers):
             if any(matches(condition, error.sqlstate) for condition in handler.conditions):
-                add_context(error, self._contexts[traceback.tb_lineno - 1])
+                add_context(error, _context(traceback, self._contexts))
                 self.handler, self.error = position, error.with_traceback(None)
                 return True
         if error is not problem:

@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Sequence
 from contextvars import Context, copy_context
 from decimal import getcontext, setcontext
 from functools import partial
-from itertools import chain
+from itertools import batched, chain
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.tables.catalog import Catalog
@@ -28,6 +28,7 @@ from exdbsql.schema.threads.decimal_context import NumericContext
 from exdbsql.schema.values import date_style
 
 _MANY: Final = 20
+_SLOTS_PER_LINE: Final = 1000
 _NUMERIC: Final = NumericContext(NUMERIC_CONTEXT)
 
 
@@ -141,8 +142,8 @@ def in_numeric_context(run: Callable[..., Any], *arguments: Any) -> Any:
 def parameter_lines(slots: Collection[int]) -> list[str]:
     """Lines that put the parameters into variables."""
     if len(slots) > _MANY and max(slots) < 2 * len(slots):
-        count = max(slots) + 1
-        return [f"{', '.join(f'p{slot}' for slot in range(count))}, = p[:{count}]"]
+        runs = batched(range(max(slots) + 1), _SLOTS_PER_LINE, strict=False)
+        return [f"{', '.join(f'p{slot}' for slot in run)}, = p[{run[0] or ''}:{run[-1] + 1}]" for run in runs]
     return [f"p{slot} = p[{slot}]" for slot in sorted(slots)]
 
 
