@@ -9,7 +9,7 @@ These rules of PostgreSQL also hold for running and window aggregates:
 
 import math
 from collections import defaultdict, deque
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from decimal import Decimal, getcontext, localcontext
 from functools import reduce
 from operator import add, mul, ne
@@ -191,3 +191,19 @@ def stddev_float(values: Sequence[float], population: bool = False) -> float | N
     """Standard deviation of floats."""
     variance = variance_float(values, population)
     return None if variance is None else ordered_float(math.sqrt(variance))
+
+
+def groups_of_sets(
+    sets: Sequence[Sequence[int]],
+    width: int,
+    groups: Callable[[list[bool]], Iterable[tuple[Any, ...]]],
+    total: Callable[[], Iterable[tuple[Any, ...]]],
+) -> Iterator[tuple[Any, ...]]:
+    """The rows of `GroupingSets` with `width` keys. `groups` takes a flag for each key. `total` serves the empty set."""
+    for places in sets:
+        chosen, nulls = [False] * width, () if places else (None,) * width
+        for at in places:
+            chosen[at] = True
+        mask = sum(1 << at for at in range(width) if not chosen[at])
+        for group in yielding(groups(chosen) if places else total()):
+            yield (*nulls, *group, mask)

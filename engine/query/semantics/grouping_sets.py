@@ -15,6 +15,7 @@ from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema import sqlstate
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.threads.recursion import recursive
 
 MAX_SETS: Final = 4096
@@ -35,10 +36,22 @@ class SetsOfKeys:
 
     def product(self, items: Sequence[syntax.Expression]) -> list[Places]:
         """The cross product of the grouping sets of all items."""
-        alternatives = [self._sets(item) for item in items]
-        if prod(map(len, alternatives)) > MAX_SETS:
-            raise self.context.error(items[0], f"too many grouping sets present (maximum {MAX_SETS})", "54001")
-        return [_joined(choice) for choice in cartesian(*alternatives)]
+        if prod(map(self._count, items)) > MAX_SETS:
+            message = f"too many grouping sets present (maximum {MAX_SETS})"
+            raise self.context.error(items[0], message, sqlstate.STATEMENT_TOO_COMPLEX)
+        return [_joined(choice) for choice in cartesian(*map(self._sets, items))]
+
+    @recursive
+    def _count(self, item: syntax.Expression) -> int:
+        if not isinstance(item, syntax.GroupingSet):
+            return 1
+        if item.kind == "sets":
+            return sum(map(self._count, item.items))
+        if item.kind == "rollup":
+            return len(item.items) + 1
+        if len(item.items) > 12:
+            raise self.context.error(item, "CUBE is limited to 12 elements", sqlstate.STATEMENT_TOO_COMPLEX)
+        return 1 << len(item.items)
 
     @recursive
     def _sets(self, item: syntax.Expression) -> list[Places]:
@@ -49,8 +62,6 @@ class SetsOfKeys:
         parts = [self._composite(e) for e in item.items]
         if item.kind == "rollup":
             return [_joined(parts[:n]) for n in range(len(parts), -1, -1)]
-        if len(parts) > 12:
-            raise self.context.error(item, "CUBE is limited to 12 elements", sqlstate.STATEMENT_TOO_COMPLEX)
         return [_joined(c) for n in range(len(parts), -1, -1) for c in combinations(parts, n)]
 
     @recursive
@@ -61,7 +72,7 @@ class SetsOfKeys:
 
 
 def _joined(parts: Sequence[Places]) -> Places:
-    return tuple(dict.fromkeys(place for part in parts for place in part))
+    return tuple(dict.fromkeys(place for part in yielding(parts) for place in part))
 
 
 def with_nulls(value: Any) -> Any:

@@ -32,6 +32,13 @@ def join(g):
     return f"SELECT a.{key}, count(*) AS n FROM {tables} GROUP BY 1"
 
 
+@feature(0.5)
+def grouping_sets(g):
+    table = g.table("rpvm")
+    keys = listed(f"{column}::text" for column in g.some(table.columns, 6))
+    return f"SELECT {keys}, grouping({keys}), count(*) FROM {table} GROUP BY {g.choice(['CUBE', 'ROLLUP'])} ({keys})"
+
+
 @feature(8)
 def repeat(g):
     """A cached plan must follow definitions, roles and settings."""
