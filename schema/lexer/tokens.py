@@ -68,13 +68,13 @@ _LETTER = r"(?:[A-Za-z_]|[^\x00-\x7f\s])"
 _NAME_TAIL = r"(?>[A-Za-z0-9_$]++|[^\x00-\x7f\s])*+"
 _SHORT_NAME = r'"[\ !\#-~]{1,63}+"(?!")'
 _LEXICON = re.compile(
-    rf"""(?> \s++ | --[^\r\n]*+ )*+ (?:
+    rf"""\s*+ (?: --[^\r\n]*+ \s*+ )*+ (?:
       (?P<punctuation> [,()] | \.(?![0-9.]) | :: )
     | (?P<name> {_SHORT_NAME} ) (?: \. (?P<member> {_SHORT_NAME} ) (?: (?P<comma> , ) | ) | )
     | (?P<word> (?![eEbBxXnN]'|[uU]&['"]) {_LETTER}{_NAME_TAIL} )
     | (?P<number> 0[xXoObB]\w+ | (?:[0-9][0-9_]*(?:\.(?!\.)[0-9_]*)?|\.[0-9][0-9_]*)(?:[eE][+-]?[0-9]+)? )
-    | (?P<string> [eE]'(?>[^'\\]++|\\.|'')*+' | (?:[bBxXnN]|[uU]&)?'(?>[^']++|'')*+' )
-    | (?P<quoted> (?:[uU]&)?"(?>[^"]++|"")*+" )
+    | (?P<string> [eE]'[^'\\]*+(?:(?:\\.|'')[^'\\]*+)*+' | (?:[bBxXnN]|[uU]&)?'[^']*+(?:''[^']*+)*+' )
+    | (?P<quoted> (?:[uU]&)?"[^"]*+(?:""[^"]*+)*+" )
     | (?P<open> (?:[eEbBxXnN]|[uU]&)?['"] )
     | (?P<comment> /\* )
     | (?P<dollar> \$(?:{_LETTER}(?>{_LETTER}|[0-9])*+)?\$ )
@@ -243,6 +243,8 @@ def _escape_character(text: str, end: int) -> tuple[str, int]:
 
 
 def _unescape(found: re.Match[str]) -> str:
+    if preempted:
+        give_way()
     octal, hexadecimal, short, long, other = found.groups()
     if other is not None:
         return _CONTROL.get(other, other)

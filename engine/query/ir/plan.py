@@ -18,6 +18,7 @@ from typing import Any, Final, overload
 
 from exdbsql.engine.query.ir.expressions import Column, Expr, Node
 from exdbsql.engine.query.ir.immutable import immutable
+from exdbsql.schema.threads.preemption import give_way, preempted
 from exdbsql.schema.threads.recursion import recursive
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.sql_types import SqlType
@@ -671,6 +672,8 @@ def walk(value: Any) -> Iterator[Any]:
 
 def _next_nodes(todo: list[Any]) -> list[Any]:
     """Continue a walk for about `_SMALL_TREE` nodes. `todo` is its stack."""
+    if preempted:
+        give_way()
     found: list[Any] = []
     while todo:
         item = todo.pop()

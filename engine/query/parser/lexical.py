@@ -20,6 +20,9 @@ from exdbsql.schema.types.sql_types import BIGINT, INTEGER, NUMERIC, SqlType
 from exdbsql.schema.values.input_clock import is_relative
 from exdbsql.schema.versioning.overrides import overridable
 
+LONG_TEXT: Final = 250_000
+"""A regular expression holds the GIL, so one call reads no more characters than this, or no more tokens."""
+
 _STRING: Final = r"'[^']*+(?>''[^']*+)*+'"
 _ESCAPED: Final = r"'[^'\\]*+(?>(?:''|\\\\)[^'\\]*+)*+'"
 """The strings after E that are lifted: those whose only escape is the doubled backslash, as drivers write them."""
@@ -32,7 +35,7 @@ _PIECE: Final = re.compile(
         | (?<=[^\W\d]) [0-9][\w$]*+
         | \$[0-9]++(?![\w$.])
         | --[^\r\n]*+ | /\* (?> [^*/]++ | \*(?!/) | /(?!\*) )*+ \*/
-    ) {_PLAIN} )*+ )
+    ) {_PLAIN} ){{0,{LONG_TEXT}}}+ )
     (?: ( (?<![\w$.])(?<![^\x00-\x7f]) {_NUMBER} (?![\w$.])
         | (?: (?<![\w&]) {_STRING} | (?<=[\ (,=\[][eE]) {_ESCAPED} ) (?!\s*+(?:'|--)) )
       | (.?).* )""",
@@ -72,7 +75,13 @@ class Literal(NamedTuple):
 
 def lift_literals(text: str) -> Lifted:
     """Cut `text` at its plain string and number literals."""
-    return _lifted(_PIECE.findall(text)) or _lifted(_scanned(text))  # type: ignore[return-value]  # the lexer reads all
+    return _lifted(_pieces(text)) or _lifted(_scanned(text))  # type: ignore[return-value]  # the lexer reads all
+
+
+def _pieces(text: str) -> list[tuple[str, str, str]]:
+    if len(text) <= LONG_TEXT:
+        return _PIECE.findall(text)
+    return [(found[1], found[2] or "", found[3] or "") for found in yielding(_PIECE.finditer(text))]
 
 
 def _lifted(pieces: Iterable[tuple[str, str, str]]) -> Lifted | None:
@@ -119,7 +128,7 @@ def _scanned(text: str) -> Iterator[tuple[str, str, str]]:
 
 def find_literals(text: str) -> tuple[Literal, ...]:
     """The literals that `lift_literals` lifts, with their offsets and types."""
-    pieces = _PIECE.findall(text)
+    pieces = _pieces(text)
     lifted = _lifted(pieces) or _lifted(pieces := list(_scanned(text)))
     assert lifted is not None
     literals, offset = [], 0

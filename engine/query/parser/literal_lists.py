@@ -31,9 +31,10 @@ from itertools import accumulate
 from operator import itemgetter
 from typing import Any, Final
 
-from exdbsql.engine.query.parser.lexical import spelled
+from exdbsql.engine.query.parser.lexical import LONG_TEXT, spelled
 from exdbsql.schema.lexer.statements import first_word
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.threads.preemption import give_way, preempted
 
 MAX_FORMS: Final = 32
 """A list with more forms in one column is parsed whole."""
@@ -57,6 +58,7 @@ _ENDS: Final = {
     "rows": re.compile(r"\s*+\)\s*+(?![,/-])"),
     "cases": re.compile(r"\s++(?:ELSE|END)\b", _FLAGS),
 }
+_OVERLAP: Final = 1000
 _MARK: Final = re.compile(r"[\x01-\x04]")
 _PARAMETER: Final = re.compile(r"(?<![\w$])\$([0-9]{1,5})(?![\w$])")
 _NO_CODE: Final = re.compile(r"""["][^"]*+"|--[^\r\n]*+|/\*.*\*/|'.*'""", re.DOTALL)
@@ -237,7 +239,7 @@ def find_layout(shape: tuple[str, ...], *, takes_parameters: bool = True) -> Lay
     lists: list[ConstantList] = []
     done = position = 0
     takes_parameters = takes_parameters and "$" in text
-    for found in _START.finditer(text):
+    for found in _starts(text):
         kind = found.lastgroup
         assert kind is not None
         if kind == "cases" and first_word(text) != "UPDATE":  # a query may match its CASE with an index
@@ -256,6 +258,15 @@ def find_layout(shape: tuple[str, ...], *, takes_parameters: bool = True) -> Lay
     return Layout(text, lists, literal_count)
 
 
+def _starts(text: str) -> Iterator[re.Match[str]]:
+    """The matches of `_START`, searched in overlapping windows."""
+    for start in range(0, len(text), LONG_TEXT):
+        if preempted:
+            give_way()
+        stop = start + LONG_TEXT
+        yield from (found for found in _START.finditer(text, start, stop + _OVERLAP) if found.start() < stop)
+
+
 def _has_plain_parameters(text: str, lists: list[ConstantList]) -> bool:
     """Whether each ``$`` is a parameter, no number is skipped, and those of the lists occur once."""
     numbers = list(map(int, _PARAMETER.findall(_NO_CODE.sub(" ", text))))
@@ -272,6 +283,8 @@ def _read_list(text: str, start: int, kind: str, head: str, position: int, liter
     parameters: dict[int, int] = {}
     at, separator = start, ","
     while separator:
+        if preempted:
+            give_way()
         if (cell := _CELL.match(text, at)) is None:
             return None
         form, _, number, separator, next_row = cell.groups()
