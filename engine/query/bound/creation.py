@@ -13,6 +13,7 @@ from exdbsql.engine.query.bound.definition import BoundDefinition
 from exdbsql.engine.query.bound.literals import date_edits, may_depend_on_session, name_edits
 from exdbsql.engine.query.bound.printer import dotted
 from exdbsql.engine.query.parser.nesting import deeply
+from exdbsql.engine.query.semantics.expansion import check_views
 from exdbsql.engine.query.semantics.name_log import Author
 from exdbsql.schema import sqlstate
 from exdbsql.schema.bound.binder import call_name
@@ -25,7 +26,7 @@ from exdbsql.schema.lexer.stored_names import bare_name
 from exdbsql.schema.lexer.tokens import tokenize
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entries.stored_texts import StoredText
-from exdbsql.schema.model.names.search_path import Names
+from exdbsql.schema.model.names.search_path import STORED_PATH, Names
 from exdbsql.schema.model.objects.routines import Routine
 from exdbsql.schema.model.statements.ddl_statements import DdlStatement
 from exdbsql.schema.model.text.canonical import canonical_text
@@ -35,7 +36,9 @@ from exdbsql.schema.model.text.stored_calls import calls_in
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.operators import OTHER
+from exdbsql.schema.syntax.parse import parse_query
 from exdbsql.schema.syntax.spans import Span, operand_start, operator_site
+from exdbsql.schema.versioning.overrides import has_current_rules
 
 _ATOMS: Final = (
     syntax.ColumnRef,
@@ -64,6 +67,8 @@ def with_bound_definitions(
     """
 
     def rewrite(new: StoredText, known: Dictionary) -> str:
+        if new.place == "query" and known.views and has_current_rules():
+            check_views(parse_query(new.text), Names(known, STORED_PATH))
         if (bare_name(new.member), new.text) in copied or not _may_depend_on(author.names, new):
             return new.text
         return deeply(lambda: _printed(_bound(new, known, author), author.names))

@@ -7,8 +7,9 @@ from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.query.codegen.harmless import is_column
 from exdbsql.engine.query.codegen.sequence_calls import uses_sequences
 from exdbsql.engine.query.ir.expressions import Expr
-from exdbsql.engine.query.ir.plan import CteScan, ParamRows, Plan, PointAccess, Project, Scan, Values, walk
+from exdbsql.engine.query.ir.plan import CteScan, Derived, ParamRows, Plan, PointAccess, Project, Scan, Values, walk
 from exdbsql.engine.query.ir.statements import (
+    GIVEN_COLUMNS,
     BoundStatement,
     Change,
     CheckedRow,
@@ -39,6 +40,8 @@ def given_rows(source: Plan) -> int | None:
     """The approximate number of rows of a VALUES list, or None for another plan."""
     if isinstance(source, Project) and isinstance(source.child, ParamRows):
         return source.child.count
+    if isinstance(source, Project) and isinstance(source.child, Derived) and source.child.alias == GIVEN_COLUMNS:
+        source = source.child.plan
     return len(source.rows) if isinstance(source, Values) else None
 
 

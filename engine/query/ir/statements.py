@@ -21,6 +21,9 @@ OLD_REL: Final = 1
 NEW_REL: Final = 2
 """The relations of a trigger's condition."""
 
+GIVEN_COLUMNS: Final = "*VALUES*"
+"""The alias of the VALUES of an INSERT, if a projection adds the defaults."""
+
 
 @immutable
 class BoundTriggers:

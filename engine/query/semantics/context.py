@@ -17,6 +17,7 @@ from exdbsql.engine.query.ir.expressions import Call, Const, Expr, Param
 from exdbsql.engine.query.ir.per_dictionary import PerDictionary
 from exdbsql.engine.query.parser.lexical import Literal, read_number, reader_of
 from exdbsql.engine.query.parser.literal_lists import ConstantList, Layout
+from exdbsql.engine.query.semantics.expansion import Expansion
 from exdbsql.engine.query.semantics.name_log import NameLog
 from exdbsql.engine.query.semantics.variables import VariableUses
 from exdbsql.engine.txn.routine_host import RoutineCall, Variable
@@ -101,6 +102,7 @@ class StatementContext:
         role: in the query of a view, the owner as whom it reads. It is empty for the current role.
         securing: the tables whose policies are being bound.
         concealed: the tables in which a policy or a security barrier hides rows from the statement.
+        expansion: set if the size of the statement is limited.
     """
 
     text: str
@@ -141,6 +143,7 @@ class StatementContext:
     role: str = ""
     securing: tuple[str, ...] = ()
     concealed: set[str] = field(default_factory=set)
+    expansion: Expansion | None = None
     owner: str = ""
     """The stored name of the table whose expression is being bound."""
     names: Names = field(init=False)
@@ -375,7 +378,16 @@ class StatementContext:
         inner = StatementContext(text, self.dictionary, Placeholders(), (), tree, role=role, concealed=self.concealed)
         inner.next_rel, inner.next_cte, inner.only_checks = self.next_rel, self.next_cte, self.only_checks
         inner.session_names, inner.securing = self.session_names or self.names, self.securing
+        if self.expansion is not None:
+            inner.expansion = self.expansion
+            self.expansion.add_text(text)
         return inner
+
+    def starred(self, fields: list[tuple[str, Expr]]) -> list[tuple[str, Expr]]:
+        """Count the columns of a star towards the size of the statement, and return them."""
+        if self.expansion is not None:
+            self.expansion.add_columns(fields)
+        return fields
 
     def adopt(self, inner: StatementContext) -> None:
         """Take the counters, tables and requirements of a result of `for_stored_text`."""

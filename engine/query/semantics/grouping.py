@@ -45,14 +45,14 @@ class Grouping:
     nullable_keys: bool = False
     partial_keys: Collection[int] = ()
     in_sort_keys: bool = False
+    _places: dict[AggregateCall, int] = field(default_factory=dict, init=False)
 
     def add(self, node: syntax.Call, call: AggregateCall) -> Expr:
         """The column for one aggregate call."""
         if self.rel in used_rels(call):
             raise self.context.error(node, "aggregate function calls cannot be nested", sqlstate.GROUPING_ERROR)
-        if call in self.calls and (self.in_sort_keys or not differs_per_call(call)):
-            at = self.calls.index(call)
-        else:
+        at = self._places.setdefault(call, len(self.calls))
+        if at == len(self.calls) or (not self.in_sort_keys and differs_per_call(call)):
             at = len(self.calls)
             self.calls.append(call)
         nullable = call.name not in ("count", "regr_count")

@@ -9,6 +9,7 @@ from contextlib import closing
 from pathlib import Path
 
 import pytest
+import tiny_batches
 
 import exdbsql
 from exdbsql.schema.lexer.statements import split_statements
@@ -35,9 +36,11 @@ def shown_error(state, message, detail, context):
 
 @pytest.mark.sampled
 @pytest.mark.parametrize("path", SCRIPTS, ids=lambda path: path.stem)
-@pytest.mark.parametrize("long_body", [0, sys.maxsize], ids=["deferred", "whole"])
-def test_output(path, long_body, monkeypatch):
-    monkeypatch.setattr("exdbsql.engine.routines.plpgsql.LONG_BODY", long_body)
+@pytest.mark.parametrize("form", ["deferred", "whole", pytest.param("parts", marks=pytest.mark.slow)])
+def test_output(path, form, monkeypatch):
+    monkeypatch.setattr("exdbsql.engine.routines.plpgsql.LONG_BODY", 0 if form == "deferred" else sys.maxsize)
+    if form == "parts":
+        tiny_batches.plan_as_large(monkeypatch.setattr)
 
     def output_of(statement):
         try:

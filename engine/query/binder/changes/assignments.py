@@ -77,8 +77,9 @@ class InsertedRows:
         """The row of DEFAULT VALUES."""
         for position in range(len(self._table.columns)):
             require_default(self._binder.context, self._table, position)
-        return self._all_defaults()
+        return list(self._all_defaults)
 
+    @cached_property
     def _all_defaults(self) -> list[Expr]:
         dictionary = self._binder.context.dictionary
         return [bound_default(dictionary, self._table, i) for i in range(len(self._table.columns))]
@@ -109,7 +110,7 @@ class InsertedRows:
         context, table = self._binder.context, self._table
         if context.name_log is not None and not self._columns:
             context.name_log.inserted[node] = len(values)
-        new = list(defaults := self._all_defaults())
+        new = list(defaults := self._all_defaults)
         for position in (p for p, column in zip(self.positions, self._columns, strict=False) if column.path):
             new[position] = null(table.columns[position].type)
         for i, (position, value) in enumerate(zip(self.positions, values, strict=False)):

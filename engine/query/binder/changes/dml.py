@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 from dataclasses import replace
-from typing import Any
+from typing import Any, Final
 
 from exdbsql.engine.query.binder import literal_lists
 from exdbsql.engine.query.binder.changes.assignments import InsertedRows, Value, updated_row, values_of
@@ -34,6 +34,7 @@ from exdbsql.engine.query.ir.plan import (
     walk,
 )
 from exdbsql.engine.query.ir.statements import (
+    GIVEN_COLUMNS,
     CheckedRow,
     Delete,
     Insert,
@@ -43,6 +44,7 @@ from exdbsql.engine.query.ir.statements import (
     Update,
     events_of,
 )
+from exdbsql.engine.query.ir.volatility import differs_per_call
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.outputs import convert_outputs
@@ -57,6 +59,9 @@ from exdbsql.schema.model.objects.table import Table, View
 from exdbsql.schema.model.partitioning.partition_tree import subtree_of
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BOOLEAN, INTEGER, TEXT, XID
+
+MOST_REPEATED_DEFAULTS: Final = 5000
+"""The most omitted values that the rows of VALUES write out."""
 
 
 class ChangeBinder:
@@ -195,7 +200,18 @@ class ChangeBinder:
         if sets is not None and sets.calls:
             plan, exprs = sets.expand(OneRow(), rows[0])
             return Project(plan, tuple(exprs), columns, len(exprs))
+        if len(rows) * (len(columns) - inserted.width) > MOST_REPEATED_DEFAULTS:
+            return self._with_defaults_once(rows, columns, inserted.positions[: inserted.width])
         return Values(tuple(map(tuple, rows)), columns)
+
+    def _with_defaults_once(self, rows: list[list[Expr]], columns: tuple[OutputColumn, ...], given: list[int]) -> Plan:
+        """VALUES without the omitted columns, and a projection that adds them. Volatile defaults keep their order."""
+        exprs, rel = list(rows[0]), self.context.new_rel()
+        kept = [at for at, expr in enumerate(exprs) if at in given or differs_per_call(expr)]
+        values = Values(tuple(tuple([row[at] for at in kept]) for row in rows), tuple(columns[at] for at in kept))
+        for index, (at, column) in enumerate(zip(kept, values.columns, strict=True)):
+            exprs[at] = Column(column.type, column.nullable, rel, index, column.name)
+        return Project(Derived(rel, values, GIVEN_COLUMNS, len(kept)), tuple(exprs), columns, len(exprs))
 
     def _from_query(self, node: syntax.Query, inserted: InsertedRows) -> Plan:
         plan = self.queries.bind(node, None)

@@ -58,6 +58,7 @@ class WindowCalls:
     named: dict[str, syntax.Window] = field(default_factory=dict)
     calls: list[WindowCall] = field(default_factory=list)
     used: set[str] = field(default_factory=set)
+    _places: dict[WindowCall, int] = field(default_factory=dict, init=False)
 
     def define(self, windows: Sequence[syntax.NamedWindow]) -> None:
         """Register the definitions of the WINDOW clause."""
@@ -80,10 +81,10 @@ class WindowCalls:
         assert node.over is not None
         inner = self._inner(outer)
         call = self._call(inner, node, self._spec(inner, node.over, ()), match)
-        if call not in self.calls:
+        if (at := self._places.setdefault(call, len(self.calls))) == len(self.calls):
             self.calls.append(call)
         nullable = call.name not in (*_RANKS, "count", "regr_count")
-        return Column(call.type, nullable, self.rel, self.calls.index(call), call.name)
+        return Column(call.type, nullable, self.rel, at, call.name)
 
     # the function
 

@@ -53,7 +53,9 @@ def expanded_star(binder: ExpressionBinder, node: syntax.Expression) -> list[Out
             raise binder.context.error(node, "SELECT * with no tables specified is not valid", sqlstate.SYNTAX_ERROR)
         if scope.context.name_log is not None:
             scope.context.name_log.stars[node.start] = [referent(scope, column) for column in scope.visible]
-        fields: list[tuple[str, Expr]] | None = [(column.name, column.expr()) for column in scope.visible]
+        fields: list[tuple[str, Expr]] | None = binder.context.starred(
+            [(column.name, column.expr()) for column in scope.visible]
+        )
     else:
         fields = records.star_fields(binder, node)
     return None if fields is None else [Output(name, expr, node, origin=scope.origin(expr)) for name, expr in fields]

@@ -141,7 +141,7 @@ def star_fields(binder: ExpressionBinder, node: syntax.Expression) -> list[tuple
             fields = _fields(binder.context, node, record)
             if binder.context.name_log is not None and record.known_type.is_composite:
                 binder.context.name_log.stars[node.start] = field_referents(record.known_type)
-            return fields
+            return binder.context.starred(fields)
     else:
         source = whole_rows.source_of(binder, node) if isinstance(node, syntax.Star) else None
     if source is None:
@@ -149,7 +149,7 @@ def star_fields(binder: ExpressionBinder, node: syntax.Expression) -> list[tuple
     columns = [Visible(name, source, i) for i, name in enumerate(source.names)]
     if binder.context.name_log is not None:
         binder.context.name_log.stars[node.start] = [referent(binder.scope, column) for column in columns]
-    return [(column.name, column.expr()) for column in columns]
+    return binder.context.starred([(column.name, column.expr()) for column in columns])
 
 
 def _fields(context: StatementContext, node: syntax.Node, record: Expr) -> list[tuple[str, Expr]]:
