@@ -10,7 +10,9 @@ from typing import Any
 from exdbsql.engine.query.semantics.context import ASSIGN, COMPARE, Slot
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, Error, ProgrammingError
+from exdbsql.schema.memory.size_limits import SMALL
 from exdbsql.schema.syntax.parse import Placeholders
+from exdbsql.schema.threads.cancellation import BUSY, executing
 from exdbsql.schema.types.sql_types import DOUBLE, NUMERIC, SqlType
 from exdbsql.schema.values.adaptation import adapt_all, no_sequence
 from exdbsql.schema.values.special_numbers import special
@@ -24,9 +26,26 @@ def converter(slot: Slot) -> Converter | None:
     t = slot.type
     if t is None:
         return None
+    if t.is_json or t.is_composite or t.element is not None or (t.definition and not isinstance(t.size, int)):
+        return _structured(t.coerce)
     if slot.mode == ASSIGN or not t.is_numeric:
         return t.coerce
     return _comparable_number(t) if slot.mode == COMPARE else _exact_number(t)
+
+
+def _structured(coerce: Converter) -> Converter:
+    """A long text can become a far larger value. Its conversion therefore obeys the statement's limits."""
+
+    def convert(value: Any) -> Any:
+        if type(value) is str and len(value) > SMALL and (running := executing.get()) and running.thread == BUSY:
+            try:
+                running.allow()
+                return coerce(value)
+            finally:
+                running.shield()
+        return coerce(value)
+
+    return convert
 
 
 def _comparable_number(t: SqlType) -> Converter:
