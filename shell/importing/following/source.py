@@ -5,13 +5,12 @@ second connection asks whether the source works on it. Unlike TCP's keepalives, 
 """
 
 import asyncio
-import re
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from typing import Any, Final
 
 from exdbsql.schema.errors import NotSupportedError, OperationalError
-from exdbsql.shell.importing.postgresql.source import split_password
+from exdbsql.shell.importing.following.login import connect_arguments
 
 try:
     import asyncpg
@@ -43,10 +42,6 @@ _SETTINGS: Final = TEXT_SETTINGS | {
     "quote_all_identifiers": "off",
     "standard_conforming_strings": "on",
 }
-# asyncpg would send these options of libpq to the server, which does not know them.
-_CLIENT_OPTIONS: Final = re.compile(r"(?<=[?&])(?:connect_timeout|keepalives\w*|tcp_user_timeout)=[^&]*&?")
-_TIMEOUT_S: Final = 10
-_CONNECT_TIMEOUT: Final = re.compile(r"[?&]connect_timeout=0*([1-9]\d*)")
 _IS_WORKING: Final = """SELECT true FROM pg_stat_activity
     WHERE pid = $1 AND coalesce(wait_event, '') NOT IN ('ClientRead', 'ClientWrite')"""
 
@@ -54,12 +49,25 @@ _IS_WORKING: Final = """SELECT true FROM pg_stat_activity
 class Source:
     """Its methods raise the server's errors as OperationalError, and a lost connection as 08006."""
 
-    def __init__(self, url: str, loop: asyncio.AbstractEventLoop) -> None:
-        self.url, self._loop = url, loop
+    def __init__(self, url: str) -> None:
+        self.url = url
+        self._arguments = connect_arguments(url)
+        self._timeout_s: int = self._arguments["timeout"]
+        self._loop = asyncio.new_event_loop()
+        self._loop.set_exception_handler(lambda _loop, _context: None)  # Ctrl-C or a timeout abandons a task.
         self._connection: Any = None
-        self._timeout_s = int(given[1]) if (given := _CONNECT_TIMEOUT.search(url)) else _TIMEOUT_S
         self._pid = 0
         self._chunks = 0  # counts what `stream` has received
+
+    @property
+    def major_version(self) -> int:
+        """The first number of the server's version."""
+        return int(self._connection.get_server_version().major)
+
+    @property
+    def encoding(self) -> str:
+        """PostgreSQL's name for the encoding of the database."""
+        return str(self._connection.get_settings().server_encoding)
 
     def query(self, sql: str, *parameters: object) -> Sequence[Any]:
         """Returns the rows of a statement."""
@@ -101,12 +109,7 @@ class Source:
         )
 
     async def _connect(self, settings: dict[str, str]) -> Any:
-        address, password = split_password(self.url)
-        address = _CLIENT_OPTIONS.sub("", address).rstrip("?&")
-        settings = settings | {"application_name": "exdbsql import"}
-        return await asyncpg.connect(
-            address, password=password or None, server_settings=settings, timeout=self._timeout_s
-        )
+        return await asyncpg.connect(**self._arguments, server_settings=settings)
 
     async def _watch[T](self, work: Awaitable[T]) -> T:
         """Raises TimeoutError if the source stays silent, and does not work on the request."""
@@ -151,9 +154,7 @@ class Source:
 @contextmanager
 def connect_source(url: str, *, is_replication: bool = False) -> Iterator[Source]:
     """Connects to the database of a URL."""
-    loop = asyncio.new_event_loop()
-    loop.set_exception_handler(lambda _loop, _context: None)  # Ctrl-C or a timeout abandons a task.
-    source = Source(url, loop)
+    source = Source(url)
     try:
         source._open({"replication": "database"} if is_replication else {})
         yield source
@@ -161,5 +162,5 @@ def connect_source(url: str, *, is_replication: bool = False) -> Iterator[Source
         if source._connection is not None:
             with suppress(Exception):
                 source._connection.terminate()
-                loop.run_until_complete(asyncio.sleep(0))  # closes the socket
-        loop.close()
+                source._loop.run_until_complete(asyncio.sleep(0))  # closes the socket
+        source._loop.close()

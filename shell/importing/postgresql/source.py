@@ -9,10 +9,12 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryFile
-from urllib.parse import unquote
+from urllib.parse import quote
 
-from exdbsql.schema.errors import InterfaceError, OperationalError
+from exdbsql.auth.tls import SYSTEM_ROOTS
+from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.files import strict_paths
+from exdbsql.shell.importing.postgresql.parameters import read_parameters, split_password, system_roots
 from exdbsql.shell.importing.postgresql.script import read_script
 from exdbsql.shell.importing.steps import Options, Plan
 from exdbsql.shell.importing.translation.values import noting_losses
@@ -39,6 +41,9 @@ def open_server(url: str, options: Options, flags: Sequence[str] = ()) -> Iterat
     address, password = split_password(url)
     address, _, query = address.partition("?")
     address += f"?{_KEEPALIVES}&{query}".rstrip("&")  # The URL's own values come last, so they win.
+    values = read_parameters(url)
+    if values.get("sslrootcert") == SYSTEM_ROOTS and "service" not in values and _pg_dump_version() < 16:
+        address += f"&sslmode=verify-full&sslrootcert={quote(system_roots())}"
     dump = ["pg_dump", *_FLAGS, *flags, f"--dbname={address}", *([] if options.encoding else ["--encoding=UTF8"])]
     with TemporaryFile() as spool:
         with _output(dump, {"PGPASSWORD": password} if password else {}) as lines:
@@ -46,26 +51,9 @@ def open_server(url: str, options: Options, flags: Sequence[str] = ()) -> Iterat
         yield noting_losses(plan, options)
 
 
-def split_password(url: str) -> tuple[str, str]:
-    """Separates the password from a URL, because other users can read a command line."""
-    password = ""
-    if login := re.match(r"(\w+://[^:/@?]*):(?!\d+\?\w+=)([^/]*)(@.*)", url, re.DOTALL):
-        url, password = login[1] + login[3], login[2]
-    address, _, query = url.partition("?")
-    if re.match(r"\w+://[^/@]*:[^/@]*/.*@", address):
-        raise InterfaceError(
-            "the source URL is ambiguous", hint="In a password or a name, write / as %2F and @ as %40."
-        )
-    kept = []
-    for parameter in filter(None, query.split("&")):
-        key, _, value = parameter.partition("=")
-        if unquote(key) == "sslpassword":
-            raise InterfaceError("sslpassword is not accepted in the source URL", hint="Put it in a service file.")
-        if unquote(key) == "password":
-            password = value
-        else:
-            kept.append(parameter)
-    return address + ("?" + "&".join(kept) if kept else ""), unquote(password, errors="surrogateescape")
+def _pg_dump_version() -> int:
+    with _output(["pg_dump", "--version"], {}) as lines:
+        return int(found[0]) if (found := re.search(r"\d+", "".join(lines))) else 0
 
 
 def _is_archive(path: Path) -> bool:

@@ -18,7 +18,7 @@ from exdbsql.shell.cli import main
 from exdbsql.shell.importing.copy_text import encode_lines, field
 from exdbsql.shell.importing.loading.loader import load
 from exdbsql.shell.importing.loading.target import Target
-from exdbsql.shell.importing.postgresql.source import split_password
+from exdbsql.shell.importing.postgresql.parameters import split_password
 from exdbsql.shell.importing.sources import detect_format
 from exdbsql.shell.importing.steps import Name, Plan, Table
 from exdbsql.shell.importing.tolerance import Tolerance
