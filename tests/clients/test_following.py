@@ -17,6 +17,8 @@ import pytest
 import loopback
 from benchmarks.postgres_server import PostgresServer
 from exdbsql.daemon.local_cluster import LocalCluster
+from exdbsql.shell.importing.following import catalog, pacing, slot
+from exdbsql.shell.importing.steps import Name
 from waiting import eventually
 
 BINARIES = os.environ.get("EXDBSQL_POSTGRESQL_18_BIN")
@@ -259,6 +261,161 @@ def test_a_refused_truncate_stops_the_follower(move):
     sql(move.source, "TRUNCATE t")
     assert "is not a table" in move.run("--follow", code=1)
     assert len(sql(move.target, "TABLE u")) == 2
+
+
+CHECKED = """
+    CREATE TABLE z_code (id int PRIMARY KEY); INSERT INTO z_code VALUES (1), (2);
+    CREATE FUNCTION known(int) RETURNS bool STABLE LANGUAGE sql AS 'SELECT $1 IN (SELECT id FROM z_code)';
+    CREATE TABLE seen (id int); ALTER TABLE seen REPLICA IDENTITY FULL;
+    CREATE FUNCTION noted(int) RETURNS bool LANGUAGE sql AS 'INSERT INTO public.seen VALUES ($1) RETURNING true';
+    CREATE DOMAIN amount AS int; CREATE DOMAIN code AS int CONSTRAINT listed CHECK (known(VALUE));
+    CREATE TABLE item (id int PRIMARY KEY CONSTRAINT pure CHECK (id > 0), c int CONSTRAINT found CHECK (known(c)),
+        d code, n amount, at timestamptz CONSTRAINT recent CHECK (at >= now()), CONSTRAINT writes CHECK (noted(id)))
+        PARTITION BY RANGE (id);
+    CREATE TABLE item1 PARTITION OF item DEFAULT; COMMENT ON CONSTRAINT found ON item IS 'kept';
+    INSERT INTO item VALUES (1, 1, 1, -1, now()); ALTER DOMAIN amount ADD CONSTRAINT positive CHECK (VALUE > 0) NOT VALID"""
+CHECKS = """SELECT conrelid::regclass::text, conname::text, obj_description(oid, 'pg_constraint') FROM pg_constraint
+    WHERE contype = 'c' AND connamespace = 'public'::regnamespace"""
+
+
+@pytest.mark.slow
+def test_checks_that_depend_on_more_than_the_row_return_when_the_move_ends(move):
+    sql(move.source, CHECKED)
+    follower = move.follow()
+    assert "check found of table" in follower.output() and "pure" not in follower.output()
+    sql(
+        move.source,
+        """UPDATE item SET c = 2, at = now(); INSERT INTO z_code VALUES (7);
+        INSERT INTO item SELECT 2, 7, 7, n, now() FROM item""",
+    )
+    move.wait(follower, lambda: contents(move.target) == contents(move.source))
+    assert "check recent of table public.item stays NOT VALID" in move.run("--cut-over")
+    assert contents(move.target) == contents(move.source)
+    assert sorted(sql(move.target, CHECKS)) == sorted(sql(move.source, CHECKS))
+    unchecked = sql(move.target, "SELECT DISTINCT conname FROM pg_constraint WHERE NOT convalidated ORDER BY 1")
+    assert unchecked == [("positive",), ("recent",), ("writes",)]
+
+
+DATED = """
+    CREATE TABLE dated (k int PRIMARY KEY, d date, big text, twice int GENERATED ALWAYS AS (k * 2) STORED, c bpchar);
+    CREATE TABLE bag (t time, big text); CREATE TABLE days (d date PRIMARY KEY); CREATE TABLE deep (k int PRIMARY KEY, j jsonb);
+    ALTER TABLE dated ALTER big SET STORAGE EXTERNAL, ALTER c SET STORAGE EXTERNAL;
+    ALTER TABLE bag REPLICA IDENTITY FULL, ALTER big SET STORAGE EXTERNAL;
+    INSERT INTO dated (k, d, big, c) VALUES (1, '2022-01-01', repeat('a', 9000), repeat('c ', 9000)), (2, '20222-01-01', '', '')"""
+MISTAKES = """
+    UPDATE dated SET d = '0044-03-15 BC' WHERE k = 1; INSERT INTO days VALUES ('20222-01-01'), ('20223-01-01'), ('infinity');
+    INSERT INTO dated SELECT n, CASE n WHEN 50 THEN date '20222-01-01' END, repeat('b', 9000) FROM generate_series(3, 60) n;
+    INSERT INTO bag SELECT '24:00', repeat('c', 9000) FROM generate_series(1, 3);
+    INSERT INTO deep VALUES (1, (repeat('[', 300) || repeat(']', 300))::jsonb)"""
+
+
+@pytest.mark.slow
+def test_a_row_that_cannot_be_stored_is_named_and_waits_for_its_correction(move):
+    sql(move.source, DATED)
+    assert "table public.dated, key (k)=(2), column d: " in move.run("--follow", code=1)
+    sql(move.source, "DELETE FROM dated WHERE k = 2")
+    follower = move.follow()
+    sql(move.source, MISTAKES)
+    move.wait(follower, lambda: "Correct or delete" in follower.output())
+    for row in ("dated, key (k)=(1)", "dated, key (k)=(50)", "days, key (d)=(20222-01-01)", "bag, row (t, big)=(24:00"):
+        assert f"table public.{row}" in follower.output()
+    assert sql(move.target, "SELECT count(*) FROM dated") == [(57,)]
+    follower.kill()
+    sql(move.source, "UPDATE dated SET k = -k; DELETE FROM bag WHERE ctid = (SELECT min(ctid) FROM bag); TRUNCATE deep")
+    output = move.run("--cut-over", code=1)
+    assert "cannot store 6 rows" in output and "key (k)=(-50)" in output
+    follower = move.follow()
+    sql(
+        move.source,
+        """UPDATE dated SET d = '2022-02-02'; UPDATE bag SET t = '23:59';
+        UPDATE days SET d = '2022-01-01' WHERE d = '20222-01-01'; DELETE FROM days WHERE d = '20223-01-01'""",
+    )
+    move.wait(follower, lambda: "No row is set aside any more" in follower.output())
+    move.run("--cut-over")
+    assert contents(move.target) == contents(move.source)
+
+
+@pytest.mark.slow
+def test_a_row_that_is_set_aside_enters_when_its_obstacle_is_gone(move):
+    sql(move.source, SMALL)
+    follower = move.follow()
+    sql(move.target, "CREATE UNIQUE INDEX stricter ON t (lower(v))")
+    sql(move.source, "INSERT INTO t (v) VALUES ('A')")
+    move.wait(follower, lambda: "key (k)=(3)" in follower.output())
+    sql(move.source, "DELETE FROM t WHERE v = 'a'")
+    sql(move.target, "ALTER TABLE t ADD CHECK (length(v) < 999)")  # These two stand for a limit on a row's size.
+    sql(move.target, "ALTER TABLE exdbsql_follow.item ADD CHECK (length(value) < 999)")
+    sql(move.source, "UPDATE t SET v = repeat('x', 400000) WHERE k = 2; UPDATE t SET k = 9 WHERE k = 2")
+    move.wait(follower, lambda: "key (k)=(9)" in follower.output())
+    assert not sql(move.target, "SELECT FROM t WHERE k IN (2, 9)")
+    sql(move.source, "UPDATE t SET v = 'small' WHERE k = 9")
+    move.run("--cut-over")
+    assert contents(move.target) == contents(move.source)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("encoding", "valid"), [("SQL_ASCII", r"\303\251"), ("WIN1252", r"\351")])
+def test_a_byte_that_is_no_character_does_not_block_the_slot(new_move, urls, encoding, valid):
+    move = new_move(urls[0], f"ENCODING {encoding} TEMPLATE template0")
+    sql(move.source, SMALL)
+    follower = move.follow()
+    sql(move.source, r"INSERT INTO t (v) VALUES (E'\201')")
+    move.wait(follower, lambda: "key (k)=(3)" in follower.output())
+    sql(move.source, f"UPDATE t SET v = E'{valid}' WHERE k = 3")
+    move.run("--cut-over")
+    assert sql(move.target, "SELECT v FROM t WHERE k = 3") == [("é",)]
+
+
+@pytest.mark.slow
+def test_inheritance_and_hashes_that_differ_are_named_first(new_move, urls):
+    move = new_move(urls[0], "ENCODING LATIN1 TEMPLATE template0")
+    keys = {"one": "m", "wrapped": "n, d", "listed": "a", "computed": "(ARRAY[m])", "texts": "t", "fine": "n, ns"}
+    sql(
+        move.source,
+        """CREATE TYPE mood AS ENUM ('ok'); CREATE DOMAIN wrapper AS mood; CREATE TABLE base (k int PRIMARY KEY);
+        CREATE TABLE heir (PRIMARY KEY (k)) INHERITS (base);
+        CREATE TABLE ranged (t text COLLATE "und-x-icu") PARTITION BY RANGE (t);
+        CREATE TABLE plain (t text, n int) PARTITION BY RANGE (t, n);"""
+        + "".join(
+            f"CREATE TABLE {name} (m mood, d wrapper, a wrapper[], t text, n int, ns int[]) PARTITION BY HASH ({key});"
+            for name, key in keys.items()
+        ),
+    )
+    output = move.run("--follow", code=1)
+    assert "public.heir inherits from public.base" in output
+    assert "range key of public.ranged" in output and "public.plain" not in output
+    assert [name for name in keys if f"public.{name} has hash partitions" not in output] == ["fine"]
+    assert move.is_clean()
+
+
+@pytest.mark.parametrize(
+    ("version", "advice"),
+    [
+        *(((13, 10), ["13.11"]), ((13, 11), []), ((14, 7), ["14.8"]), ((14, 8), []), ((15, 2), ["15.3", "15.6"])),
+        *(((15, 5), ["15.6"]), ((15, 6), []), ((16, 1), ["16.2"]), ((16, 2), []), ((17, 0), [])),
+    ],
+)
+def test_minor_versions_with_known_faults(version, advice):
+    columns = [catalog.Column("k", "integer", ""), catalog.Column("added", "integer", "")]
+    tables = [
+        catalog.SourceTable(Name("public", "t"), identity, True, True, key, columns)
+        for identity, key in (("f", []), ("f", ["k"]), ("d", ["added"]))
+    ]
+    problems = catalog.version_problems(*version, [(table, "added") for table in tables])
+    assert [problem.partition("upgrade to ")[2].split()[0] for problem in problems] == advice
+
+
+def test_the_slot_is_read_after_a_commit_and_less_often_while_reads_spill():
+    pace, status = pacing.Pacing(), slot.SlotStatus(0, 0, 0, 100, "5:5:", True, 7)
+    for change, wanted in (({}, 100), ({"inserted": 200}, 100), ({"snapshot": "5:7:5"}, 200)):
+        pace.observe(status := status._replace(**change), 0)
+        assert (pace.wanted, pace.resume_at) == (wanted, 0)
+    pace.observe(status._replace(inserted=300, has_writer=False), 0)
+    assert pace.wanted == 300
+    for spilled_bytes, pause_s in ((8, 2), (9, 4), (10, 8), (11, 16), (12, 30), (12, 0)):
+        pace.note_read()
+        pace.observe(status._replace(spilled_bytes=spilled_bytes), 1000)
+        assert pace.resume_at == 1000 + pause_s
 
 
 BANK = """

@@ -1,14 +1,14 @@
 """Reads the source's tables and definitions. Nothing here changes the source."""
 
 import hashlib
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import OperationalError
 from exdbsql.shell.importing.following.source import Source
 from exdbsql.shell.importing.steps import Definition, Name
-from exdbsql.shell.importing.translation.names import qualified
+from exdbsql.shell.importing.translation.names import qualified, quote
 
 OWN_RELATIONS: Final = """pg_class c JOIN pg_namespace n ON n.oid = relnamespace
     AND nspname !~ '^pg_' AND nspname <> 'information_schema'
@@ -35,7 +35,36 @@ _SERVER_PROBLEMS: Final = {
         "the role cannot read some large objects, which the cut-over copies; grant their owners to it"
     ),
 }
+# The target hashes an enum's label, and PostgreSQL its OID. The catalog has no type for the elements of an expression.
+_TABLE_PROBLEMS: Final = f"""
+    WITH RECURSIVE enums (id) AS (SELECT oid FROM pg_type WHERE typtype = 'e'
+        UNION SELECT oid FROM pg_type JOIN enums ON id IN (typbasetype, typelem))
+    SELECT nspname, relname, problem FROM (
+        SELECT inhrelid, 'inherits from ' || inhparent::regclass || ', and the target has no inheritance'
+        FROM pg_inherits JOIN pg_class ON oid = inhrelid WHERE relkind = 'r' AND NOT relispartition
+        UNION SELECT partrelid, 'has hash partitions by ' || CASE WHEN opcintype = 'anyarray'::regtype AND number = 0
+            THEN 'a computed array, whose rows the target may' ELSE 'an enum, whose rows the target would' END
+            || ' put into other partitions; partition it by list or by another key'
+        FROM pg_partitioned_table, unnest(partattrs::int2[], partclass::oid[]) k (number, class)
+            JOIN pg_opclass o ON o.oid = class
+        WHERE partstrat = 'h' AND (opcintype = 'anyenum'::regtype OR opcintype = 'anyarray'::regtype AND NOT EXISTS (
+            SELECT FROM pg_attribute WHERE (attrelid, attnum) = (partrelid, number) AND atttypid NOT IN (TABLE enums)))
+        UNION SELECT partrelid, 'has hash partitions by text in ' || getdatabaseencoding()
+            || ', whose rows the target would put into other partitions; partition it by another key'
+        FROM pg_partitioned_table WHERE partstrat = 'h' AND 0 <> ANY (partcollation::oid[])
+            AND getdatabaseencoding() NOT IN ('UTF8', 'SQL_ASCII')
+    ) p (id, problem), {OWN_RELATIONS} WHERE c.oid = id ORDER BY 1, 2"""
+# 950 and 951 are the collations C and POSIX, and 100 is the database's.
+_RANGES_BY_LANGUAGE: Final = """
+    SELECT DISTINCT partrelid::regclass::text FROM pg_partitioned_table, unnest(partcollation::oid[]) id, pg_database d
+    WHERE partstrat = 'r' AND datname = current_database() AND id NOT IN (0, 950, 951)
+        AND (id <> 100 OR datcollate !~ '^(C|POSIX)([.]|$)' OR to_jsonb(d) ->> 'datlocprovider' = 'i') ORDER BY 1"""
+# Earlier minor versions end a session after a few reads of the slot, with "out of relcache_callback_list slots".
+_FIRST_MINOR: Final = {13: 11, 14: 8, 15: 3}
+# Earlier minor versions send NULL as the old value of a column that was added with a default, in the rows before that.
+_FIRST_MINOR_WITH_OLD_DEFAULTS: Final = {15: 6, 16: 2}
 _SHOWN: Final = 20
+_SHOWN_CHARACTERS: Final = 60
 
 
 class Column(NamedTuple):
@@ -59,6 +88,23 @@ class SourceTable(NamedTuple):
     def __str__(self) -> str:
         return qualified(self.name)
 
+    @property
+    def has_sent_key(self) -> bool:
+        """Whether the table has a key, and the source's changes have all columns of it."""
+        return bool(self.key) and not any(column.generated and column.name in self.key for column in self.columns)
+
+    @property
+    def identifying(self) -> Sequence[str]:
+        """The columns by which a change finds its row."""
+        return self.key if self.has_sent_key else [column.name for column in self.columns if not column.generated]
+
+    def row_name(self, values: Mapping[str, object]) -> str:
+        """Names a row for the user. `values` has the `identifying` columns."""
+        columns = self.identifying
+        texts = ["NULL" if values[column] is None else str(values[column]) for column in columns]
+        shown = [text if len(text) <= _SHOWN_CHARACTERS else f"{text[:_SHOWN_CHARACTERS]}..." for text in texts]
+        return f"table {self}, {'key' if self.has_sent_key else 'row'} ({', '.join(columns)})=({', '.join(shown)})"
+
 
 Tables = Mapping[int, SourceTable]
 """Tables by their OID in the source."""
@@ -80,14 +126,36 @@ def identify(source: Source) -> str:
 
 def check_source(source: Source) -> Tables:
     """Returns the tables. Raises 55000 with every reason why they cannot be published and followed."""
-    if source.value("SELECT current_setting('server_version_num')::int") < 130000:
+    major, minor = divmod(source.value("SELECT current_setting('server_version_num')::int"), 10000)
+    if major < 13:
         raise refusal("the source cannot be followed", ["it is older than PostgreSQL 13"])
     tables = read_tables(source)
     problems = [text for condition, text in _SERVER_PROBLEMS.items() if source.value(f"SELECT {condition}")]
     problems += [f"table {table} {problem}" for table in tables.values() if (problem := _problem(table))]
+    problems += [f"table {qualified(Name(*name))} {problem}" for *name, problem in source.query(_TABLE_PROBLEMS)]
+    added = source.query("SELECT attrelid, attname FROM pg_attribute WHERE atthasmissing AND NOT attisdropped")
+    problems += version_problems(major, minor, [(tables[oid], column) for oid, column in added if oid in tables])
     if problems:
         raise refusal("the source cannot be followed; nothing was changed", problems)
     return tables
+
+
+def ranges_by_language(source: Source) -> list[str]:
+    """Returns the tables whose range partitions sort text by a language. The target's sort it by code point."""
+    return [row[0] for row in source.query(_RANGES_BY_LANGUAGE)]
+
+
+def version_problems(major: int, minor: int, added: Sequence[tuple[SourceTable, str]]) -> Iterator[str]:
+    """Yields the known faults of a version that concern a move. Old rows lack the columns in `added`."""
+    if minor < (fixed := _FIRST_MINOR.get(major, 0)):
+        yield f"PostgreSQL {major}.{minor} fails when a slot is read repeatedly; upgrade to {major}.{fixed} or later"
+    if minor < (fixed := _FIRST_MINOR_WITH_OLD_DEFAULTS.get(major, 0)):
+        for table, column in added:
+            if table.identity == "f" and column in table.identifying:
+                yield (
+                    f"table {table} got column {quote(column)} with a default, whose old values PostgreSQL "
+                    f"{major}.{minor} sends as NULL; upgrade to {major}.{fixed} or later, or run VACUUM FULL {table}"
+                )
 
 
 def _problem(table: SourceTable) -> str | None:

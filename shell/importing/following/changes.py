@@ -1,17 +1,21 @@
 """Applies the source's changes to the target's tables.
 
 A replica checks no foreign keys and fires no triggers, so only the order within each table matters. Consecutive changes
-of a table that need the same statement go to the target together.
+of a table that need the same statement go to the target together. If the target refuses some changes, they are halved
+until the refused row is found, and that row is set aside (`aside`).
 """
 
+import re
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
-from itertools import groupby
+from functools import partial
+from itertools import chain, compress, groupby, zip_longest
 from operator import itemgetter
 from typing import Final
 
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import DataError, Error
+from exdbsql.shell.importing.following.aside import Aside, RefusedRow
 from exdbsql.shell.importing.following.catalog import SourceTable, Tables, changed_definitions
 from exdbsql.shell.importing.following.pgoutput import Change, Relation, Row, Truncate, Unchanged
 from exdbsql.shell.importing.following.slot import BEGIN_AGAIN
@@ -19,21 +23,23 @@ from exdbsql.shell.importing.loading.target import Target
 from exdbsql.shell.importing.translation.names import quote
 
 _BUFFER_BYTES: Final = 256 << 10
+_CHANGE_BYTES: Final = 100  # the estimated size of a change's statement
 # Values of these types are equal only if their texts are, so an index can serve the search for a row without a key.
 _EXACT_TYPES: Final = ("smallint", "integer", "bigint", "uuid", "date", "timestamp with time zone")
+_INVALID_BYTE: Final = re.compile("[\udc80-\udcff]")
 
 Statement = tuple[str, list[object]]
 
 
 class _Statements:
-    """Writes the statement for each change of a table."""
+    """Writes the statement for each change of a table. A row has the values of the columns that are not generated."""
 
-    def __init__(self, table: SourceTable, sent: Sequence[str]) -> None:
-        self._table = str(table)
-        stored = [(column.name, column.type) for column in table.columns if not column.generated]
-        self._columns = [(sent.index(name), quote(name), kind) for name, kind in stored]
-        key = [(sent.index(name), quote(name)) for name, _ in stored if name in table.key]
-        self._key = key if len(key) == len(table.key) else []
+    def __init__(self, table: SourceTable) -> None:
+        self._table = table
+        stored = [column for column in table.columns if not column.generated]
+        self._columns = [(at, quote(column.name), column.type) for at, column in enumerate(stored)]
+        self._identifying = {column.name: at for at, column in enumerate(stored) if column.name in table.identifying}
+        self._key = [(at, quote(name)) for name, at in self._identifying.items() if table.has_sent_key]
         names = ", ".join(name for _, name, _ in self._columns)
         places = ", ".join(f"${number}" for number in range(1, len(stored) + 1))
         self._insert = f"INSERT INTO {table} " + (f"({names}) VALUES ({places})" if stored else "DEFAULT VALUES")
@@ -45,7 +51,7 @@ class _Statements:
         if new is None:
             return f"DELETE FROM {self._table} WHERE {self._condition(old or [], values)}", values
         if is_insert:
-            return self._insert, [new[at] for at, _, _ in self._columns]
+            return self._insert, list(new)
         old, assignments = old or new, []
         kept = [at for at, _ in self._key if old[at] == new[at]]
         for at, name, _ in self._columns:
@@ -55,6 +61,22 @@ class _Statements:
         if not assignments:
             return None
         return f"UPDATE {self._table} SET {', '.join(assignments)} WHERE {self._condition(old, values)}", values
+
+    def removal(self, row: Row) -> Statement:
+        """Returns a statement that deletes a row, and gives its values as text."""
+        values: list[object] = []
+        texts = ", ".join(
+            f"CASE WHEN num_nulls({name}) = 0 THEN format('%s', {name}) END" for _, name, _ in self._columns
+        )
+        return f"DELETE FROM {self._table} WHERE {self._condition(row, values)} RETURNING {texts}", values
+
+    def identity(self, row: Row) -> Row:
+        """Returns the values by which a change finds the row."""
+        return [row[at] for at in self._identifying.values()]
+
+    def name(self, row: Row) -> str:
+        """Names the table and the row for the user."""
+        return self._table.row_name({name: row[at] for name, at in self._identifying.items()})
 
     def _condition(self, row: Row, values: list[object]) -> str:
         if not self._key:
@@ -77,10 +99,11 @@ class _Statements:
 class Changes:
     """Buffers changes up to a fixed size. The caller begins a transaction, and calls `flush` before it commits."""
 
-    def __init__(self, target: Target, tables: Tables) -> None:
-        self._target, self._tables = target, tables
-        self._statements: dict[int, _Statements] = {}
-        self._pending: defaultdict[int, list[Statement]] = defaultdict(list)
+    def __init__(self, target: Target, tables: Tables, aside: Aside) -> None:
+        self._target, self._tables, self._aside = target, tables, aside
+        self._statements = {oid: _Statements(table) for oid, table in tables.items()}
+        self._is_stored: dict[int, list[bool]] = {}  # for the tables whose changes include generated columns
+        self._pending: list[Change] = []
         self._bytes = 0
 
     def describe(self, relation: Relation) -> None:
@@ -95,15 +118,18 @@ class Changes:
         ):
             change = f"table {table} was written with other columns or another replica identity"
             raise changed_definitions([change], BEGIN_AGAIN)  # An undo would leave these rows in the slot.
-        self._statements[relation.oid] = _Statements(table, relation.columns)
+        if len(relation.columns) > len(stored):
+            self._is_stored[relation.oid] = [name not in generated for name in relation.columns]
 
     def add(self, change: Change, size: int) -> None:
-        """Takes a change whose message has `size` bytes."""
-        if statement := self._statements[change.oid].of(change):
-            self._pending[change.oid].append(statement)
-            self._bytes += size + len(statement[0])
-            if self._bytes > _BUFFER_BYTES:
-                self.flush()
+        """Takes a change whose message has `size` bytes. A large one runs alone, so that any error names its row."""
+        if is_stored := self._is_stored.get(change.oid):
+            old, new = (row and list(compress(row, is_stored)) for row in (change.old, change.new))
+            change = change._replace(old=old, new=new)
+        if self._bytes + size > _BUFFER_BYTES:
+            self.flush()
+        self._pending.append(change)
+        self._bytes += size + _CHANGE_BYTES
 
     def truncate(self, truncate: Truncate) -> None:
         """Empties tables. The source omits partitioned parents, so TRUNCATE can refuse because of their foreign keys."""
@@ -116,18 +142,88 @@ class Changes:
             for table in tables:
                 self._target.query(f"DELETE FROM {table}")
         self._target.query("SET CONSTRAINTS ALL DEFERRED")
+        for oid in truncate.oids:
+            self._aside.discard(oid)
 
     def flush(self) -> None:
-        """Runs the buffered changes. Each must find exactly one row."""
-        for oid, statements in self._pending.items():
-            for sql, group in groupby(statements, itemgetter(0)):
+        """Runs the buffered changes."""
+        if self._pending:
+            self._apply(self._pending)
+        self._pending, self._bytes = [], 0
+
+    def retry(self) -> None:
+        """Offers the rows that are set aside to their tables again. The obstacle can have been another row."""
+        for row in self._aside.take_all():
+            self._insert(row)
+
+    def _apply(self, changes: Sequence[Change]) -> None:
+        try:
+            if (refusal := self._target.attempt(partial(self._run, changes))) is None:
+                return
+        except Error as error:
+            if len(changes) == 1:
+                self._name_row(error, changes[0])
+            raise
+        if half := len(changes) // 2:
+            self._apply(changes[:half])
+            self._apply(changes[half:])
+        else:
+            self._divert(changes[0], refusal)
+
+    def _run(self, changes: Sequence[Change]) -> None:
+        """Each change must find exactly one row. That fails for a row that is set aside."""
+        by_table: defaultdict[int, list[Change]] = defaultdict(list)
+        for change in changes:
+            by_table[change.oid].append(change)
+        for oid, own in by_table.items():
+            for sql, group in groupby(filter(None, map(self._statements[oid].of, own)), itemgetter(0)):
                 rows = [values for _, values in group]
-                try:
-                    if self._target.change(sql, rows) != len(rows):
-                        message = "the target lacks a row that the source has changed"
-                        raise DataError(message, hint=f"Only the import may write to the target. {BEGIN_AGAIN}")
-                except Error as error:
-                    error.message = f"table {self._tables[oid]}: {error.message}"
-                    raise
-        self._pending.clear()
-        self._bytes = 0
+                _check_characters(rows)
+                if self._target.change(sql, rows) != len(rows):
+                    message = "the target lacks a row that the source has changed"
+                    raise DataError(message, hint=f"Only the import may write to the target. {BEGIN_AGAIN}")
+
+    def _name_row(self, error: Error, change: Change) -> None:
+        error.message = f"{self._statements[change.oid].name(_completed(change))}: {error.message}"
+
+    def _divert(self, change: Change, refusal: Error) -> None:
+        """Handles a change that has failed, because its old row is set aside or because its new row is refused."""
+        oid, is_insert, old, new = change
+        statements, found = self._statements[oid], old or new or []
+        if is_insert:
+            self._put_aside(RefusedRow(oid, found, refusal.message))
+        elif earlier := self._aside.take(oid, statements.identity(found)):
+            if new is not None:
+                self._insert(earlier._replace(values=_completed(change, earlier.values)))
+        elif new is not None and (removed := self._target.query(*statements.removal(found))):
+            self._insert(RefusedRow(oid, _completed(change, removed[0]), refusal.message))
+        else:
+            self._name_row(refusal, change)
+            raise refusal
+
+    def _insert(self, row: RefusedRow) -> None:
+        if Unchanged.VALUE in row.values:
+            self._put_aside(row)
+        else:
+            self._apply([Change(row.oid, True, None, row.values)])
+
+    def _put_aside(self, row: RefusedRow) -> None:
+        statements = self._statements[row.oid]
+        self._aside.put(statements.identity(row.values), statements.name(row.values), row)
+
+
+def _check_characters(rows: Sequence[Sequence[object]]) -> None:
+    """The target would store the surrogate that stands for an invalid byte."""
+    for value in chain.from_iterable(rows):
+        if isinstance(value, str) and not value.isascii() and (found := _INVALID_BYTE.search(value)):
+            message = f"the byte {ord(found[0]) & 0xFF:#x} is no character in the source's encoding"
+            raise DataError(message, sqlstate=states.CHARACTER_NOT_IN_REPERTOIRE)
+
+
+def _completed(change: Change, stored: Sequence[str | Unchanged | None] = ()) -> Row:
+    """Returns the change's last row. An unchanged value comes from the old row if that has it, or else from `stored`."""
+    row = change.new or change.old or []
+    return [
+        (old or kept or value) if value is Unchanged.VALUE else value
+        for value, old, kept in zip_longest(row, change.old or (), stored)
+    ]

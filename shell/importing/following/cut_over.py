@@ -7,11 +7,12 @@ from itertools import batched
 from typing import Any, Final
 
 from exdbsql.shell.importing.following import catalog, slot
+from exdbsql.shell.importing.following.aside import HINT
 from exdbsql.shell.importing.following.catalog import OWN_RELATIONS
 from exdbsql.shell.importing.following.comparison import compare
 from exdbsql.shell.importing.following.follower import Follower, MoveEnded, keep_trying
 from exdbsql.shell.importing.following.move import Move, Say, State, no_move
-from exdbsql.shell.importing.following.pgoutput import Begin, Change, Truncate, decode
+from exdbsql.shell.importing.following.pgoutput import Begin, Change, Message, Truncate
 from exdbsql.shell.importing.following.source import Source
 from exdbsql.shell.importing.loading.loader import load
 from exdbsql.shell.importing.objects import created_object
@@ -41,7 +42,7 @@ def cut_over(url: str, place: str, tolerance: Tolerance, say: Say) -> list[Omiss
                 _confirm(move, say)
             else:
                 state, omissions[:] = _finish(move, Follower(move, say), tolerance, say)
-                move.end(state, "cut over")
+                move.end(state, "cut over", say)
             ended = state
         move.clean_up(ended)
 
@@ -75,6 +76,9 @@ def _finish(move: Move, follower: Follower, tolerance: Tolerance, say: Say) -> t
     follower.read()  # This advances the slot, so that `_check_quiet` decodes little.
     state = follower.lock()
     definitions = follower.check_definitions()
+    if reasons := follower.aside.reasons():
+        hint = f"The move goes on. {HINT} Then run --cut-over again."
+        raise catalog.refusal(follower.aside.summary(), reasons, hint)
     time.sleep(_QUIET_S)
     _check_quiet(source, state, unpublished)
     rows, differences = compare(move, list(follower.tables.values()))
@@ -114,9 +118,9 @@ def _check_quiet(source: Source, state: State, unpublished: tuple[Any, ...]) -> 
     reasons = dict.fromkeys(row[0] for row in source.query(_WRITERS))
     is_new = False
 
-    def take(data: bytes) -> None:
+    def take(message: Message, _size: int) -> None:
         nonlocal is_new
-        if isinstance(message := decode(data), Begin):
+        if isinstance(message, Begin):
             is_new = message.position >= state.position
         elif is_new and isinstance(message, Change | Truncate):
             reasons["rows have changed during the cut-over"] = None

@@ -1,19 +1,22 @@
 """Begins a move: creates the slot, and imports the source as the slot's snapshot shows it."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
+from dataclasses import replace
+from functools import partial
+from itertools import islice
 
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, OperationalError
 from exdbsql.shell.importing.collation import collated
+from exdbsql.shell.importing.copy_text import NULL
 from exdbsql.shell.importing.following import catalog, slot
 from exdbsql.shell.importing.following.move import Move, Say, State, open_move
 from exdbsql.shell.importing.following.source import Source, connect_source
+from exdbsql.shell.importing.following.suspension import suspend_checks, suspend_triggers_and_identities
 from exdbsql.shell.importing.loading.loader import Report, load
-from exdbsql.shell.importing.loading.target import Target
-from exdbsql.shell.importing.steps import Name, Options, Plan
+from exdbsql.shell.importing.steps import Options, Plan, Table
 from exdbsql.shell.importing.tolerance import Tolerance
-from exdbsql.shell.importing.translation.names import qualified, quote
 
 
 def copy(url: str, place: str, options: Options, tolerance: Tolerance, say: Say) -> tuple[Report, Sequence[str]] | None:
@@ -33,7 +36,7 @@ def copy(url: str, place: str, options: Options, tolerance: Tolerance, say: Say)
                 say(f"Creating the slot and the publication {state.slot}. This waits for open transactions.")
                 position, snapshot = slot.create(replication, state.slot, tables)
                 say("Copying. To give up the move, run this command with --abandon in place of --follow.")
-                report, plan = _load(move, snapshot, options, tolerance)
+                report, plan = _load(move, snapshot, tables, options, tolerance, say)
             move.store("table", catalog.table_digests(tables))
             move.update(state, state._replace(phase="following", position=position))
         except BaseException:
@@ -72,39 +75,43 @@ def _earlier_attempt(move: Move, say: Say) -> State | None:
 def _warn(source: Source, state: State | None, say: Say) -> None:
     if source.value("SELECT current_setting('max_slot_wal_keep_size', true) = '-1'"):
         say("Warning: max_slot_wal_keep_size is unlimited, so a slot that nobody follows can fill the source's disk.")
+    for name in catalog.ranges_by_language(source):
+        say(f"Warning: the target sorts the range key of {name} by code point, and a partition can refuse a row.")
     for name in slot.names(source, slot.PREFIX):
         if state is None or name != state.slot:
             say(f"Warning: the source also has the slot or publication {name}, which this target does not follow.")
 
 
-def _load(move: Move, snapshot: str, options: Options, tolerance: Tolerance) -> tuple[Report, Plan]:
+def _load(
+    move: Move, snapshot: str, tables: catalog.Tables, options: Options, tolerance: Tolerance, say: Say
+) -> tuple[Report, Plan]:
     definitions = slot.dump_definitions(move.source.url, f"--snapshot={snapshot}")
+    by_name = {table.name: table for table in tables.values()}
     with slot.dump(move.source.url, f"--snapshot={snapshot}", "--no-blobs") as dumped:
         plan = collated(dumped, options)
+        script = [
+            _naming_keys(step, by_name.get(step.name)) if isinstance(step, Table) else step for step in plan.script
+        ]
         move.write_alone("SESSION")
-        report = load(move.connection, plan, tolerance)
+        suspend = partial(suspend_checks, move, say)
+        report = load(move.connection, replace(plan, script=script), tolerance, before_rows=suspend)
     move.store("definition", catalog.definition_digests(definitions))
-    move.store("undo", dict(_suspend(move.target, report.rows)))
+    suspend()  # The dump adds some checks after the rows.
+    suspend_triggers_and_identities(move, report.rows)
     return report, plan
 
 
-def _suspend(target: Target, tables: Iterable[Name]) -> Iterator[tuple[str, str]]:
-    """Turns off what would keep a replica from storing the source's rows. Yields each undo, and the statement."""
-    rows = target.query(
-        "SELECT tgrelid, tgname, CASE tgenabled WHEN 'A' THEN 'ALWAYS' ELSE 'REPLICA' END FROM pg_trigger "
-        "WHERE tgenabled IN ('A', 'R') AND NOT tgisinternal "
-        "UNION ALL SELECT attrelid, attname, NULL FROM pg_attribute WHERE attidentity = 'a'"
-    )
-    names = {target.oid(table): qualified(table) for table in tables} if rows else {}
-    for oid, name, firing in rows:
-        if oid in names:
-            alter, name = f"ALTER TABLE ONLY {names[oid]}", quote(name)
-            if firing:
-                sql, undo = f"{alter} DISABLE TRIGGER {name}", f"{alter} ENABLE {firing} TRIGGER {name}"
-            else:
-                sql, undo = (f"{alter} ALTER {name} SET GENERATED {when}" for when in ("BY DEFAULT", "ALWAYS"))
-            target.query(sql)
-            yield undo, sql
+def _naming_keys(rows: Table, table: catalog.SourceTable | None) -> Table:
+    """Makes an error name the row's key instead of its line in a dump that the user never sees."""
+    if table is None:
+        return rows
+
+    def locate(number: int) -> str:
+        lines = (line for chunk in rows.read([]) for line in chunk.data.splitlines())
+        fields = next(islice(lines, number - 1, None)).decode(errors="replace").split("\t")
+        return table.row_name(dict(zip(rows.columns, (None if one == NULL else one for one in fields), strict=False)))
+
+    return replace(rows, locate=locate)
 
 
 def _give_up(url: str, place: str, state: State, say: Say) -> None:
@@ -117,5 +124,5 @@ def _give_up(url: str, place: str, state: State, say: Say) -> None:
         return
     with suppress(Error), open_move(url, place) as move:
         if move.state(lock=True) == state:
-            move.end(state, "abandoned")
+            move.end(state, "abandoned", say)
             move.clean_up(state)

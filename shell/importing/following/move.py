@@ -16,12 +16,16 @@ from exdbsql.shell.importing.loading.target import Target
 from exdbsql.shell.importing.translation.names import literal
 
 SCHEMA: Final = "exdbsql_follow"
+ITEMS: Final = f"{SCHEMA}.item"
 _SETTINGS: Final = TEXT_SETTINGS | {"row_locks": "wait", "read_consistency": "linearizable", "synchronous_commit": "on"}
-_DROPPED: Final = states.INVALID_SCHEMA_NAME, states.UNDEFINED_TABLE, states.UNDEFINED_COLUMN, states.UNDEFINED_OBJECT
+_DROPPED: Final = (
+    *(states.INVALID_SCHEMA_NAME, states.UNDEFINED_TABLE, states.UNDEFINED_COLUMN),
+    *(states.UNDEFINED_OBJECT, states.UNDEFINED_FUNCTION),
+)
 
 Say = Callable[[str], None]
 """Prints a line for the user."""
-Kind = Literal["table", "definition", "undo", "unpublished"]
+Kind = Literal["table", "definition", "undo", "validation", "row", "unpublished"]
 
 
 class State(NamedTuple):
@@ -86,7 +90,8 @@ class Move:
         self.target.query(f"CREATE SCHEMA {SCHEMA}")
         columns = "source text PRIMARY KEY, slot text, phase text, position bigint, transactions bigint"
         self.target.query(f"CREATE TABLE {SCHEMA}.move ({columns})")
-        self.target.query(f"CREATE TABLE {SCHEMA}.item (kind text, key text, value text)")
+        self.target.query(f"CREATE TABLE {ITEMS} (kind text, key text, value text)")
+        self.target.query(f"CREATE INDEX ON {ITEMS} (key) WHERE kind = 'row'")
         self.target.change(f"INSERT INTO {SCHEMA}.move VALUES ($1, $2, $3, $4, $5)", [state])
         self.target.query("COMMIT")
         return state
@@ -106,22 +111,22 @@ class Move:
     def store(self, kind: Kind, items: Mapping[str, str]) -> None:
         """Keeps facts about the copy until the move ends."""
         if items:
-            self.target.change(
-                f"INSERT INTO {SCHEMA}.item VALUES ($1, $2, $3)", [(kind, *one) for one in items.items()]
-            )
+            self.target.change(f"INSERT INTO {ITEMS} VALUES ($1, $2, $3)", [(kind, *one) for one in items.items()])
 
     def stored(self, kind: Kind) -> dict[str, str]:
         """Returns what `store` has kept."""
-        return {
-            row[0]: row[1] for row in self.target.query(f"SELECT key, value FROM {SCHEMA}.item WHERE kind = '{kind}'")
-        }
+        return {row[0]: row[1] for row in self.target.query(f"SELECT key, value FROM {ITEMS} WHERE kind = '{kind}'")}
 
-    def end(self, state: State, phase: Literal["cut over", "abandoned"]) -> None:
+    def end(self, state: State, phase: Literal["cut over", "abandoned"], say: Say) -> None:
         """Commits the transaction that has locked `state`, with the target's definitions restored."""
         if state.phase == "following":
-            for undo in self.stored("undo"):
+            for undo in sorted(self.stored("undo")):  # A COMMENT follows the ALTER that adds its constraint.
                 if (refusal := self.target.attempt(undo)) and refusal.sqlstate not in _DROPPED:
                     raise refusal
+            self.target.query("SET LOCAL search_path TO DEFAULT")  # The function of a check can depend on it.
+            for sql, subject in self.stored("validation").items():
+                if refusal := self.target.attempt(sql):
+                    say(f"Warning: {subject} stays NOT VALID, so it checks only new rows: {refusal.message}")
         self.update(state, state._replace(phase=phase))
         self.target.query("COMMIT")
 
@@ -157,7 +162,7 @@ def abandon(url: str, place: str | None, say: Say) -> None:
     with open_move(url, place) as move:
         if (state := move.state(lock=True)) is None:
             raise no_move("Without TARGET, --abandon removes the slots of all moves from the source's database.")
-        move.end(state, "abandoned")
+        move.end(state, "abandoned", say)
         move.clean_up(state)
     say("Abandoned the move. The slot and the publication are removed, and the target keeps the tables that it has.")
 

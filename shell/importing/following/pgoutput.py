@@ -53,12 +53,16 @@ class Truncate(NamedTuple):
     oids: tuple[int, ...]
 
 
-def decode(data: bytes) -> Begin | Commit | Relation | Change | Truncate | None:
-    """Returns None for the messages about types and origins."""
+Message = Begin | Commit | Relation | Change | Truncate | None
+
+
+def decode(data: bytes, encoding: str) -> Message:
+    """Returns None for the messages about types and origins. An invalid byte becomes a lone surrogate."""
     match data[:1]:
         case b"I" | b"U" | b"D" as kind:
-            old, at = (None, 5) if data[5:6] == b"N" else _row(data, 6)
-            return Change(_UINT32(data, 1)[0], kind == b"I", old, None if kind == b"D" else _row(data, at + 1)[0])
+            old, at = (None, 5) if data[5:6] == b"N" else _row(data, 6, encoding)
+            new = None if kind == b"D" else _row(data, at + 1, encoding)[0]
+            return Change(_UINT32(data, 1)[0], kind == b"I", old, new)
         case b"B":
             position, time_us = unpack_from("!Qq", data, 1)
             return Begin(position, _EPOCH_S + time_us / 1e6)
@@ -69,7 +73,7 @@ def decode(data: bytes) -> Begin | Commit | Relation | Change | Truncate | None:
             columns, at = [], 3
             while at < len(rest):
                 end = rest.index(0, at + 1)
-                columns.append(rest[at + 1 : end].decode())
+                columns.append(rest[at + 1 : end].decode(encoding))
                 at = end + 9
             return Relation(_UINT32(data, 1)[0], chr(rest[0]), columns)
         case b"T":
@@ -77,13 +81,13 @@ def decode(data: bytes) -> Begin | Commit | Relation | Change | Truncate | None:
     return None
 
 
-def _row(data: bytes, start: int) -> tuple[Row, int]:
+def _row(data: bytes, start: int, encoding: str) -> tuple[Row, int]:
     row: Row = []
     at = start + 2
     for _ in range(int.from_bytes(data[start:at])):
         if data[at] == 116:  # t
             end = at + 5 + _UINT32(data, at + 1)[0]
-            row.append(data[at + 5 : end].decode())
+            row.append(data[at + 5 : end].decode(encoding, "surrogateescape"))
             at = end
         else:
             row.append(None if data[at] == 110 else Unchanged.VALUE)  # n or u

@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, OperationalError
 from exdbsql.shell.importing.following.catalog import Tables
+from exdbsql.shell.importing.following.pgoutput import Message, decode
 from exdbsql.shell.importing.following.source import Source
 from exdbsql.shell.importing.postgresql.source import open_server
 from exdbsql.shell.importing.steps import Definition, Options, Plan, Step
@@ -28,14 +29,17 @@ class SlotStatus(NamedTuple):
     confirmed: int  # The slot sends no transaction that committed before this.
     flushed: int  # the end of the WAL that the slot can read
     held_bytes: int
+    inserted: int  # the end of the WAL, including what is not yet flushed
+    snapshot: str  # It changes whenever a transaction that has written ends.
+    has_writer: bool  # whether an open transaction has written in this database
+    spilled_bytes: int  # what all reads have written to the source's disk; PostgreSQL 13 does not count it
 
 
 def create(replication: Source, name: str, tables: Tables) -> tuple[int, str]:
     """Returns the slot's position and the name of its snapshot, which lasts until the connection ends."""
     listed = ", ".join(f"ONLY {table}" for table in tables.values())
     # From PostgreSQL 18 on, REPLICA IDENTITY FULL makes UPDATE fail unless the generated columns are published.
-    is_18 = _line(replication, "SELECT current_setting('server_version_num')::int >= 180000") == "t"
-    options = " WITH (publish_generated_columns = stored)" * is_18
+    options = " WITH (publish_generated_columns = stored)" * (replication.major_version >= 18)
     replication.execute(f"CREATE PUBLICATION {name}{listed and ' FOR TABLE '}{listed}{options}")
     replication.execute("BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ")
     replication.execute(f"CREATE_REPLICATION_SLOT {name} LOGICAL pgoutput USE_SNAPSHOT")
@@ -79,8 +83,12 @@ def _drop_slot(source: Source, name: str) -> bool:
 
 def status(source: Source, name: str) -> SlotStatus:
     """Raises 55000 if the slot can no longer be read."""
+    spilled = "SELECT spill_bytes FROM pg_stat_replication_slots WHERE slot_name = $1::text"
     rows = source.query(
-        "SELECT confirmed_flush_lsn, pg_current_wal_flush_lsn(), (pg_current_wal_lsn() - restart_lsn)::bigint "
+        "SELECT confirmed_flush_lsn, pg_current_wal_flush_lsn(), (pg_current_wal_lsn() - restart_lsn)::bigint, "
+        "pg_current_wal_insert_lsn(), pg_current_snapshot()::text, "
+        "EXISTS (SELECT FROM pg_stat_activity WHERE datname = current_database() AND backend_xid IS NOT NULL), "
+        f"coalesce(({spilled if source.major_version >= 14 else 'NULL'}), 0) "
         f"FROM {_SLOTS} AND slot_name = $1 AND wal_status <> 'lost'",
         name,
     )
@@ -103,11 +111,15 @@ def final_position(source: Source) -> int:
     return position
 
 
-def peek(source: Source, name: str, end: int, limit: int | None, consume: Callable[[bytes], object]) -> None:
-    """Passes on the messages of whole transactions up to `end`. The one that reaches `limit` is the last."""
-    arguments = f"'{name}', '{lsn(end)}', {limit or 'NULL'}, 'proto_version', '1', 'publication_names', '{name}'"
+def peek(source: Source, name: str, end: int, limit: int | None, consume: Callable[[Message, int], object]) -> None:
+    """Passes on each message and its size, for whole transactions up to `end`. The one that reaches `limit` is last."""
+    # These encodings store bytes that are no characters. Converting one would fail every read, so the client decodes.
+    own = source.encoding if source.encoding.startswith(("SQL_ASCII", "WIN125")) else "UTF8"
+    encoding = own.replace("WIN", "cp").replace("SQL_ASCII", "UTF8")
+    named = f"CASE WHEN set_config('client_encoding', '{own}', true) <> '' THEN '{name}' END::name"
+    arguments = f"{named}, '{lsn(end)}', {limit or 'NULL'}, 'proto_version', '1', 'publication_names', '{name}'"
     query = f"SELECT encode(data, 'hex') FROM pg_logical_slot_peek_binary_changes({arguments})"
-    source.stream(query, lambda line: consume(bytes.fromhex(line.decode())))
+    source.stream(query, lambda line: consume(decode(bytes.fromhex(line.decode()), encoding), len(line) // 2))
 
 
 def advance(source: Source, name: str, position: int) -> None:

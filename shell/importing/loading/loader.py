@@ -2,7 +2,7 @@
 
 import re
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import nullcontext
 from dataclasses import replace
 from typing import Final, Literal, NamedTuple
@@ -52,9 +52,18 @@ def definitions(plan: Plan) -> Iterator[Definition]:
 
 
 def load(
-    connection: Connection, plan: Plan, tolerance: Tolerance, *, if_exists: IfExists = "refuse", only_data: bool = False
+    connection: Connection,
+    plan: Plan,
+    tolerance: Tolerance,
+    *,
+    if_exists: IfExists = "refuse",
+    only_data: bool = False,
+    before_rows: Callable[[], None] | None = None,
 ) -> Report:
-    """Begins a transaction, and loads the plan. Raises 0A000 if `tolerance` refuses a loss. The caller commits."""
+    """Begins a transaction, and loads the plan. Raises 0A000 if `tolerance` refuses a loss. The caller commits.
+
+    `before_rows` runs once, before the first of the new tables gets its rows.
+    """
     if hasattr(connection.session, "may_use_files"):  # an embedded session
         connection.session.may_use_files = False  # a dump's functions run in this session
     connection.autocommit = True
@@ -80,11 +89,11 @@ def load(
         checked_omissions()  # A rollback would not move the sequences back.
         _advance_sequences(target, plan, steps)
     else:
-        rows = _create(target, plan, if_exists)
+        rows = _create(target, plan, if_exists, before_rows)
     return Report(rows, checked_omissions(), plan.has_counts)
 
 
-def _create(target: Target, plan: Plan, if_exists: IfExists) -> dict[Name, int]:
+def _create(target: Target, plan: Plan, if_exists: IfExists, before_rows: Callable[[], None] | None) -> dict[Name, int]:
     steps = plan.steps()
     objects = [item for item in map(created_object, definitions(plan)) if item is not None]
     tables = [item.name for item in objects if item.kind == "table"]
@@ -101,7 +110,7 @@ def _create(target: Target, plan: Plan, if_exists: IfExists) -> dict[Name, int]:
     with existing.replacing(target, objects) if replaces else nullcontext():
         is_confined = any(isinstance(step, Definition) and step.is_confined for step in steps)
         ownership = Ownership(target) if is_confined or not plan.has_counts else None
-        rows = _run(target, [*steps, *positions(plan)], {}, plan, ownership)
+        rows = _run(target, [*steps, *positions(plan)], {}, plan, ownership, before_rows)
         target.check_created_owners()
         for view, columns in plan.caseless.items():
             target.check_collations(view, columns)
@@ -144,7 +153,12 @@ def _names(steps: Sequence[Step]) -> list[Name]:
 
 
 def _run(
-    target: Target, steps: Sequence[Step], rows_before: dict[Name, int], plan: Plan, ownership: Ownership | None = None
+    target: Target,
+    steps: Sequence[Step],
+    rows_before: dict[Name, int],
+    plan: Plan,
+    ownership: Ownership | None = None,
+    before_rows: Callable[[], None] | None = None,
 ) -> dict[Name, int]:
     rows: Counter[Name] = Counter()
     places: dict[Name, Name] = {}  # A script can change its search path after it has created a table.
@@ -174,6 +188,8 @@ def _run(
                         target.value("SELECT current_schema()"), item.name.name
                     )
             elif isinstance(step, Table):
+                if before_rows and not rows:
+                    before_rows()
                 table = replace(step, name=places.get(step.name, step.name))
                 rows[step.name] += target.copy(table) if step.name in rows_before else target.copy_into_new(table)
             else:

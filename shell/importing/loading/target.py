@@ -1,7 +1,7 @@
 """The statements of an import on the target's connection."""
 
 import re
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import cached_property
@@ -36,9 +36,9 @@ class Target:
         self.omissions: list[Omission] = []
         self._created_roles: set[str] = set()
 
-    def query(self, sql: str) -> Sequence[tuple[Any, ...]]:
+    def query(self, sql: str, parameters: Sequence[object] | None = None) -> Sequence[tuple[Any, ...]]:
         """Runs a statement, and returns its rows."""
-        return self._connection.session.execute(sql).rows
+        return self._connection.session.execute(sql, parameters).rows
 
     def value(self, sql: str) -> Any:
         """Returns the only value of a query."""
@@ -78,12 +78,13 @@ class Target:
         )
         return {row[0]: row[1] for row in rows}
 
-    def attempt(self, sql: str) -> Error | None:
-        """Runs a statement in a savepoint. Returns the error if the database refuses it."""
+    def attempt(self, *steps: str | Callable[[], object]) -> Error | None:
+        """Runs statements or functions in one savepoint. Returns the error if the database refuses any of them."""
         refusal = None
         self.query("SAVEPOINT attempt")
         try:
-            self._execute(sql)
+            for step in steps:
+                self._execute(step) if isinstance(step, str) else step()
         except Error as error:
             if isinstance(error, ClusterError) or error.sqlstate.startswith(_FATAL_STATES):
                 raise
