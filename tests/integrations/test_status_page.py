@@ -1,33 +1,52 @@
 """The status page in Chromium, and /metrics in promtool. Both programs must be on the PATH."""
 
+import itertools
 import json
+import os
 import re
 import shutil
 import subprocess
+from bisect import bisect_left
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
+from contextlib import closing, suppress
 from pathlib import Path
 
+import psycopg
 import pytest
+from click.testing import CliRunner
 from http_client import get, metric
 from playwright.sync_api import expect, sync_playwright
+from sick_nodes import NODES, SickCluster, missing
 
 import exdbsql
 from exdbsql.api import open_in_memory
 from exdbsql.backup.information import ScheduleStatus
 from exdbsql.daemon.initialize import InitPlan, write_cluster
 from exdbsql.metrics import serve_http
-from exdbsql.monitoring.statements import BOUNDS_S
+from exdbsql.monitoring.statements import FINE_BOUNDS_S
 from exdbsql.monitoring.status_types import ExchangeStatus
+from exdbsql.shell.subcommands.status import status
 from local_cluster import running
 from loopback import free_ports
 from tests.exdbsql.busy_sessions import busy_sessions
 from tests.exdbsql.troubled_sites import troubled_sites
+from waiting import eventually
 
 FLAGS = ["--disable-gpu", "--disable-quic", "--disable-background-networking", "--disable-component-update"]
 MARKUP = "<img src=x onerror=alert(1)></td><script>alert(2)</script>"
 
 expect.set_options(timeout=30_000)
+
+
+class PatientCluster(SickCluster):
+    """Its nodes never close the connections of a silent peer."""
+
+    def configure(self):
+        super().configure()
+        for node in NODES:
+            path = self.folder / f"node{node}.toml"
+            text = re.sub(r"(?m)^keepAliveProbes.*\n", "", path.read_text())
+            path.write_text(text.replace("[cluster.nwparams]\n", "[cluster.nwparams]\nkeepAliveProbes = 1000\n"))
 
 
 @pytest.fixture(scope="module")
@@ -99,18 +118,19 @@ def test_the_page_follows_the_sessions_and_the_loss_and_return_of_nodes(page, cl
         connection.execute("INSERT INTO observations VALUES (1, 0, '')")
     expect(page.locator("#tables")).to_contain_text(f"1 to node {other}")
     expect(page.locator("#lag")).to_contain_text(re.compile(rf"Node {leader}: [1-9]"))
-    heights = re.findall(r",([\d.]+)", page.locator("#commits path").first.get_attribute("d"))
-    assert len(set(heights)) > 1
+    commits = page.locator("#commits path").first
+    eventually(lambda: len(set(re.findall(r",([\d.]+)", commits.get_attribute("d")))) > 1)
 
     cluster.kill(other)
     expect(state).to_have_text("No quorum")
+    expect(page.get_by_role("alert")).to_contain_text("This node refuses writes to replicated tables.")
     cluster.kill(own)
     expect(state).to_have_text("Unreachable")
-    expect(page.locator("main")).to_have_class("stale")
+    expect(page.locator("body")).to_have_class("stale")
     cluster.start(own)
     cluster.start(other)
-    expect(state).to_have_text("Ready")
-    expect(page.locator("main")).not_to_have_class("stale")
+    expect(state).to_have_text("Degraded")
+    expect(page.locator("body")).not_to_have_class("stale")
 
 
 def check_that_the_page_shows_who_blocks_whom(page, cluster, holder_node, waiter_node):
@@ -122,12 +142,18 @@ def check_that_the_page_shows_who_blocks_whom(page, cluster, holder_node, waiter
     ):
         held_by, awaited_by = (one.execute("SELECT pg_backend_pid()").fetchone()[0] for one in (holder, waiter))
         holder.execute("BEGIN")
-        holder.execute("SELECT pg_advisory_xact_lock(7) AS first")
-        waiting = pool.submit(waiter.execute, "SELECT pg_advisory_xact_lock(7) AS second")
+        holder.execute("LOCK sites")
+        holder.execute("SELECT 1 AS first")
+        waiter.execute("BEGIN")
+        waiting = pool.submit(waiter.execute, "LOCK TABLE sites")
         expect(page.locator("#blocked article")).to_contain_text(
             [
-                re.compile(rf"pid\s{held_by} on node\s{holder_node} Blocks {awaited_by} idle in trans.* AS first"),
-                re.compile(rf"pid\s{awaited_by} on node\s{waiter_node} Waits for {held_by} active for .* AS second"),
+                re.compile(
+                    rf"pid\s{held_by} on node\s{holder_node} Blocks {awaited_by} idle in .*Last statement.* first"
+                ),
+                re.compile(
+                    rf"pid\s{awaited_by} on node\s{waiter_node} Waits for {held_by} table lock on sites · active"
+                ),
             ]
         )
         holder.rollback()
@@ -154,25 +180,68 @@ def test_each_waiter_follows_its_blocker_and_a_deadlock_is_listed(page, database
         expect(page.locator("#state")).to_have_text("Ready")
 
 
-def test_the_latency_chart_shows_the_percentiles_of_each_interval(page, database):
-    buckets = database.statistics.statements.buckets
-    buckets[-1] = 1_000_000  # These ended before the page was opened.
-
-    def add_statements(route):
-        for bound_s, count in ((0.0005, 100), (0.05, 95), (1, 5)):
-            buckets[BOUNDS_S.index(bound_s)] += count
-        route.continue_()
-
+def test_the_charts_show_what_happened_before_the_page_was_opened(page, database):
     with serve_http(database, "127.0.0.1:0") as http:
-        page.route("**/status.json", add_statements)
+        for seconds, count in ((0.0005, 100), (0.05, 95), (10.5, 5)):
+            database.statistics.statements.buckets[bisect_left(FINE_BOUNDS_S, seconds)] += count
+        eventually(lambda: json.loads(get(http.url + "status.json").text)["history"]["overall_latency_s"]["99"])
         page.goto(http.url)
-        legend = page.locator("#latency .legend span")
-        expect(legend).to_have_text(["Median: 500 µs", "95%: 49 ms", "99%: 800 ms"])
-        expect(page.locator("#latency text")).to_contain_text(["100 µs", "1 ms", "10 ms", "100 ms", "1 s"])
+        expect(page.locator("#latency .legend span")).to_have_text(["Median: 479 µs", "95%: 47.9 ms", "99%: 10.5 s"])
+        expect(page.locator("#latency text")).to_contain_text(["100 µs", "1 ms", "10 ms", "100 ms", "1 s", "10 s"])
         heights = [float(path.get_attribute("d").split(",")[-1][:-2]) for path in page.locator("#latency path").all()]
         assert heights == sorted(set(heights), reverse=True)
-        page.unroute("**/status.json")
-        expect(legend).to_have_text(["Median: –", "95%: –", "99%: –"])
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(240)
+def test_the_page_tells_the_truth_about_full_cut_off_and_hung_members(page, tmp_path):
+    """The connections of silent nodes stay open, so nothing here depends on their timeout."""
+    if reason := missing():
+        pytest.skip(reason)
+    state, summary, alert = page.locator("#state"), page.locator("#summary"), page.get_by_role("alert")
+
+    def show(node, badge, *texts):
+        page.goto(f"http://127.0.0.1:{cluster.http_ports[node]}/")
+        for text in texts:
+            expect(alert).to_contain_text(text)
+        expect(state).to_have_text(badge)
+        page.screenshot(path=tmp_path / f"{next(shots)}.png")
+
+    def is_refused():
+        with suppress(psycopg.errors.DiskFull):
+            return cluster.sql(2, "INSERT INTO event VALUES (%s)", [os.urandom(500_000)])
+        return True
+
+    shots = itertools.count()
+    with PatientCluster(tmp_path / "cluster") as cluster:
+        cluster.sql(0, "CREATE TABLE event (body bytea)")
+        with cluster.fault("full disk", 2):
+            eventually(is_refused, "the writes use up the reserve")
+            show(2, "Full", "This node refuses writes", "Free disk space on node 2.")
+            show(0, "Degraded", "Node 2 is full. The cluster has a quorum and accepts writes.")
+            expect(summary).to_contain_text("No more voters may fail")
+        cluster.wait_healthy()
+
+        with cluster.fault("network cut", 2):
+            show(2, "No quorum", "This node refuses writes", "Nodes 0 and 1 are not answering.", "check their status")
+            show(0, "Degraded", "Node 2 is not answering. The cluster has a quorum and accepts writes.")
+            expect(summary).to_contain_text("2 of 3Ranks 1 + 1 + 0 2 needed No more voters may fail")
+        cluster.wait_healthy()
+
+        with cluster.fault("pause", 1), cluster.fault("pause", 2):
+            show(0, "No quorum", "This node refuses writes", "Nodes 1 and 2 are not answering.")
+            expect(summary).to_contain_text("1 of 3")
+            expect(summary).not_to_contain_text("may fail")
+            report = CliRunner().invoke(status, [f"127.0.0.1:{cluster.client_ports[0]}"]).stdout
+            assert re.search(r"Writes: +REFUSED\n.*\nWhat to do: +Check the process .* of nodes 1 and 2", report)
+            with cluster.fault("pause", 0):
+                expect(state).to_have_text("Unreachable")
+                page.locator("footer").scroll_into_view_if_needed()
+                expect(page.locator("header")).not_to_be_in_viewport()
+                expect(alert.get_by_text("out of date")).to_be_in_viewport(ratio=1)
+                page.screenshot(path=tmp_path / "stale.png")
+        expect(state).to_have_text("Ready")
+        expect(alert).to_be_hidden()
 
 
 def test_running_and_costly_statements_stay_text_and_fit_a_narrow_screen(page, database):

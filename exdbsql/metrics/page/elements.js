@@ -34,21 +34,22 @@ function patch(parent, wanted) {
 
 export const UNKNOWN = "–";
 const NUMBER = new Intl.NumberFormat("en", { maximumFractionDigits: 1 });
+const THREE_DIGITS = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
 
 export const number = (value) => (value === null ? UNKNOWN : NUMBER.format(value));
 export const count = (value, one, many = `${one}s`) => `${number(value)} ${value === 1 ? one : many}`;
 export const capitalized = (text) => text.charAt(0).toUpperCase() + text.slice(1);
 
-function scaled(value, units) {
+function scaled(value, units, format = (amount) => number(amount < 10 ? amount : Math.round(amount))) {
   if (value === null) return UNKNOWN;
   const [unit, size] = Object.entries(units).findLast(([, size], at) => at === 0 || value >= size);
-  const amount = value / size;
-  return `${number(amount < 10 ? amount : Math.round(amount))}\u00a0${unit}`;
+  return `${format(value / size)}\u00a0${unit}`;
 }
 
 export const bytes = (value) => scaled(value, { B: 1, KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30 });
 export const duration = (seconds) => scaled(seconds, { ms: 0.001, s: 1, min: 60, h: 3600, d: 86400 });
-export const latency = (seconds) => (seconds < 0.001 ? scaled(seconds, { µs: 1e-6 }) : duration(seconds));
+// Rounding must add little to the error of a percentile.
+export const latency = (seconds) => scaled(seconds, { µs: 1e-6, ms: 0.001, s: 1, min: 60, h: 3600, d: 86400 }, THREE_DIGITS.format);
 
 export function time(seconds) {
   const date = new Date(seconds * 1000);

@@ -1,11 +1,12 @@
 // Polls the node's status and shows whether the node is ready.
 
-import { drawCharts, record, recordGap } from "./charts.js";
+import { drawCharts } from "./charts.js";
 import { badge, capitalized, count, duration, notice, show, time } from "./elements.js";
 import { backupHasFailed, exchangeName, hasQuarantine, showSections } from "./sections.js";
 import { showNoStatements, showSlowStatements, showStatements } from "./statements.js";
 
 const INTERVAL_MS = 1000;
+const OVERDUE_MS = 2000;
 const TIMEOUT_MS = 5000;
 // Frequent failures would also block the role's SQL logins. A restarted node may refuse a role until it has joined.
 const REFUSED_INTERVAL_MS = 30000;
@@ -18,13 +19,14 @@ const STATEMENTS_INTERVAL_MS = 2000;
 
 const main = document.querySelector("main");
 let name = "exdbsql";
-let takenAt = null;
+let latest = null;
 let areStatementsDue = true;
 
 const request = (url) => fetch(url, { headers: HEADERS, signal: AbortSignal.timeout(TIMEOUT_MS) });
 
 async function poll() {
   let status;
+  const overdue = setTimeout(showNoAnswer, OVERDUE_MS);
   try {
     const response = await request(STATUS_URL);
     if (REFUSALS.includes(response.status)) {
@@ -36,7 +38,9 @@ async function poll() {
     if (response.ok) status = await response.json();
     else showFailure("Unreachable", `The response has HTTP status ${response.status}.`, "The page keeps trying.");
   } catch {
-    showFailure("Unreachable", "This node does not answer.", "Other nodes may be running. The page keeps trying.");
+    showNoAnswer();
+  } finally {
+    clearTimeout(overdue);
   }
   setTimeout(poll, INTERVAL_MS);
   if (status) showStatus(status);
@@ -54,32 +58,35 @@ async function pollStatements() {
 
 function showStatus(status) {
   name = status.cluster ? `${status.database} · node ${status.cluster.node_id}` : status.database;
-  takenAt = status.taken_at;
+  latest = status;
   main.hidden = false;
-  main.classList.remove("stale");
+  document.body.classList.remove("stale");
   const storage = status.durable ? "durable" : "in memory";
-  const uptime = duration(Math.max(1, Math.round(takenAt - status.started_at)));
+  const uptime = duration(Math.max(1, Math.round(status.taken_at - status.started_at)));
   show("name", name);
   show("about", `${capitalized(status.role)} · ${storage} · up ${uptime} · exdbsql ${status.version}`);
-  show("updated", `Updated at ${time(takenAt)}`);
-  showState(status.ready ? "good" : "bad", capitalized(status.why_not_ready || "ready"));
+  show("updated", `Updated at ${time(status.taken_at)}`);
+  showState(...overallState(status));
   show("notices", ...notices(status));
   showSections(status);
   showSlowStatements(status);
-  record(status);
-  drawCharts();
+  drawCharts(status);
+}
+
+function overallState({ ready, why_not_ready, cluster }) {
+  if (!ready) return ["bad", capitalized(why_not_ready)];
+  if (cluster?.verdict.state === "unavailable") return ["bad", `Writes ${cluster.verdict.writes}`];
+  return cluster?.verdict.state === "degraded" ? ["warn", "Degraded"] : ["good", "Ready"];
 }
 
 function* notices(status) {
   const { ready, why_not_ready, cluster, backup, archive, exchanges, sites, discarded_files, failed_tasks } = status;
-  const offline = cluster?.members.filter((member) => member.state === "offline") ?? [];
-  if (!ready) {
-    const detail = cluster?.waits_for ? `It waits for ${cluster.waits_for}.` : "";
-    yield notice("bad", `This node is not ready: ${why_not_ready}.`, detail);
-  } else if (offline.length) {
-    const ids = offline.map((member) => member.node_id).join(", ");
-    const subject = offline.length === 1 ? `Node ${ids} is` : `Nodes ${ids} are`;
-    yield notice("warn", `${subject} offline.`, "The cluster has a quorum and accepts writes.");
+  const { state, effect, cause, remedy } = cluster?.verdict ?? {};
+  if (state === "unavailable") {
+    yield notice("bad", effect, `${cause} ${remedy}`);
+  } else {
+    if (!ready) yield notice("bad", `This node is not ready: ${why_not_ready}.`, "");
+    if (cause) yield notice("warn", cause, `${effect} ${remedy}`);
   }
   for (const warning of status.warnings ?? []) {
     const [headline, ...rest] = warning.split(/(?<=\.) /);
@@ -104,12 +111,16 @@ function* notices(status) {
   }
 }
 
+function showNoAnswer() {
+  showFailure("Unreachable", "This node does not answer.", "Other nodes may be running. The page keeps trying.");
+}
+
 function showFailure(state, headline, advice) {
-  main.classList.add("stale");
-  recordGap();
+  document.body.classList.add("stale");
   showState("bad", state);
-  show("about", takenAt ? `Last answer at ${time(takenAt)}` : "");
-  show("notices", notice("bad", headline, takenAt ? `The figures below are out of date. ${advice}` : advice));
+  const since = latest && time(latest.taken_at);
+  show("about", latest ? `Last answer at ${since}` : "");
+  show("notices", notice("bad", headline, latest ? `The figures are from ${since}, and out of date. ${advice}` : advice));
 }
 
 function showState(tone, text) {
@@ -117,5 +128,5 @@ function showState(tone, text) {
   document.title = `${text} · ${name}`;
 }
 
-addEventListener("resize", drawCharts);
+addEventListener("resize", () => latest && drawCharts(latest));
 poll();

@@ -39,7 +39,7 @@ function clusterCards({ quorum, members, leader, term }) {
   const ranks = members.filter(({ rank }) => rank).map((member) => (member.counts ? member.rank : 0)).join(" + ");
   const margin = quorum.tolerated_failures === null ? "" : `\n${count(quorum.tolerated_failures, "more voter").replace(/^0/, "No")} may fail`;
   const sum = `Ranks ${ranks}\n${quorum.needed_rank} needed${quorum.has_quorum ? margin : ""}`;
-  const tone = quorum.present_rank < quorum.total_rank ? "warn" : "good";
+  const tone = members.some(({ is_available }) => is_available === false) ? "warn" : "good";
   return [
     card("Quorum", `${quorum.present_rank} of ${quorum.total_rank}`, sum, quorum.has_quorum ? tone : "bad"),
     card("Leader", leader === null ? "None" : `Node ${leader}`, `Term ${term}`, leader === null ? "bad" : ""),
@@ -50,10 +50,10 @@ function nodeCards({ connections, tables, memory_limit, disk }) {
   const { active, waiting, idle_in_transaction } = connections;
   const states = `${active - waiting} active, ${waiting} waiting\n${idle_in_transaction} idle in transaction`;
   const total = (field) => tables.reduce((sum, one) => sum + (one[field] ?? 0), 0);
-  const scope = tables.some((one) => one.rows === null) ? " in readable tables" : "";
+  const scope = tables.some((one) => one.rows === null) ? " in readable tables here" : " on this node";
   const limit = memory_limit ? `\nLimit ${bytes(memory_limit)}` : "";
   return [
-    card("Connections", number(connections.total), states),
+    card("Connections to this node", number(connections.total), states),
     card("Table memory", bytes(total("memory_bytes")), count(total("rows"), "row") + scope + limit),
     ...(disk ? [diskCard(disk)] : []),
   ];
@@ -62,7 +62,7 @@ function nodeCards({ connections, tables, memory_limit, disk }) {
 function diskCard({ file_bytes, cache_bytes, cache_hits, cache_misses }) {
   const reads = cache_hits + cache_misses;
   const rate = reads ? `\nHit rate ${Math.round((100 * cache_hits) / reads)}%` : "";
-  return card("Table files", bytes(file_bytes), `Cache ${bytes(cache_bytes)}${rate}`);
+  return card("Table files on this node", bytes(file_bytes), `Cache ${bytes(cache_bytes)}${rate}`);
 }
 
 export const backupHasFailed = (backup) => (backup?.last_failure ?? 0) > (backup?.last_success ?? 0);
@@ -110,10 +110,11 @@ function memberRow(member) {
   ]);
 }
 
-function memberState({ state, silent_s, counts, health }) {
+function memberState({ state, silent_s, counts, health, is_half_connected }) {
+  if (is_half_connected) return badge("bad", "Connected one way");
   if (state !== "active") return badge(state === "offline" ? "bad" : "", capitalized(state));
+  if (silent_s) return badge("bad", `Silent for ${duration(silent_s)}`);
   if (health && health !== "healthy") return badge("bad", capitalized(health));
-  if (silent_s) return badge("warn", `Silent for ${duration(silent_s)}`);
   return counts ? badge("good", "Active") : badge("warn", "Active, not counted");
 }
 

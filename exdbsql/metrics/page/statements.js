@@ -2,7 +2,8 @@
 
 import { badge, capitalized, count, element, latency, muted, notice, show, time } from "./elements.js";
 
-const LISTED_PIDS = 3;
+const LISTED = 3;
+const LOCKS = { tuple: "row lock", relation: "table lock" };
 
 export function showStatements({ scope, omitted_nodes, sessions, unlisted_sessions, hidden_sessions, costliest }) {
   const waiters = new Map(sessions.map(({ pid }) => [pid, sessions.filter((one) => one.blocked_by.includes(pid))]));
@@ -18,7 +19,7 @@ export function showStatements({ scope, omitted_nodes, sessions, unlisted_sessio
     hidden_sessions ? `This role may not see the statements of ${count(hidden_sessions, "session")}.` : "",
   ];
   show("running", ...running, element("p", "muted", remarks.join(" ").trim()));
-  show("scope", scope === "cluster" ? "on all voters" : "on this node");
+  for (const id of ["scope", "locks-scope"]) show(id, scope === "cluster" ? "on all voters" : "on this node");
   const omitted = Object.entries(omitted_nodes).map(([node, reason]) =>
     notice("warn", `The sessions of node ${node} are missing.`, `${capitalized(reason)}.`),
   );
@@ -54,8 +55,8 @@ function* queues(sessions, waiters) {
 }
 
 function pids(all) {
-  const rest = all.length > LISTED_PIDS ? ` and ${all.length - LISTED_PIDS} more` : "";
-  return all.slice(0, LISTED_PIDS).join(", ") + rest;
+  const rest = all.length > LISTED ? ` and ${all.length - LISTED} more` : "";
+  return all.slice(0, LISTED).join(", ") + rest;
 }
 
 function session(one, waiters, className) {
@@ -65,12 +66,23 @@ function session(one, waiters, className) {
     waiters.length && badge("bad", `Blocks ${pids(waiters.map(({ pid }) => pid))}`),
   ];
   const details = [
+    ...one.awaits.slice(0, LISTED).map(awaitedLock),
     one.state && one.state + (one.state_s === null ? "" : ` for ${latency(one.state_s)}`),
     one.transaction_s > one.state_s && `transaction ${latency(one.transaction_s)}`,
     origin(one),
     one.application && element("bdi", "", one.application),
   ];
-  return statement([element("b", "", title), ...badges], details, one.query, className);
+  const article = statement([element("b", "", title), ...badges], details, one.query, className);
+  if (waiters.length) {
+    const label = `${one.state === "active" ? "Current" : "Last"} statement. An earlier one may have taken the lock.`;
+    article.lastChild.before(element("p", "muted", label));
+  }
+  return article;
+}
+
+function awaitedLock({ type, table }) {
+  const kind = LOCKS[type] ?? `${type} lock`;
+  return table === null ? kind : [`${kind} on `, element("bdi", "locked", table)];
 }
 
 function costlyStatement(one) {
