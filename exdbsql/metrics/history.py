@@ -1,6 +1,6 @@
 """The last minutes of a node's throughput, latency and lag, for the charts of the status page.
 
-A task reads the node's counters once a second. Statements do no work for it. The readings take less than 1 MB.
+A task reads the node's counters once a second. Statements do no work for it. The readings take about 1 MB.
 """
 
 from array import array
