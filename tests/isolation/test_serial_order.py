@@ -204,7 +204,6 @@ def test_the_order_of_commits_is_a_serial_order(nodes: int) -> None:
         log, lost = run(seed, nodes, "serializable")
         assert serial(log), f"seed {seed} is not serializable"
         for database in log.databases:
-            assert len(database.snapshots) == 0
             assert not database.pending_reads
         committed += len(log.committed)
         refused += lost

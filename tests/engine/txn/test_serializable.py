@@ -279,7 +279,7 @@ def test_an_old_transaction_finds_changes_without_keeping_their_rows(db: Databas
     txn = db.begin(isolation=SERIALIZABLE)
     txn.get(db.tables["t"], 1)
     for number in range(200):
-        write(db, "t", (changed_key, f"changed {number}", number))
+        write(db, "t", (changed_key, f"changed {number}", 1000 + number))
     assert db.tables["t"].storage.old_bytes() < 40 * 500
     writing(txn).insert(db.tables["log"], ("x",))
     writing(txn).end_statement()
