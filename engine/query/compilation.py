@@ -75,7 +75,6 @@ from exdbsql.schema.model.partitioning.partition_tree import keys_from_rows, key
 from exdbsql.schema.model.withheld_tables import require_rows
 from exdbsql.schema.syntax.parse import Placeholders, parse_statement
 from exdbsql.schema.types.sql_types import TEXT
-from exdbsql.schema.versioning.overrides import has_current_rules
 
 Given = ParameterTypes | VariableUses
 """What decides the types of a statement's parameters, besides their context."""
@@ -282,7 +281,7 @@ def _plan(
 ) -> _Planned:
     text, given, layout, values = source
     is_stored = isinstance(given, VariableUses) and given.variables.is_stored_text
-    if has_current_rules() and not isinstance(given, VariableUses):
+    if not isinstance(given, VariableUses):
         check_tokens(text)
     parsed = parse_statement(text, in_routine=isinstance(given, VariableUses), is_new=not is_stored)
     if isinstance(given, VariableUses):
@@ -294,7 +293,7 @@ def _plan(
         context.layout, context.lifted_values, context.names = layout, values, visible
         for slot, t in zip(context.slots[len(literals) :], given, strict=False):
             slot.type, slot.given = t, t is not None
-    if has_current_rules() and not context.is_isolated:  # Otherwise a node may be applying a log entry.
+    if not context.is_isolated:  # The routines of an index also run while a log entry is applied.
         context.expansion = Expansion(parsed.tree, context.names)
     context.functions, context.aggregates = planner.user_functions.functions, planner.user_functions.aggregates
     statistics = DatabaseStatistics(database, context, execution, pinnable)

@@ -10,8 +10,9 @@ divided into *parts*, which are compiled one at a time:
 3. The variables of enclosing comprehensions become arguments of a part.
 4. A variable that only one part mentions is local to that part. It does not keep its value between two runs of the part.
 
-Only the text is examined, because parsing it whole would hold the GIL too. The source has no strings or comments. Each
-statement has one line, and binary operators and keywords stand between single spaces.
+Only the text is examined, because parsing it whole would hold the GIL too. The source has no strings or comments. No
+line continues on the next, and binary operators and keywords stand between single spaces. A line with a semicolon stays
+whole.
 """
 
 from __future__ import annotations
@@ -210,7 +211,7 @@ class _Divider:
         if definition := _DEFINITION.fullmatch(text):
             return [head, *_lines(number, inner, f"return {self._nested(definition[1], body)}")]
         outline, self._number = _outline(text), number
-        if found := _HEAD.match(outline) or _VALUE.match(outline):
+        if ";" not in text and (found := _HEAD.match(outline) or _VALUE.match(outline)):
             start, stop = found.span(1)
             if rest := text[found.end() :]:
                 body = _lines(number, inner, rest)

@@ -38,7 +38,6 @@ from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.operators import OTHER
 from exdbsql.schema.syntax.parse import parse_query
 from exdbsql.schema.syntax.spans import Span, operand_start, operator_site
-from exdbsql.schema.versioning.overrides import has_current_rules
 
 _ATOMS: Final = (
     syntax.ColumnRef,
@@ -67,7 +66,7 @@ def with_bound_definitions(
     """
 
     def rewrite(new: StoredText, known: Dictionary) -> str:
-        if new.place == "query" and known.views and has_current_rules():
+        if new.place == "query" and known.views:
             check_views(parse_query(new.text), Names(known, STORED_PATH))
         if (bare_name(new.member), new.text) in copied or not _may_depend_on(author.names, new):
             return new.text

@@ -82,6 +82,7 @@ BODIES = {
         "    return count",
     ],
     "unassigned": ["    if x == 3:", *steps("v% = %", 2), f"    return [{each('v% if x == 3 else x')}]"],
+    "semicolons": [f"    a = [{each('x')}]; seen(a)", *steps("if x == %: seen(x); return a")],
     "long condition": [f"    if {each('x == %', ' or ')}: x = None", "    return x"],
 }
 
