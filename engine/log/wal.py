@@ -817,7 +817,7 @@ def _delete_obsolete(path: Path) -> None:
     try:
         path.unlink(missing_ok=True)
     except PermissionError as problem:
-        log.warning("%s is obsolete, but stays until a later checkpoint: %s", path, problem.strerror)
+        log.info("%s is obsolete, but stays until a later checkpoint: %s", path, problem.strerror)
 
 
 def _lost_end(end: int, synced: int) -> str:

@@ -1,6 +1,5 @@
 """Uses an embedded durable database in the current folder, with or without rocksdict. It needs only exdbsql."""
 
-import logging
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -63,7 +62,6 @@ with ExitStack() as readers:  # as of a virus scanner or a backup program
     old = [*Path("data").glob("*.wal"), *Path("data").glob("*.checkpoint")]
     for path in old:
         readers.enter_context(path.open("rb"))
-    logging.disable(logging.WARNING)
     for _ in range(2):
         with exdbsql.connect("data") as con:
             con.autocommit = True

@@ -529,6 +529,7 @@ def test_obsolete_files_that_are_open_on_windows_stay_until_the_next_checkpoint(
     def refuse(path, **_):
         raise PermissionError(errno.EACCES, "the file is being used by another process", path)
 
+    caplog.set_level("INFO")
     log = new(folder)
     log.append(b"superseded")
     with monkeypatch.context() as windows:
