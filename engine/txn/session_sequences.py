@@ -4,6 +4,7 @@ Names use regclass syntax: ``seq``, ``"Seq"``, ``public.seq``.
 """
 
 from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager
 from copy import copy
 from dataclasses import field
 from itertools import islice
@@ -104,6 +105,7 @@ class SessionValues:
         last: the id of the sequence used last.
         last_copy: the result of `copy`. Whatever changes the state sets it to None.
         locker: the session's row locks, if any.
+        reserving: sets so many bytes aside for a block, or raises 53200. It is None without a limit on the process.
         lock_table: locks a table that a row of the running statement needs, if it takes locks. Its arguments are the
             store, the mode and the IDs to lock.
         host: runs the session's routines. It is None without a session.
@@ -128,6 +130,7 @@ class SessionValues:
     is_seeded: bool = False
     last: int | None = None
     locker: RowLocker | None = None
+    reserving: Callable[[int, str], AbstractContextManager[object]] | None = None
     lock_table: Callable[[Any, int, tuple[int, ...]], None] | None = None
     host: RoutineHost | None = None
     settings: SessionSettings | None = None

@@ -235,6 +235,14 @@ class Transaction(Reads):
             self._check_writable(store)
         if not rows:
             return
+        size = 0 if store.size_of is None else store.size_of_rows([*filter(None, rows.values())])
+        if size > spilling.BULK_BYTES:
+            with spilling.room_to_spill(self, store, size):
+                self._buffer(store, rows, moves_rows, size)
+        else:
+            self._buffer(store, rows, moves_rows, size)
+
+    def _buffer(self, store: StoredTable, rows: dict[Key, Row | None], moves_rows: bool, size: int) -> None:
         if len(rows) >= BULK:
             untrack_rows(rows.values())
         if store in self.by_table:
@@ -252,7 +260,6 @@ class Transaction(Reads):
                 self.journal.append((Overlay.restore, overlay, rows, {}))
             self.by_table[store] = overlay
         if store.size_of is not None:
-            size = store.size_of_rows([*filter(None, rows.values())])
             if store.is_on_disk:
                 size = max(size, spilling.replaced_bytes(store, len(rows)))
         elif len(overlay.writes) > overlay.measured + spilling.UNMEASURED_ROWS or self.has_spilled:

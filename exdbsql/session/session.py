@@ -153,6 +153,8 @@ class Session:
             self.pid, self.settings, block, plans, self.consistency, database.statistics
         )
         self.reservation = Reservation(database.watch.reservations, self.cancellation)
+        if self.reservation.is_limited:
+            block.given_values.reserving = self.reservation.holding
         committer = Committer(
             self.settings, block, locks, guard, timer, self.consistency, plans.check_commit, self.reservation
         )

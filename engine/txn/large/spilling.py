@@ -10,6 +10,7 @@ A load into a partitioned table has one write buffer for each leaf.
 """
 
 from collections.abc import Callable, Iterable
+from contextlib import AbstractContextManager, nullcontext
 from itertools import islice
 from typing import TYPE_CHECKING, Final
 from weakref import WeakKeyDictionary
@@ -40,6 +41,7 @@ _GRACE: Final = 4
 """Rows for a table that stays in memory may take so many times `spill_bytes`. They would only be read back."""
 _EARLY_BYTES: Final = 8 << 20
 """More memory gains nothing for rows that go to disk anyway."""
+_COPIES: Final = 3
 _SAMPLE_STEP: Final = 13
 
 Measure = Callable[[Iterable[Row]], int]
@@ -92,6 +94,14 @@ def must_spill(database: EngineState, table: Table, size: int) -> bool:
         return True
     replaceable = 0 if store is None else bytes_in_memory(store)
     return placement.wants_disk(table, size - replaceable)
+
+
+def room_to_spill(txn: Transaction, store: StoredTable, size: int) -> AbstractContextManager[object]:
+    """Reserve the memory for the copies that spilling makes of new rows. No limit can interrupt that step."""
+    reserving = txn.given_values.reserving
+    if reserving is None or not txn._database.placement.allows_disk(store.definition):
+        return nullcontext()
+    return reserving(_COPIES * size, "a write")
 
 
 def spill_table(txn: Transaction, store: StoredTable) -> None:

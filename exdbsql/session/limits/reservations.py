@@ -4,13 +4,15 @@ The watchdog only sees memory that is already in use, and it cannot interrupt a 
 take such steps together could therefore pass the node's limit. They reserve the memory first:
 
 1. Input of at most `LARGE_BYTES` needs no reservation. Neither does the work for other nodes.
-2. A reservation succeeds if it fits beside the present size of the process and all other reservations.
+2. A reservation succeeds if it fits beside the present size of the process and all other reservations. On a nearly full node,
+   a ninth of the limit remains for all reservations together, so that ordinary writes go on.
 3. Otherwise the session waits for the others, at most for `WAIT_S`. It then fails with 53200, and at once if it is alone.
 4. A client that sends slowly holds its reservation for `HOLD_S`. Afterwards it counts only while the node handles a piece.
 """
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import partial
 from math import inf
 from time import monotonic
 from typing import Final
@@ -26,6 +28,7 @@ from exdbsql.session.limits.process_memory import resident_bytes
 WAIT_S: Final = 10.0
 HOLD_S: Final = 3.0
 _POLL_S: Final = 0.02
+_SPARE: Final = 1 / 9
 
 
 class Reservations:
@@ -47,7 +50,9 @@ class Reservations:
 
     def _take(self, reservation: Reservation, size: int) -> bool:
         with self._lock:
-            if resident_bytes() + self.bytes_beside(reservation) + size > self.limit_bytes:
+            resident, limit = resident_bytes(), self.limit_bytes
+            room = limit - resident if resident > limit * (1 + _SPARE) else max(limit - resident, limit * _SPARE)
+            if self.bytes_beside(reservation) + size > room:
                 return False
             reservation.size, reservation.lapses_at, self._held[reservation] = size, inf, None
             return True
@@ -85,7 +90,7 @@ class Reservation:
             return
         is_first = not self.size
         if not self._node._take(self, size):
-            self._running.wait(self._wait, size, subject)
+            fibers.within_statement(partial(self._running.wait, self._wait, size, subject))
         if is_first:
             self._taken_at = monotonic()
 

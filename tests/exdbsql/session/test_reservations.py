@@ -158,3 +158,15 @@ def test_decoding_in_steps_accepts_exactly_one_value():
     for wrong in data[:-1], data + b"\0":
         with pytest.raises(ProtocolError, match="cannot unpack"):
             codec.unpack_rows(wrong, in_steps=True)
+
+
+@pytest.mark.parametrize(("resident", "most"), [(40, 50), (85, 10), (99, 10), (101, 0)])
+def test_a_nearly_full_node_keeps_some_room(monkeypatch, resident, most):
+    monkeypatch.setattr(reservations, "resident_bytes", lambda: resident * MB)
+    monkeypatch.setattr(reservations, "WAIT_S", 0)
+    node = reservations.Reservations()
+    node.limit_bytes = 90 * MB
+    if most:
+        other_session(node, most * MB - 1)
+    with pytest.raises(exdb.OperationalError, match="cannot spare"):
+        other_session(node, MB)
