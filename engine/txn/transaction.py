@@ -237,7 +237,7 @@ class Transaction(Reads):
             return
         size = 0 if store.size_of is None else store.size_of_rows([*filter(None, rows.values())])
         if size > spilling.BULK_BYTES:
-            with spilling.room_to_spill(self, store, size):
+            with spilling.room_to_spill(self, store, size, len(rows)):
                 self._buffer(store, rows, moves_rows, size)
         else:
             self._buffer(store, rows, moves_rows, size)

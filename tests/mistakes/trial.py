@@ -16,7 +16,7 @@ def run_trial(folder, seconds, seed, names=(), cap_mb=CAP_MB):
     """Return the outcome of each mistake."""
     random, outcomes = Random(seed), []
     with capped_cluster(folder, cap_mb) as cluster:
-        subprocess.run(["pgbench", "--initialize", "--quiet", cluster.url(0)], check=True, capture_output=True)
+        subprocess.run(["pgbench", "--initialize", "--quiet", cluster.url(0)], check=True)
         with cluster.connect(0) as connection:
             for sql in SCHEMA.split(";"):
                 connection.execute(sql)
@@ -25,7 +25,7 @@ def run_trial(folder, seconds, seed, names=(), cap_mb=CAP_MB):
         try:
             while time.monotonic() < end:
                 outcomes.append(_make(cluster, random.choice(names or [*KINDS]), Random(random.random())))
-                assert cluster.terms() == terms, "the nodes have held an election"
+                assert cluster.terms() == terms, "an election:\n" + "\n".join(map(cluster.log, cluster.nodes))
                 for bench in benches:
                     assert bench.poll() is None, bench.communicate()[0]
         finally:

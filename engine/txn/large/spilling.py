@@ -96,12 +96,12 @@ def must_spill(database: EngineState, table: Table, size: int) -> bool:
     return placement.wants_disk(table, size - replaceable)
 
 
-def room_to_spill(txn: Transaction, store: StoredTable, size: int) -> AbstractContextManager[object]:
-    """Reserve the memory for the copies that spilling makes of new rows. No limit can interrupt that step."""
+def room_to_spill(txn: Transaction, store: StoredTable, size: int, count: int) -> AbstractContextManager[object]:
+    """Reserve the memory for the copies that spilling makes of each batch of new rows. No limit can interrupt that."""
     reserving = txn.given_values.reserving
     if reserving is None or not txn._database.placement.allows_disk(store.definition):
         return nullcontext()
-    return reserving(_COPIES * size, "a write")
+    return reserving(_COPIES * size * min(count, BATCH_KEYS) // count, "a write")
 
 
 def spill_table(txn: Transaction, store: StoredTable) -> None:
