@@ -205,7 +205,9 @@ class ScheduledConnection[Input](asyncio.Protocol, ABC):
             if self._farewell is not None:
                 self._refuse_queue(self._farewell)
             elif self._queue and self._may_serve:
-                self._fibers.begin(self._serve, self._queue.popleft())
+                received = self._queue.popleft()
+                self._read_if_room()
+                self._fibers.begin(self._serve, received)
             else:
                 self._read_if_room()
         if self._queue and self._is_queue_above(1):
@@ -239,6 +241,7 @@ class ScheduledConnection[Input](asyncio.Protocol, ABC):
                 if not (self._queue and self._may_serve):
                     break
                 received = self._queue.popleft()
+                self._read_if_room()  # A cancel or a ping must get through while this input runs.
         except Exception:  # an internal error, which the fiber logs
             self.cut_off()
             self._running, self._is_running = None, False

@@ -121,7 +121,7 @@ class DiskStore(DiskRows):
         generations = [self._contents, *(one.contents for one in self._contents.past)]
         return sum(chains_bytes(one.versions.chains, one._size_of) for one in generations)
 
-    def prune(self, floor: int | None) -> bool:
+    def prune(self, floor: int | None, is_urgent: bool = False) -> bool:
         contents = self._contents
         if contents.has_past:
             contents.past = [one for one in contents.past if floor is not None and one.end > floor]

@@ -1,7 +1,7 @@
 """The storage interface for a table in memory, and its commits. :mod:`.rows` describes the data."""
 
 from collections.abc import Callable, Collection, Iterable, Mapping
-from itertools import compress, islice, repeat
+from itertools import compress, filterfalse, islice, repeat
 from operator import is_not, not_
 from sys import getsizeof
 from typing import Any, Final
@@ -41,7 +41,6 @@ from exdbsql.schema.memory.lazy_free import LARGE, Footprint, free_lazily
 
 _SAMPLED_ROWS: Final = 8
 _GONE_STEP: Final = 1000
-_GONE_BYTES: Final = 200
 
 
 class MemoryStore(MemoryRows):
@@ -241,9 +240,9 @@ class MemoryStore(MemoryRows):
             return
         smaller, larger = (chains, linked) if len(chains) < len(linked) else (linked, chains)
         chained = list(filter(larger.__contains__, smaller))
-        if preimage is keys and 0 < len(chained) < len(keys):  # The first changes must not keep the other rows alive.
-            first: dict[Key, Any] = dict(keys)
-            preimage = {key: first.pop(key) for key in chained}
+        if type(preimage) is dict and len(preimage) // 2 <= len(chained) < len(keys):
+            # Thinning will drop the rows of the chained keys. The links of the other keys must not keep them alive.
+            first = {key: preimage[key] for key in filterfalse(chains.__contains__, preimage)}
             linked = dict.fromkeys(keys, longer(None, version, first))
         former = list(map(chains.__getitem__, chained))
         distinct = dict(zip(map(id, former), former, strict=True))
@@ -291,12 +290,12 @@ class MemoryStore(MemoryRows):
 
     # Pruning, under the commit lock
 
-    def prune(self, floor: int | None) -> bool:
+    def prune(self, floor: int | None, is_urgent: bool = False) -> bool:
         """A sweep visits all chains, so it waits until enough commits and calls have added to `_credit`."""
         if floor is not None and floor < self.table.changed_at:
             self._credit += 8
             is_futile = self._spent and floor < self._spent[0][0]  # Nearly all chains would stay.
-            if not is_futile and floor > self._swept_floor and self._credit >= len(self._chains):
+            if not is_futile and floor > self._swept_floor and (is_urgent or self._credit >= len(self._chains)):
                 self._sweep(floor)
             return False
         chains, self._chains, self.table.moves = self._chains, {}, []
@@ -332,8 +331,9 @@ class MemoryStore(MemoryRows):
         return len(self._rewrites) >= self._rewrites.due_at
 
     def thin(self, is_read: Callable[[int, int], bool]) -> None:
-        """The values of computed indexes stay, because finding the needed ones would evaluate expressions."""
+        """It also drops the unseen values of plain indexes. For other indexes, that would evaluate expressions."""
         self._gone_credit -= self._rewrites.thin(self._chains, is_read)
+        # An entry of `_spent` keeps the rows that its commit has replaced. The chains keep those that a reader needs.
         begins = [-1, *(version for version, _ in self._spent)]
         self._spent = [one for begin, one in zip(begins, self._spent, strict=False) if is_read(begin, one[0])]
         if self._gone_credit < -_GONE_STEP:
@@ -341,8 +341,8 @@ class MemoryStore(MemoryRows):
             self._gone_credit = sum(one.keep_gone(lambda key: old_rows(key, self._chains.get(key))) for one in plain)
 
     def old_bytes(self) -> int:
-        gone = sum(index.gone_count() for index in self.table.secondary_indexes())
-        return chains_bytes(self._chains, self.table.size_of) + gone * _GONE_BYTES
+        gone = sum(index.gone_bytes() for index in self.table.secondary_indexes())
+        return chains_bytes(self._chains, self.table.size_of) + gone
 
     def check(self) -> None:
         if not self.is_converting and self.table.size != self.table.size_of_rows(self._rows.values()):

@@ -16,9 +16,10 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from functools import cache, partial
 from itertools import compress, pairwise
 from operator import is_not, itemgetter, ne
-from sys import maxsize
+from sys import getsizeof, maxsize
 from typing import TYPE_CHECKING, Any, ClassVar, Final
 
+from exdbsql.engine.mvcc.base.atomic import last_of
 from exdbsql.engine.mvcc.base.keys import KeyOrder, KeyPart, has_null, value_reader
 from exdbsql.engine.mvcc.base.row_sizes import KEY_ENTRY_BYTES
 from exdbsql.engine.mvcc.base.sorted_set import Bound, SortedBlocks
@@ -50,6 +51,8 @@ Moves = tuple[list[Key], list[Row], list[Row]]
 
 Gone = dict[Any, dict[Key, int]]
 
+_SAMPLED_VALUES: Final = 200
+_BUCKET_BYTES: Final = 260
 _MOST_EXAMINED: Final = 100_000
 """`keep_gone` holds the commit lock, so it skips an index with more removed entries."""
 
@@ -380,6 +383,13 @@ class Index:
     def gone_count(self) -> int:
         """The number of removed entries that it keeps for older snapshots. Any thread may ask."""
         return sum(map(len, list(self._gone.values()))) + sum(one[2] for one in self._gone_in_bulk)
+
+    def gone_bytes(self) -> int:
+        """Estimate the memory of those entries, from the newest values. Any thread may ask."""
+        sample = last_of(self._gone, _SAMPLED_VALUES)
+        parts = [part for value in sample for part in (value if type(value) is tuple else (value,))]
+        value_bytes = sum(map(getsizeof, parts)) // (len(sample) or 1)
+        return len(self._gone) * (_BUCKET_BYTES + value_bytes) + self.gone_count() * KEY_ENTRY_BYTES
 
 
 class PrimaryIndex(Index):

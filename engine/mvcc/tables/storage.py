@@ -250,8 +250,11 @@ class Storage(Shortcuts, Protocol):
     def thin(self, is_read: Callable[[int, int], bool]) -> None:
         """Drop the versions between the open snapshots. `is_read` is a `Readers.overlap_test`."""
 
-    def prune(self, floor: int | None) -> bool:
-        """Drop versions that no snapshot from `floor` on needs, or all for None. Return whether none are left."""
+    def prune(self, floor: int | None, is_urgent: bool = False) -> bool:
+        """Drop versions that no snapshot from `floor` on needs, or all for None. Return whether none are left.
+
+        A store may postpone costly work, unless that `is_urgent`.
+        """
 
     def load(self, rows: Mapping[Key, Row]) -> None:
         """Import the rows of a table that no reader knows yet. The caller gives them up, and builds the indexes."""

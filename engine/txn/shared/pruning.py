@@ -38,6 +38,8 @@ CHANGES_PER_SNAPSHOT: Final = 16
 """A release visits every snapshot. It waits for so many changed rows, so its cost for each is constant."""
 
 _MANY_INTERVALS: Final = 8
+_MOVE_BYTES: Final = 80
+"""One key in `StoredTable.moves`."""
 
 
 class Pruner:
@@ -93,18 +95,13 @@ class Pruner:
             self.convert_some(next(iter(self.converting)))
 
     def prune_tables(self, *, is_urgent: bool = False) -> None:
-        """Drop the row versions before the oldest floor. The caller holds the commit lock.
-
-        A table may postpone a costly sweep, unless that `is_urgent`.
-        """
+        """Drop the row versions before the oldest floor. The caller holds the commit lock."""
         floor = self._snapshots.oldest_floor() if self._snapshots.holders else None
         kept: dict[StoredTable, None] = {}
         for store in self.unpruned:
             if store.former is not None:
                 store.forget_formers(floor)
-            if is_urgent:
-                store.storage.keep_versions(store.version_count())
-            if not store.storage.prune(floor) or store.former is not None:
+            if not store.storage.prune(floor, is_urgent) or store.former is not None:
                 kept[store] = None
         self.unpruned = kept
 
@@ -120,7 +117,10 @@ class Pruner:
         """Estimate the memory that only old snapshots need. Any thread may ask."""
         tables = list(self.unpruned)
         replaced = {earlier for table in tables for earlier in table.replaced_tables()}
-        return sum(one.size for one in replaced) + sum(one.storage.old_bytes() for one in {*tables, *replaced})
+        size = sum(one.size for one in replaced)
+        for table in {*tables, *replaced}:
+            size += table.storage.old_bytes() + _MOVE_BYTES * sum(len(keys) + 2 for _, keys in table.moves[:])
+        return size
 
     def convert_some(self, store: StoredTable, least: int = 0) -> None:
         """Rewrite some rows of a table in `converting`, and move it to the end. The caller holds the commit lock."""

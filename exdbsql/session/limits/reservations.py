@@ -4,13 +4,16 @@ The watchdog only sees memory that is already in use, and it cannot interrupt a 
 take such steps together could therefore pass the node's limit. They reserve the memory first:
 
 1. Input of at most `LARGE_BYTES` needs no reservation. Neither does the work for other nodes.
-2. A reservation succeeds if it fits beside the present size of the process and all other reservations. On a nearly full node,
-   a ninth of the limit remains for all reservations together, so that ordinary writes go on.
-3. Otherwise the session waits for the others, at most for `WAIT_S`. It then fails with 53200, and at once if it is alone.
-4. A client that sends slowly holds its reservation for `HOLD_S`. Afterwards it counts only while the node handles a piece.
+2. A reservation succeeds if the process and all reservations stay within the limit.
+3. So that ordinary writes go on in a nearly full node, reservations of `_SPARE` in all can pass that limit. The process
+   and they can then exceed it by twice as much.
+4. A session that does not fit waits for the others, at most for `WAIT_S`. It then fails with 53200, and at once if it is
+   alone.
+5. The reservation for a message lapses after `HOLD_S`, because its client may stall, or its statement may wait for a
+   lock. What it has used by then is part of the process. Its later parts, its writes and its commit reserve again.
 """
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
 from math import inf
@@ -29,6 +32,7 @@ WAIT_S: Final = 10.0
 HOLD_S: Final = 3.0
 _POLL_S: Final = 0.02
 _SPARE: Final = 1 / 9
+"""A share of the limit, which is 90% of the node's memory. It is thus a tenth of that memory."""
 
 
 class Reservations:
@@ -50,9 +54,8 @@ class Reservations:
 
     def _take(self, reservation: Reservation, size: int) -> bool:
         with self._lock:
-            resident, limit = resident_bytes(), self.limit_bytes
-            room = limit - resident if resident > limit * (1 + _SPARE) else max(limit - resident, limit * _SPARE)
-            if self.bytes_beside(reservation) + size > room:
+            free, spare = self.limit_bytes - resident_bytes(), self.limit_bytes * _SPARE
+            if self.bytes_beside(reservation) + size > max(free, min(spare, free + 2 * spare)):
                 return False
             reservation.size, reservation.lapses_at, self._held[reservation] = size, inf, None
             return True
@@ -68,7 +71,7 @@ class Reservation:
 
     def __init__(self, node: Reservations, running: Cancellation) -> None:
         self.size, self.lapses_at = 0, inf
-        self._node, self._running, self._taken_at = node, running, 0.0
+        self._node, self._running, self._first_lapse = node, running, 0.0
 
     @property
     def is_limited(self) -> bool:
@@ -80,19 +83,22 @@ class Reservation:
         return size <= self.size and monotonic() < self.lapses_at
 
     def reserve(self, size: int, subject: str) -> None:
-        """Hold at least `size` bytes until `release`. `subject` names their use in the error.
+        """Set aside at least `size` bytes for a message, until `release` or rule 5. `subject` names it in the error.
 
         Raises:
             OperationalError: they do not fit (53200), or the wait is cancelled (57014).
         """
+        is_first = not self.size
+        self._acquire(size, subject)
+        self.lapses_at = monotonic() + HOLD_S
+        if is_first:
+            self._first_lapse = self.lapses_at
+
+    def _acquire(self, size: int, subject: str) -> None:
         if self.covers(size):
             self.lapses_at = inf
-            return
-        is_first = not self.size
-        if not self._node._take(self, size):
+        elif not self._node._take(self, size):
             fibers.within_statement(partial(self._running.wait, self._wait, size, subject))
-        if is_first:
-            self._taken_at = monotonic()
 
     def _wait(self, size: int, subject: str) -> None:
         node, deadline, self.lapses_at = self._node, monotonic() + WAIT_S, 0.0  # Two waiters must not block each other.
@@ -108,8 +114,8 @@ class Reservation:
                 is_trimmed = True
 
     def suspend(self) -> None:
-        """Note that the session waits for more input (rule 4)."""
-        self.lapses_at = min(self.lapses_at, self._taken_at + HOLD_S)
+        """Note that the session waits for more of the message. A slow client then keeps nothing between its parts."""
+        self.lapses_at = min(self.lapses_at, self._first_lapse)
 
     def release(self) -> None:
         """Give the memory back. This takes no lock, so a finalizer may call it."""
@@ -120,13 +126,16 @@ class Reservation:
 
     @contextmanager
     def holding(self, size: int, subject: str) -> Iterator[None]:
-        """Like `reserve`, for one block. A reservation from before it stays."""
-        end: Callable[[], object] = bool if self.size else self.release
+        """Like `reserve`, for exactly one block. A reservation from before it goes on afterwards."""
+        size_before, lapses_at = self.size, self.lapses_at
         try:
-            self.reserve(size, subject)
+            self._acquire(size, subject)
             yield
         finally:
-            end()
+            if size_before:
+                self.size, self.lapses_at = min(self.size, size_before), lapses_at
+            else:
+                self.release()
 
 
 def _no_room(size: int, subject: str) -> OperationalError:

@@ -55,7 +55,7 @@ def lengths(client):
 
 def other_session(room, size):
     other = Reservation(room, Cancellation())
-    other.reserve(size, "a test")
+    other._acquire(size, "a test")
     return other
 
 
@@ -93,13 +93,25 @@ def test_the_wait_for_room_is_limited(client, room, monkeypatch):
     other.release()
 
 
-def test_a_client_that_stalls_within_a_message_keeps_no_reservation(client, room, monkeypatch):
+def test_the_reservation_of_a_stalled_or_blocked_message_lapses(client, room, monkeypatch):
     monkeypatch.setattr(reservations, "HOLD_S", 0.05)
-    other = other_session(room, COPIES * MB)
-    other.suspend()
+    other = Reservation(room, Cancellation())
+    other.reserve(COPIES * MB, "a test")
     insert(client, FITS)
     assert lengths(client) == [len(FITS)]
     other.release()
+
+
+def test_a_request_that_has_waited_for_memory_can_be_cancelled(service, room):
+    other = other_session(room, COPIES * MB)
+    with closing(exdb.connect(f"exdb://exdb@{service.address}/test")) as client, ThreadPoolExecutor(1) as pool:
+        (link,) = service.links
+        running = pool.submit(client.execute, "SELECT pg_sleep(1000), length(?)", ["x" * 550_000])
+        eventually(lambda: not link._may_read)
+        other.release()
+        eventually(lambda: link._running and link._running[1] == "execute")
+        client.cancel()
+        assert running.exception().sqlstate == "57014"
 
 
 @pytest.mark.parametrize(
@@ -160,7 +172,7 @@ def test_decoding_in_steps_accepts_exactly_one_value():
             codec.unpack_rows(wrong, in_steps=True)
 
 
-@pytest.mark.parametrize(("resident", "most"), [(40, 50), (85, 10), (99, 10), (101, 0)])
+@pytest.mark.parametrize(("resident", "most"), [(40, 50), (85, 10), (99, 10), (105, 5), (111, 0)])
 def test_a_nearly_full_node_keeps_some_room(monkeypatch, resident, most):
     monkeypatch.setattr(reservations, "resident_bytes", lambda: resident * MB)
     monkeypatch.setattr(reservations, "WAIT_S", 0)

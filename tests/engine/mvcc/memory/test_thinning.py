@@ -81,3 +81,26 @@ def test_readers_of_all_ages_see_their_rows_after_each_thinning(database, monkey
         assert sorted(found) == [row for row in rows if row[1] == state]
         states = reader.execute("SELECT state FROM t ORDER BY state LIMIT 9").fetchall()
         assert states == sorted(row[1:2] for row in rows)[:9]
+
+
+@pytest.mark.memory_store
+def test_one_new_key_does_not_keep_the_rows_of_a_large_commit(database):
+    storage = database.engine.tables["t"].storage
+    storage._lengthen_chains(100, {1: None, 2: None}, {1: (1,), 2: (2,)})
+    storage._lengthen_chains(101, dict.fromkeys([1, 2, 3, 4]), {1: (10,), 2: (20,), 3: (3,)})
+    assert storage._chains[3][1] == storage._chains[4][1] == {3: (3,)}
+    assert [versions.row_at(key, storage._chains[key], None, 100) for key in range(1, 5)] == [(10,), (20,), (3,), None]
+
+
+@pytest.mark.memory_store
+@pytest.mark.parametrize(
+    ("step", "least"),
+    [(f"UPDATE t SET body = {BODY}", 40 * 3200), ("UPDATE t SET id = -id", 40 * 100), ("TRUNCATE t; FILL", 40 * 3200)],
+)
+def test_all_that_a_snapshot_keeps_is_counted(database, step, least):
+    idle, writer = connect(database), connect(database)
+    writer.execute("CREATE INDEX ON t (body) WHERE state > 0")
+    run_script(idle, BEGIN.format("REPEATABLE READ"))
+    for _ in range(20):
+        run_script(writer, step.replace("FILL", f"INSERT INTO t SELECT g, g, {BODY} FROM generate_series(1, 40) g"))
+    assert 18 * least < database.engine.pruner.old_bytes() < 80 * least
