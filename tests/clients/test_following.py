@@ -764,3 +764,30 @@ def test_wrong_usage(arguments, message):
         [sys.executable, "-m", "exdbsql", "import", *arguments], capture_output=True, text=True, check=False
     )
     assert (done.returncode, message in done.stderr) == (2, True), done.stderr
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("megabytes", "correction"),
+    [(12, "UPDATE bare SET b = 'short'"), (33, "DELETE FROM bare WHERE a = 1")],
+    ids=["refused at commit", "refused on arrival"],
+)
+def test_an_oversized_row_is_set_aside_until_the_source_corrects_it(new_move, tmp_path, megabytes, correction):
+    cluster = LocalCluster.create(tmp_path / "cluster", 1)
+    cluster.environment["EXDBSQL_DATABASE_MEMORY"] = "256MB"
+    with cluster:
+        move, large = new_move(cluster.url(0)), f"repeat('x', {megabytes} << 20)"
+        sql(move.source, f"{SMALL}; CREATE TABLE bare (a int, b text); ALTER TABLE bare REPLICA IDENTITY FULL")
+        process = move.follow()
+        sql(move.source, f"UPDATE t SET v = {large} WHERE k = 1; INSERT INTO t VALUES (3, 'c')")
+        move.wait(process, lambda: "table public.t, key (k)=(1): the row is too large" in process.output())
+        sql(move.source, f"INSERT INTO bare VALUES (1, {large}), (3, 'small')")
+        move.wait(process, lambda: "cannot store 2 rows" in process.output())
+        process.kill()
+        process.wait()
+        assert sql(move.target, "SELECT k FROM t UNION ALL SELECT a FROM bare ORDER BY 1") == [(2,), (3,), (3,)]
+        assert "row (a, b)=(1, xxx" in move.run("--cut-over", code=1)  # This offers the rows to their tables again.
+
+        sql(move.source, f"UPDATE t SET v = 'short'; {correction}")
+        move.run("--cut-over")
+        assert contents(move.target) == contents(move.source)

@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 from exdbsql.shell.importing.following.catalog import digest
 from exdbsql.shell.importing.following.move import ITEMS, Move
 from exdbsql.shell.importing.following.pgoutput import Row, Unchanged
+from exdbsql.shell.importing.following.size_limit import SizeLimit
 
 HINT: Final = "Correct or delete these rows on the source."
 _ROWS: Final = f"{ITEMS} WHERE kind = 'row'"
@@ -30,8 +31,8 @@ class RefusedRow(NamedTuple):
 class Aside:
     """The rows that are set aside. Its methods run in the caller's transaction."""
 
-    def __init__(self, move: Move) -> None:
-        self._move, self._target = move, move.target
+    def __init__(self, move: Move, limit: SizeLimit) -> None:
+        self._move, self._target, self._limit = move, move.target, limit
         self.has_changed = True  # The caller resets it.
 
     def put(self, identity: Row, name: str, row: RefusedRow) -> None:
@@ -42,6 +43,7 @@ class Aside:
         key, self.has_changed = _key(row.oid, identity), True
 
         def store(values: Row) -> None:
+            self._limit.admit(values)
             self._move.store(
                 "row", {key: json.dumps([row.oid, values, name, row.reason], default=lambda _unchanged: 0)}
             )
@@ -51,20 +53,28 @@ class Aside:
 
     def take(self, oid: int, identity: Row) -> RefusedRow | None:
         """Removes and returns a row, if there is one. A table without a key can have it several times."""
-        return self._take(_key(oid, identity))
+        text = self._take(_key(oid, identity))
+        return None if text is None else _decoded(text)
 
-    def take_all(self) -> Iterator[RefusedRow]:
-        """Removes and yields each row. The caller can put rows back meanwhile."""
-        keys = self._target.query(f"SELECT key FROM {_ROWS}")
-        yield from filter(None, (self._take(key) for (key,) in keys))
+    def take_complete(self) -> Iterator[RefusedRow]:
+        """Removes and yields each row that has all its values. The caller can put rows back meanwhile.
 
-    def _take(self, key: str) -> RefusedRow | None:
+        Any other row keeps its key, which its remaining values may not give.
+        """
+        for (key,) in self._target.query(f"SELECT key FROM {_ROWS}"):
+            if (text := self._take(key)) is None:
+                continue
+            if Unchanged.VALUE in (row := _decoded(text)).values:
+                self._move.store("row", {key: text})
+            else:
+                yield row
+
+    def _take(self, key: str) -> str | None:
         one = f"SELECT ctid FROM {_ROWS} AND key = '{key}' LIMIT 1"
         if not (rows := self._target.query(f"DELETE FROM {ITEMS} WHERE ctid = ({one}) RETURNING value")):
             return None
         self.has_changed = True
-        oid, values, _, reason = json.loads(rows[0][0])
-        return RefusedRow(oid, [Unchanged.VALUE if value == 0 else value for value in values], reason)
+        return str(rows[0][0])
 
     def discard(self, oid: int) -> None:
         """Removes the rows of a table."""
@@ -84,6 +94,11 @@ class Aside:
         """Returns a line for each of the first rows."""
         rows = self._target.query(f"SELECT value FROM {_ROWS} LIMIT {_SHOWN}")
         return sorted(": ".join(json.loads(row[0])[2:]) for row in rows)
+
+
+def _decoded(text: str) -> RefusedRow:
+    oid, values, _, reason = json.loads(text)
+    return RefusedRow(oid, [Unchanged.VALUE if value == 0 else value for value in values], reason)
 
 
 def _key(oid: int, identity: Row) -> str:

@@ -18,6 +18,7 @@ from exdbsql.schema.errors import DataError, Error
 from exdbsql.shell.importing.following.aside import Aside, RefusedRow
 from exdbsql.shell.importing.following.catalog import SourceTable, Tables, changed_definitions
 from exdbsql.shell.importing.following.pgoutput import Change, Relation, Row, Truncate, Unchanged
+from exdbsql.shell.importing.following.size_limit import LARGE_SIZE, SizeLimit
 from exdbsql.shell.importing.following.slot import BEGIN_AGAIN
 from exdbsql.shell.importing.loading.target import Target
 from exdbsql.shell.importing.translation.names import quote
@@ -99,8 +100,8 @@ class _Statements:
 class Changes:
     """Buffers changes up to a fixed size. The caller begins a transaction, and calls `flush` before it commits."""
 
-    def __init__(self, target: Target, tables: Tables, aside: Aside) -> None:
-        self._target, self._tables, self._aside = target, tables, aside
+    def __init__(self, target: Target, tables: Tables, aside: Aside, limit: SizeLimit) -> None:
+        self._target, self._tables, self._aside, self._limit = target, tables, aside, limit
         self._statements = {oid: _Statements(table) for oid, table in tables.items()}
         self._is_stored: dict[int, list[bool]] = {}  # for the tables whose changes include generated columns
         self._pending: list[Change] = []
@@ -128,6 +129,8 @@ class Changes:
             change = change._replace(old=old, new=new)
         if self._bytes + size > _BUFFER_BYTES:
             self.flush()
+        if size >= LARGE_SIZE and self._change_aside(change):  # The target may be unable to receive the old row.
+            return
         self._pending.append(change)
         self._bytes += size + _CHANGE_BYTES
 
@@ -153,7 +156,7 @@ class Changes:
 
     def retry(self) -> None:
         """Offers the rows that are set aside to their tables again. The obstacle can have been another row."""
-        for row in self._aside.take_all():
+        for row in self._aside.take_complete():
             self._insert(row)
 
     def _apply(self, changes: Sequence[Change]) -> None:
@@ -174,6 +177,7 @@ class Changes:
         """Each change must find exactly one row. That fails for a row that is set aside."""
         by_table: defaultdict[int, list[Change]] = defaultdict(list)
         for change in changes:
+            self._limit.admit(change.new or [])
             by_table[change.oid].append(change)
         for oid, own in by_table.items():
             for sql, group in groupby(filter(None, map(self._statements[oid].of, own)), itemgetter(0)):
@@ -192,14 +196,21 @@ class Changes:
         statements, found = self._statements[oid], old or new or []
         if is_insert:
             self._put_aside(RefusedRow(oid, found, refusal.message))
-        elif earlier := self._aside.take(oid, statements.identity(found)):
-            if new is not None:
-                self._insert(earlier._replace(values=_completed(change, earlier.values)))
+        elif self._change_aside(change):
+            pass
         elif new is not None and (removed := self._target.query(*statements.removal(found))):
             self._insert(RefusedRow(oid, _completed(change, removed[0]), refusal.message))
         else:
             self._name_row(refusal, change)
             raise refusal
+
+    def _change_aside(self, change: Change) -> bool:
+        """Applies a change whose old row is set aside. Returns False for any other change."""
+        oid, is_insert, old, new = change
+        earlier = None if is_insert else self._aside.take(oid, self._statements[oid].identity(old or new or []))
+        if earlier is not None and new is not None:
+            self._insert(earlier._replace(values=_completed(change, earlier.values)))
+        return earlier is not None
 
     def _insert(self, row: RefusedRow) -> None:
         if Unchanged.VALUE in row.values:

@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from typing import Any, Final
 
-from exdbsql.schema.errors import NotSupportedError, OperationalError
+from exdbsql.schema.errors import Error, NotSupportedError, OperationalError
 from exdbsql.shell.importing.following.login import connect_arguments
 
 try:
@@ -82,18 +82,29 @@ class Source:
         self._run(self._connection.execute(sql))
 
     def stream(self, query: str, consume: Callable[[bytes], object]) -> None:
-        """Passes each row to `consume` as a line of COPY. The server waits meanwhile. It uses the simple protocol."""
-        rest = bytearray()
+        """Passes each row to `consume` as a line of COPY. The server waits meanwhile. It uses the simple protocol.
+
+        An Error of `consume` is raised after the last row, because an interrupted COPY leaves the connection unusable.
+        """
+        rest, failure = bytearray(), None
 
         async def receive(data: bytes) -> None:
+            nonlocal failure
             self._chunks += 1
+            if failure is not None:
+                return
             rest.extend(data)
             if b"\n" in data:
                 *lines, rest[:] = bytes(rest).split(b"\n")
-                for line in lines:
-                    consume(line)
+                try:
+                    for line in lines:
+                        consume(line)
+                except Error as error:
+                    failure = error
 
         self._run(self._connection.copy_from_query(query, output=receive))
+        if failure is not None:
+            raise failure
 
     def _open(self, settings: dict[str, str]) -> None:
         try:
