@@ -328,7 +328,7 @@ class TcpTransport:
 
     def silences(self) -> dict[int, float]:
         """The seconds of silence of each connected node whose pong is overdue."""
-        now = self._loop.time()
+        now = min(self._loop.time(), self._watch_due)  # This process has lost any later time, which `_watch` credits.
         links = {peer: self._control_link(peer) for peer in self._peers.values() if peer.up}
         silences = {peer: now - link.last_heard for peer, link in links.items() if link is not None}
         return {peer.node_id: silent for peer, silent in silences.items() if silent > self._detector.overdue_s(peer)}

@@ -1,9 +1,12 @@
-"""The connections of a site, on a simulated clock."""
+"""The failure detector, on a simulated clock."""
+
+from types import SimpleNamespace
 
 from exdbsql.cluster.parameters import TcpParameters
 from exdbsql.cluster.transport.failure_detector import FailureDetector
 from exdbsql.cluster.transport.frames import BULK, CONTROL
 from exdbsql.cluster.transport.peer import Peer
+from exdbsql.cluster.transport.tcp import TcpTransport
 
 
 class FakeLink:
@@ -44,3 +47,18 @@ def test_a_transfer_keeps_a_starved_connection_open_for_longer():
 
 def test_a_silent_site_is_disconnected():
     assert [link.closed_at for link in after_a_minute()] == [10, 10]
+
+
+def test_a_pause_of_this_process_is_no_silence_of_its_peers():
+    peer, link = Peer(1), FakeLink(CONTROL)
+    peer.up = True
+    transport = SimpleNamespace(
+        _loop=SimpleNamespace(time=lambda: 3.0),
+        _peers={1: peer},
+        _control_link=lambda _: link,
+        _detector=FailureDetector(TcpParameters()),
+        _watch_due=0.5,
+    )
+    assert TcpTransport.silences(transport) == {}
+    transport._watch_due = 3.5
+    assert TcpTransport.silences(transport) == {1: 3.0}
