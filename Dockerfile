@@ -21,7 +21,7 @@ COPY --from=build /opt/exdbsql /opt/exdbsql
 # Temporary files can be as large as the database, and /tmp may be memory. The program creates TMPDIR.
 ENV PATH=/opt/exdbsql/bin:$PATH \
     LANG=C.UTF-8 \
-    TMPDIR=/var/lib/exdbsql/tmp \
+    TMPDIR=/var/lib/exdbsql/exdbsql-tmp \
     EXDBSQL_DATABASE_STATE_DIR=/var/lib/exdbsql/data \
     EXDBSQL_SQL_LISTEN=*:5500 \
     EXDBSQL_HTTP_LISTEN=*:5700 \

@@ -71,6 +71,7 @@ from exdbsql.schema.files.disk_sync import make_folder, open_folder, sync_data, 
 from exdbsql.schema.files.faults import Fault, classify
 from exdbsql.schema.files.file_offsets import write_at
 from exdbsql.schema.files.uncached_reads import drop_cached
+from exdbsql.schema.files.volumes import VOLUME_ENTRIES
 from exdbsql.schema.threads.locks import new_lock
 
 log = logging.getLogger("exdbsql.engine")
@@ -790,7 +791,7 @@ def refuse_unfinished_restore(folder: Path) -> None:
 
 def is_free(folder: Path) -> bool:
     """Whether a directory is empty or holds a database, possibly a partly initialized one."""
-    ignored = {lock_file.LOCK_FILE, "lost+found", BALLAST, RESTORING, WORKING_TABLES}
+    ignored = {lock_file.LOCK_FILE, *VOLUME_ENTRIES, BALLAST, RESTORING, WORKING_TABLES}
     names = {path.name for path in folder.iterdir()} - ignored
     return not names or any(re.fullmatch(r"\d+\.(wal|checkpoint)(\.new)?", name) for name in names)
 

@@ -22,6 +22,7 @@ from exdbsql.schema.ddl.files import canonical
 from exdbsql.schema.errors import InvalidParameterError, OperationalError
 from exdbsql.schema.files import strict_paths
 from exdbsql.schema.files.disk_sync import make_folder, sync_folder
+from exdbsql.schema.files.volumes import VOLUME_ENTRIES
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.sqlstate import OBJECT_NOT_IN_PREREQUISITE_STATE
 
@@ -146,7 +147,7 @@ def _require_empty(folder: Path) -> None:
 
 
 def _contents(folder: Path) -> list[Path]:
-    return [path for path in folder.iterdir() if path.name != "lost+found"]
+    return [path for path in folder.iterdir() if path.name not in VOLUME_ENTRIES]
 
 
 def _occupied(message: str) -> OperationalError:

@@ -9,6 +9,7 @@ from exdbsql.common.folder_paths import folder_path, opening_errors
 from exdbsql.engine.log.wal import is_free
 from exdbsql.schema.errors import InterfaceError
 from exdbsql.schema.files import strict_paths
+from exdbsql.schema.files.volumes import VOLUME_ENTRIES
 
 
 def checked_folder(target: str | Path) -> Path:
@@ -16,9 +17,10 @@ def checked_folder(target: str | Path) -> Path:
     path = folder_path(target)
     with opening_errors(target):
         if strict_paths.exists(path) and not is_free(path):
+            first = min(entry.name for entry in path.iterdir() if entry.name not in VOLUME_ENTRIES)
             raise InterfaceError(
                 f"directory {str(target)!r} is not empty and contains no database",
-                detail=f"It contains {min(entry.name for entry in path.iterdir() if entry.name != 'lost+found')!r}.",
+                detail=f"It contains {first!r}.",
                 hint="Specify an empty directory, or a new one to be created.",
             )
     return path

@@ -37,6 +37,7 @@ from exdbsql.database.folder_settings import FolderSettings
 from exdbsql.schema.errors import InterfaceError, OperationalError
 from exdbsql.schema.files import strict_paths
 from exdbsql.schema.files.local_paths import database_folder
+from exdbsql.schema.files.volumes import VOLUME_ENTRIES
 from exdbsql.schema.model.objects.access import SUPERUSER
 from exdbsql.shell.connection.database import Connection
 from exdbsql.shell.connection.link import Link
@@ -164,7 +165,7 @@ def connect_to(place: str, database: str | None, without_archive: WithoutArchive
         return exdbsql.connect(place, without_archive=without_archive)
     folder = folder_path(place)
     with opening_errors(place):
-        is_new = all(path.name == "lost+found" for path in strict_paths.glob(folder, "*"))
+        is_new = all(path.name in VOLUME_ENTRIES for path in strict_paths.glob(folder, "*"))
     if is_new and database not in (folder.name, "postgres", "template1"):  # Connecting would create the files.
         from exdbsql.session.databases import unknown_database  # This loads the engine, which only an owner needs.
 

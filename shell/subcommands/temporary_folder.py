@@ -11,8 +11,9 @@ from pathlib import Path
 from typing import Final
 
 from exdbsql.schema.files import strict_paths
+from exdbsql.schema.files.volumes import TEMPORARY_FOLDER
 
-IMAGE_TMPDIR: Final = "/var/lib/exdbsql/tmp"
+IMAGE_TMPDIR: Final = f"/var/lib/exdbsql/{TEMPORARY_FOLDER}"
 
 
 def prepare_temporary_folder(*, cleans: bool) -> None:

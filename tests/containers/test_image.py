@@ -107,9 +107,9 @@ def test_temporary_files_are_on_the_volume_and_a_start_deletes_those_of_a_killed
     server = create(POSTGRES_PASSWORD="secret")
     server.start(["sh", "-c", "exdbsql verify /missing; python -c 'import tempfile; print(tempfile.gettempdir())'"])
     server.process.wait(60)
-    assert server.log.endswith(f"{server.image.volume}/tmp\n")
+    assert server.log.endswith(f"{server.image.volume}/exdbsql-tmp\n")
 
-    temporary = tmp_path / "data/tmp"
+    temporary = tmp_path / "data/exdbsql-tmp"
     (temporary / "exdbsql-restore-1").mkdir()
     (temporary / "of-the-user").touch()
     server.start().wait_ready()
@@ -262,7 +262,7 @@ def test_mistakes_create_no_database(create, tmp_path, variables, message):
     server.writable["/var/lib/postgresql/data"] = volume(tmp_path / "postgresql", server.user)
     assert server.start().process.wait(60) == 1
     assert message in server.log
-    assert sorted(path.name for path in (tmp_path / "data").iterdir()) == ["lost+found", "tmp"]
+    assert sorted(path.name for path in (tmp_path / "data").iterdir()) == ["exdbsql-tmp", "lost+found"]
 
 
 def test_a_restart_undoes_the_settings_of_a_failed_script(create, scripts):
