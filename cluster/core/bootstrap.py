@@ -34,7 +34,7 @@ from collections.abc import Collection
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from exdbsql.cluster.core import lineage
-from exdbsql.cluster.core.configuration import EMPTY, Configuration, Member
+from exdbsql.cluster.core.configuration import EMPTY, Configuration, Member, named
 from exdbsql.cluster.core.messages import Ask, Found, FoundReply, Hello
 from exdbsql.cluster.core.phases import ASKING, FOUNDED, IN_CLUSTER, LEADER, NORMAL, RECOVERING, WAITING
 from exdbsql.cluster.core.ready import Founded, Marker, Refused
@@ -577,4 +577,4 @@ def _ranks(ranks: dict[int, int]) -> str:
 
 
 def _clause(label: str, ids: set[int]) -> str:
-    return f"; {label}: {', '.join(f'node {i}' for i in sorted(ids))}" if ids else ""
+    return f"; {label}: {named(ids)}" if ids else ""

@@ -4,6 +4,7 @@ During a joint membership change (R7), a set of nodes must satisfy both the old 
 therefore take a :class:`Configuration`, never a bare list of ranks.
 """
 
+from collections.abc import Collection
 from functools import cached_property
 from typing import NamedTuple
 
@@ -73,3 +74,8 @@ class Configuration(_Lists):
 
 
 EMPTY = Configuration(0, ())
+
+
+def named(ids: Collection[int]) -> str:
+    """The nodes in order of ID, such as "node 0, node 2"."""
+    return ", ".join(f"node {node_id}" for node_id in sorted(ids))

@@ -8,10 +8,11 @@ A forced recovery or a restore loses commits, and can split a running cluster. T
 4. While a voter is missing, the first remedy is to bring it back.
 """
 
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
 from types import MappingProxyType
 from typing import Final, NamedTuple
 
+from exdbsql.cluster.core.configuration import named
 from exdbsql.cluster.core.phases import ASKING, NORMAL, RECOVERING, WAITING
 from exdbsql.cluster.core.raft import Core
 
@@ -30,11 +31,6 @@ class Contact(NamedTuple):
 
 
 FULL_CONTACT: Final = Contact()
-
-
-def named(ids: Collection[int]) -> str:
-    """The nodes in order of ID, such as "node 0, node 2"."""
-    return ", ".join(f"node {node_id}" for node_id in sorted(ids))
 
 
 def obstacles(core: Core, contact: Contact) -> list[str]:

@@ -15,7 +15,7 @@ from typing import Final
 
 import msgpack
 
-from exdbsql.cluster.core.configuration import Member
+from exdbsql.cluster.core.configuration import Member, named
 from exdbsql.cluster.core.entries import COMMAND, MEETING, READ_MARK, REVOKE, VERDICT, Append, Entry, Proposal, Propose
 from exdbsql.cluster.core.invariants import check as check_invariants
 from exdbsql.cluster.core.messages import Join, Leave, Message, Outcomes
@@ -26,7 +26,7 @@ from exdbsql.cluster.core.ready import Checkpoint, Ready, Save, Stopped
 from exdbsql.cluster.core.settings import ReplicaConfig
 from exdbsql.cluster.core.sites import LEADER_TIMEOUT_BEATS
 from exdbsql.cluster.features import SUPPORTED_LEVEL
-from exdbsql.cluster.replica.advice import FULL_CONTACT, named
+from exdbsql.cluster.replica.advice import FULL_CONTACT
 from exdbsql.cluster.replica.agreements import (
     BARRIER,
     CHECKED,
