@@ -51,6 +51,7 @@ class ClusterState:
         phase, role, term, leader: consensus, as in ``ReplicaStatus``.
         last_index, commit, applied: log positions: the newest entry here, the newest committed, the newest applied.
         change: the change of members that is under way, in words; else "".
+        cause: `waits_for` without its advice.
     """
 
     state: str
@@ -67,6 +68,7 @@ class ClusterState:
     commit: int
     applied: int
     change: str = ""
+    cause: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,12 +98,13 @@ class QuorumReport:
     """Whether this node may write to replicated tables, and the sum that says so.
 
     Attributes:
-        has_quorum: writing is possible now.
+        has_quorum: the members that answer are a quorum, so a write can complete now.
         present_rank: the sum of the ranks that count, including this node's.
         total_rank: sum of the ranks of all members.
         members: every member with its state.
         reason: one sentence for people.
         since_ms: for how long it has been so, in ms.
+        is_unanswered: only silent members are missing from the quorum. The node still takes writes, and they wait.
     """
 
     has_quorum: bool
@@ -110,6 +113,7 @@ class QuorumReport:
     members: tuple[MemberInfo, ...]
     reason: str
     since_ms: int = 0
+    is_unanswered: bool = False
 
     @property
     def missing(self) -> tuple[MemberInfo, ...]:

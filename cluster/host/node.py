@@ -826,7 +826,7 @@ class ClusterNode:
         if self.is_detached:  # it has no connections: who is offline, and who is not, it cannot see
             members = tuple(replace(m, state="unknown") if m.state == "offline" else m for m in report.members)
             report = replace(report, members=members)
-        return replace(report, has_quorum=False, reason=why) if why else report
+        return replace(report, has_quorum=False, is_unanswered=False, reason=why) if why else report
 
     def _why_no_part(self) -> str:
         """Why this node has no part in a quorum, whatever the sum is; "" where it has."""

@@ -75,6 +75,7 @@ def report_of(
         members=tuple(members),
         reason=sum_in_words(status),
         since_ms=since_ms,
+        is_unanswered=status.is_unanswered,
     )
 
 
@@ -93,13 +94,17 @@ def state_of(
     `missing_in_barrier` lists the nodes that a barrier waits for.
     """
     meets_with = ", ".join(f"node {i}" for i in missing_in_barrier)
-    waits_for = status.waiting_for or (meets_with and f"barrier() to be called at {meets_with}, as elsewhere")
+    otherwise = meets_with and f"barrier() to be called at {meets_with}, as elsewhere"
     if status.is_unanswered and state in ("ready", "catching up"):
-        state, waits_for = "without quorum", waits_for or "a quorum that answers"
+        state, otherwise = "without quorum", otherwise or "a quorum that answers"
+    waits_for, cause = (
+        held_up_by or stops_with or ("" if state in ("detached", "stopped") else text or otherwise)
+        for text in (status.waiting_for, status.cause)
+    )
     return ClusterState(
         state="held up" if held_up_by else state,
         since=since,
-        waits_for=held_up_by or stops_with or ("" if state in ("detached", "stopped") else waits_for),
+        waits_for=waits_for,
         reasons=reasons,
         cluster_id=status.cluster,
         incarnation=status.incarnation,
@@ -111,6 +116,7 @@ def state_of(
         commit=status.commit,
         applied=status.applied,
         change=_change_in_words(status),
+        cause=cause,
     )
 
 

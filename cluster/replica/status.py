@@ -38,7 +38,7 @@ class ReplicaStatus:
         present_rank: the sum of the ranks that count. Those of silent members do not.
         has_quorum: the core's view, which counts a silent member until its connection is closed.
         is_unanswered: the core has a quorum only because it counts silent members.
-        advice: the remedy at the end of `waiting_for`, or "".
+        cause, advice: the two parts of `waiting_for`. The second is the remedy for the lack of a quorum, or "".
     """
 
     node_id: int
@@ -70,6 +70,7 @@ class ReplicaStatus:
     lost: frozenset[int] = frozenset()
     contact: Contact = FULL_CONTACT
     is_unanswered: bool = False
+    cause: str = ""
     advice: str = ""
 
     @property
@@ -121,14 +122,14 @@ def status_of(
         contact: the host's view of the connections.
     """
     count = count_of(core, contact)
-    waiting_for, remedy = _waiting_for(core, caught_up, may_propose, count, contact), ""
+    cause, remedy = _waiting_for(core, caught_up, may_propose, count, contact), ""
     if not count.has_quorum and core.phase not in ENDED:
         remedy = "; ".join(filter(None, (*obstacles(core, contact), advice(core, contact))))
-        waiting_for += remedy and f"; {remedy}"
     if core.repair.needed and core.phase not in ENDED:
-        waiting_for = "a sound leader to repair its damaged files" + (waiting_for and f", and {waiting_for}")
+        cause = "a sound leader to repair its damaged files" + (cause and f", and {cause}")
+    waiting_for = cause + (remedy and f"; {remedy}")
     if divergence is not None:
-        waiting_for = f"an operator, because {divergence.reason}. {divergence.remedy.removesuffix('.')}"
+        waiting_for = cause = f"an operator, because {divergence.reason}. {divergence.remedy.removesuffix('.')}"
     return ReplicaStatus(
         node_id=core.id,
         incarnation=core.incarnation,
@@ -159,6 +160,7 @@ def status_of(
         lost=core.health.lost(),
         contact=contact,
         is_unanswered=count.is_unanswered,
+        cause=cause,
         advice=remedy,
     )
 

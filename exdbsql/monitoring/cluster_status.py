@@ -46,7 +46,7 @@ def cluster_status(replication: Replication) -> ClusterStatus:
     tolerated = spare_voters(status, {node_id for node_id in available if health[node_id] != FULL})
     evidence = Evidence(
         state="ready" if state.state == "stopping" and node.is_draining else state.state,
-        waits_for=state.waits_for,
+        waits_for=state.cause,
         members=members,
         has_quorum=report.has_quorum,
         reason=report.reason,
@@ -56,6 +56,7 @@ def cluster_status(replication: Replication) -> ClusterStatus:
         is_confined=replication.confined,
         is_left_behind=node.is_left_behind,
         lacks_room=replication.room_shortage() is not None,
+        is_unanswered=report.is_unanswered,
     )
     return ClusterStatus(
         cluster_id=f"{state.cluster_id:016x}" if state.cluster_id else None,

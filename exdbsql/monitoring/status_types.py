@@ -60,13 +60,14 @@ class QuorumStatus:
 
 @lazy_dataclass(frozen=True)
 class Verdict:
-    """The health of the cluster, as far as the reporting node can tell. The last three fields are sentences.
+    """The health of the cluster, as far as the reporting node can tell. Effect, cause and remedy are sentences.
 
     Attributes:
         state: "healthy", "degraded" or "unavailable".
         writes: whether this node's writes to replicated tables are "accepted", "delayed", "refused" or "local".
         effect: the same for people.
         cause, remedy: what is wrong, and what to do. Each may be "".
+        names_wait: the cause says what the node waits for.
     """
 
     state: str
@@ -74,6 +75,7 @@ class Verdict:
     effect: str
     cause: str
     remedy: str
+    names_wait: bool = False
 
 
 @lazy_dataclass(frozen=True)

@@ -25,6 +25,9 @@ _EFFECTS: Final = {
     REFUSED: "This node refuses writes to replicated tables.",
     LOCAL: "Writes stay on this node, and are not replicated.",
 }
+_UNANSWERED: Final = (
+    "No write to replicated tables can complete on this node now. One that waits may still commit, or fail."
+)
 
 _OFFLINE: Final = "offline"
 _SILENT: Final = "not answering"
@@ -57,13 +60,14 @@ class Evidence(NamedTuple):
     """What a node knows.
 
     Attributes:
-        state, waits_for: as in SHOW CLUSTER. A draining node counts as "ready", because it still commits.
+        state, waits_for: as in SHOW CLUSTER, but without `advice`. A draining node still commits, and is "ready".
         has_quorum, reason: whether the members that answer are a quorum, and the explanation.
         advice: the replica's remedy for the lack of a quorum, or "".
         has_available_quorum: whether the voters that save new entries now are a quorum.
         is_alone: the node is detached, and commits by itself.
         is_left_behind: the other nodes have continued without this one for several seconds.
         lacks_room: a quorum needs nodes whose disks are full.
+        is_unanswered: only silent members are missing from the quorum. Writes wait until their connections close.
     """
 
     state: str
@@ -77,6 +81,7 @@ class Evidence(NamedTuple):
     is_confined: bool
     is_left_behind: bool
     lacks_room: bool
+    is_unanswered: bool = False
 
 
 def trouble_of(member: MemberStatus) -> str:
@@ -99,7 +104,7 @@ def verdict_of(evidence: Evidence) -> Verdict:
     troubled = [one for one in evidence.members if trouble_of(one)]
     relevant = [one for one in troubled if one.rank or trouble_of(one) not in _UNREACHED]
     writes = _writes(evidence)
-    is_working = writes == ACCEPTED
+    is_working, names_wait = writes == ACCEPTED, False
     causes = [f"{_nodes(ids).capitalize()} {'are' if ids[1:] else 'is'} {one}." for one, ids in _grouped(troubled)]
     remedies = [_REMEDIES[one].format(nodes=_nodes(ids)) for one, ids in _grouped(relevant) if one in _REMEDIES]
     if evidence.state == "without quorum":
@@ -108,8 +113,8 @@ def verdict_of(evidence: Evidence) -> Verdict:
         if is_voter and any(trouble_of(one) in _UNREACHED for one in relevant):
             remedies.append(_LAST_RESORT)
     elif evidence.state != "ready":
-        awaited = evidence.waits_for.replace(f"; {evidence.advice}", "") if evidence.advice else evidence.waits_for
-        causes = [f"It waits for {awaited}." if awaited else f"It is {evidence.state}."]
+        names_wait = bool(evidence.waits_for)
+        causes = [f"It waits for {evidence.waits_for}." if names_wait else f"It is {evidence.state}."]
         if evidence.state in _APART:
             remedies = []
     elif not evidence.has_quorum:
@@ -119,14 +124,15 @@ def verdict_of(evidence: Evidence) -> Verdict:
     if evidence.advice and evidence.state not in _APART:
         remedies = [_sentence(evidence.advice)]
     state = "unavailable" if not is_working else "degraded" if relevant else "healthy"
-    return Verdict(state, writes, _EFFECTS[writes], " ".join(causes), " ".join(remedies))
+    effect = _UNANSWERED if writes == DELAYED and evidence.is_unanswered else _EFFECTS[writes]
+    return Verdict(state, writes, effect, " ".join(causes), " ".join(remedies), names_wait)
 
 
 def _writes(evidence: Evidence) -> str:
     own = next((one.health for one in evidence.members if one.is_self), None)
     if evidence.is_alone and evidence.state in ("detached", "diverged", "stopped"):
         return LOCAL
-    if not evidence.has_quorum or evidence.is_confined or evidence.state == "stopping":
+    if not (evidence.has_quorum or evidence.is_unanswered) or evidence.is_confined or evidence.state == "stopping":
         return REFUSED
     if evidence.lacks_room or own == FULL or (evidence.is_left_behind and own != HEALTHY):
         return REFUSED

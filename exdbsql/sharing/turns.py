@@ -40,13 +40,17 @@ def await_turn(database: Database, has_links: Callable[[], bool]) -> None:
 
 
 def _may_be_needed(node: ClusterNode) -> bool:
-    """Whether this is a voter in a quorum that could go on without it, if all others were there."""
+    """Whether this is a voter in a quorum that could go on without it, if all others were there.
+
+    A silent member may answer again, so its silence does not end the wait.
+    """
     report = node.quorum_report()
     own_rank = sum(one.qrank for one in report.members if one.is_self)
-    return node.can_commit() and report.has_quorum and 0 < 2 * own_rank < report.total_rank
+    return node.can_commit() and (report.has_quorum or report.is_unanswered) and 0 < 2 * own_rank < report.total_rank
 
 
 def _has_quorum_without(node: ClusterNode) -> bool:
+    """Whether the others could commit alone. A silent member acknowledges nothing, so it does not count."""
     report, leaving = node.quorum_report(), {node.node_id, *node.draining_voters}
     staying = sum(one.qrank for one in report.members if one.counts and one.node_id not in leaving)
     return 2 * staying > report.total_rank

@@ -61,7 +61,7 @@ def _summary(status: Document, previous: Document | None) -> Iterator[tuple[str,
             if verdict["remedy"]:
                 yield "What to do", verdict["remedy"]
         yield "Features", f"level {cluster['feature_level']} is active"
-        if cluster["waits_for"] and not (verdict and verdict["cause"].startswith("It waits for")):
+        if cluster["waits_for"] and not (verdict and verdict["names_wait"]):
             yield "Waits for", cluster["waits_for"]
     for home in status.get("homes", ()):  # A node of the previous release reports none.
         node = "none" if home["node_id"] is None else f"node {home['node_id']}"

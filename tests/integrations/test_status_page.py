@@ -223,17 +223,17 @@ def test_the_page_tells_the_truth_about_full_cut_off_and_hung_members(page, tmp_
         cluster.wait_healthy()
 
         with cluster.fault("network cut", 2):
-            show(2, "No quorum", "This node refuses writes", "Nodes 0 and 1 are not answering.", "check their status")
+            show(2, "No quorum", "may still commit", "Nodes 0 and 1 are not answering.", "check their status")
             show(0, "Degraded", "Node 2 is not answering. The cluster has a quorum and accepts writes.")
             expect(summary).to_contain_text("2 of 3Ranks 1 + 1 + 0 2 needed No more voters may fail")
         cluster.wait_healthy()
 
         with cluster.fault("pause", 1), cluster.fault("pause", 2):
-            show(0, "No quorum", "This node refuses writes", "Nodes 1 and 2 are not answering.")
+            show(0, "No quorum", "may still commit", "Nodes 1 and 2 are not answering.")
             expect(summary).to_contain_text("1 of 3")
             expect(summary).not_to_contain_text("may fail")
             report = CliRunner().invoke(status, [f"127.0.0.1:{cluster.client_ports[0]}"]).stdout
-            assert re.search(r"Writes: +REFUSED\n.*\nWhat to do: +Check the process .* of nodes 1 and 2", report)
+            assert re.search(r"Writes: +DELAYED\n.*\nWhat to do: +Check the process .* of nodes 1 and 2", report)
             with cluster.fault("pause", 0):
                 expect(state).to_have_text("Unreachable")
                 page.locator("footer").scroll_into_view_if_needed()

@@ -62,9 +62,18 @@ def test_without_a_quorum_the_remedy_begins_with_the_missing_nodes():
 
 
 def test_the_advice_of_the_replica_is_given_once():
-    facts = NO_QUORUM | {"state": "recovering", "waits_for": "members; do this", "advice": "do this"}
+    facts = NO_QUORUM | {"state": "recovering", "waits_for": "members", "advice": "do this"}
     verdict = judge({}, OFFLINE, **facts)
     assert (verdict.cause, verdict.remedy) == ("It waits for members.", "Do this.")
+    assert verdict.names_wait and not judge({}, OFFLINE, **NO_QUORUM, waits_for="a quorum").names_wait
+
+
+def test_writes_wait_while_the_quorum_lacks_only_silent_members():
+    verdict = judge({}, SILENT, SILENT, **NO_QUORUM, is_unanswered=True)
+    assert (verdict.state, verdict.writes) == ("unavailable", "delayed")
+    assert verdict.effect.startswith("No write") and "may still commit" in verdict.effect
+    assert verdict.remedy.startswith("Check the process and the network of nodes 1 and 2")
+    assert judge(FULL, SILENT, SILENT, **NO_QUORUM, is_unanswered=True).writes == "refused"
 
 
 def test_only_a_ready_node_accepts_writes():

@@ -8,8 +8,10 @@ import pytest
 from exdbsql.cluster.core.configuration import Configuration, Member
 from exdbsql.cluster.core.quorum import QuorumRule
 from exdbsql.cluster.replica.advice import Contact
+from exdbsql.cluster.transport.tcp import TcpTransport
 from exdbsql.monitoring.cluster_status import available_nodes, spare_voters
 from exdbsql.monitoring.status import database_status
+from exdbsql.sharing import turns
 from tests.exdbsql.real_nodes import nodes
 from waiting import eventually
 
@@ -75,3 +77,16 @@ def test_a_cluster_that_shrinks_names_the_voters_to_remove(tmp_path):
 def test_a_single_node_has_no_warning(tmp_path, callback, expected):
     with nodes(tmp_path, [1], quorumCallback=callback) as made:
         assert tolerated(made) == expected and "warnings" not in shown(made)
+
+
+@pytest.mark.slow
+def test_silent_voters_leave_the_reported_quorum_but_end_no_wait(tmp_path, monkeypatch):
+    with nodes(tmp_path, [1, 1, 1]) as made:
+        made.ready(0, 1, 2)
+        database = made.databases[0]
+        node = database.replication.node
+        own = node._runtime._transport
+        monkeypatch.setattr(TcpTransport, "silences", lambda one: {1: 3.0, 2: 3.0} if one is own else {})
+        eventually(lambda: not node.quorum_report().has_quorum)
+        assert database_status(database).cluster.verdict.writes == "delayed"
+        assert turns._may_be_needed(node) and not turns._has_quorum_without(node)
