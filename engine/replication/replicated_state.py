@@ -36,12 +36,15 @@ from exdbsql.schema.model.withheld_tables import replicated_tables
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.codec import pack
 from exdbsql.schema.types.column_batches import BY_COLUMN, pack_batches, suits_columns
+from exdbsql.schema.types.value_size import rows_fit
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.shared.state import EngineState
 
 FORMAT: Final = 1
 ROWS_PER_CHUNK: Final = 10_000
+_PACKED_AT_ONCE: Final = 4 << 20
+"""Rows with more bytes are divided before they are packed, which copies them several times and holds the GIL."""
 """Bound where the caller gives none."""
 _CLAIMS_PER_CHUNK: Final = 50
 _ENTRIES_PER_CHUNK: Final = 1000
@@ -133,13 +136,15 @@ def _chunks(
 def _row_chunks(
     table_id: int, keys: list[Key] | None, rows: list[Row], max_bytes: int, by_column: bool
 ) -> Iterator[bytes]:
-    content = (BY_COLUMN, pack_batches(keys, rows)) if by_column and rows else (keys, rows)
-    chunk = pack(["rows", table_id, *content])
-    if not max_bytes or len(chunk) <= max_bytes or len(rows) <= 1:
-        yield chunk
-        return
-    count = max(min(len(rows) * max_bytes // len(chunk), (len(rows) + 1) // 2), 1)  # Halving would repack a large row.
-    del chunk, content
+    count = (len(rows) + 1) // 2
+    if len(rows) <= 1 or rows_fit(rows, max(max_bytes, _PACKED_AT_ONCE)):
+        content = (BY_COLUMN, pack_batches(keys, rows)) if by_column and rows else (keys, rows)
+        chunk = pack(["rows", table_id, *content])
+        if not max_bytes or len(chunk) <= max_bytes or len(rows) <= 1:
+            yield chunk
+            return
+        count = max(min(len(rows) * max_bytes // len(chunk), count), 1)  # Halving would repack a large row.
+        del chunk, content
     for start in range(0, len(rows), count):
         some = slice(start, start + count)
         yield from _row_chunks(table_id, None if keys is None else keys[some], rows[some], max_bytes, by_column)

@@ -91,8 +91,7 @@ class ExtendedProtocol:
         if len(body) > SHORT_TEXT and not self._executor.is_in_pool:
             self._executor.offload_statement(partial(self.bind, body, following))
             return
-        name, _, rest = body.partition(b"\0")
-        source, _, rest = rest.partition(b"\0")
+        name, source, rest = (*body.split(b"\0", 2), b"", b"")[:3]
         session, output = self._session, self._output
         try:
             statement = self._statement(source)

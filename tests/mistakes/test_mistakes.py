@@ -12,8 +12,9 @@ pytestmark = pytest.mark.rocksdb
 
 @pytest.mark.soak
 @pytest.mark.timeout(1500)
-def test_mistakes_fail_only_their_client(tmp_path):
+@pytest.mark.parametrize(("cap_mb", "minutes"), [(320, 20), (640, 10)])
+def test_mistakes_fail_only_their_client(tmp_path, cap_mb, minutes):
     if not (shutil.which("pgbench") and can_cap()):
         pytest.skip("needs pgbench, and the right to create a control group")
-    outcomes = run_trial(tmp_path / "cluster", seconds=20 * 60, seed=1)
+    outcomes = run_trial(tmp_path / "cluster", seconds=minutes * 60, seed=1, cap_mb=cap_mb)
     assert {"done", "53200"} <= set(outcomes)
