@@ -9,7 +9,6 @@ A forced recovery or a restore loses commits, and can split a running cluster. T
 """
 
 from collections.abc import Mapping
-from types import MappingProxyType
 from typing import Final, NamedTuple
 
 from exdbsql.cluster.core.configuration import named
@@ -26,11 +25,11 @@ class Contact(NamedTuple):
             reached if it is the peer's, or None if it is this node's.
     """
 
-    silent: frozenset[int] = frozenset()
-    half_connected: Mapping[int, str | None] = MappingProxyType({})
+    silent: frozenset[int]
+    half_connected: Mapping[int, str | None]
 
 
-FULL_CONTACT: Final = Contact()
+FULL_CONTACT: Final = Contact(frozenset(), {})
 
 
 def obstacles(core: Core, contact: Contact) -> list[str]:

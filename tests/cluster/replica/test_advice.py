@@ -64,21 +64,21 @@ def test_an_empty_learner_is_no_reason():
 
 def test_the_last_word_of_a_silent_node_is_no_evidence():
     survivor = emptied((1, 1, 1), empty=(1, 2)).nodes[0]
-    survivor.contact = Contact(silent=frozenset((1, 2)))
+    survivor.contact = Contact(frozenset((1, 2)), {})
     assert survivor.status().waiting_for.endswith("silent: node 1 (rank 1), node 2 (rank 1)")
     assert not survivor.status().without_memory
 
 
 def test_a_voter_that_is_known_to_run_is_not_given_up():
     survivor = emptied((1, 1, 1), empty=(1,), down=(2,)).nodes[0]
-    survivor.contact = Contact(half_connected={2: "host:2002"})
+    survivor.contact = Contact(frozenset(), {2: "host:2002"})
     assert survivor.status().advice == "node 2 is running, but this node cannot reach it at host:2002"
 
 
 @pytest.mark.parametrize(("silent", "expected"), [((1,), (True, 2)), ((1, 2), (False, 1))])
 def test_silent_members_count_in_decisions_but_not_in_reports(silent, expected):
     node = cluster_of(1, 1, 1).nodes[0]
-    node.contact = Contact(silent=frozenset(silent))
+    node.contact = Contact(frozenset(silent), {})
     report = report_of(node.status(), 0)
     assert (report.has_quorum, report.present_rank) == expected
     assert node.status().has_quorum and node.status().ready
@@ -91,7 +91,7 @@ def test_a_restore_is_named_only_if_a_quorum_has_answered_that_it_is_empty():
 
 def test_a_node_that_nobody_can_dial_names_its_own_address():
     node = founding(0, 1)
-    node.contact = Contact(half_connected={2: None})
+    node.contact = Contact(frozenset(), {2: None})
     text = node.status().waiting_for
     assert "this node reaches node 2, but no connection comes back to its own address host:2000" in text
     assert "not heard of" not in text and "restore" not in text

@@ -35,7 +35,7 @@ def test_the_figure_agrees_with_the_quorum_rule(outgoing):
 
 def test_sick_silent_and_recovering_voters_have_failed_already():
     health = dict(enumerate(("healthy", "full", "slow", "catching up", "damaged", "stalled", "healthy", "healthy")))
-    status = SimpleNamespace(node_id=0, phase="normal", without_memory={6}, contact=Contact(frozenset({7})))
+    status = SimpleNamespace(node_id=0, phase="normal", without_memory={6}, contact=Contact(frozenset({7}), {}))
     assert available_nodes(status, health) == {0, 1, 2}
     status.phase = "recovering"
     assert available_nodes(status, health) == {1, 2}
