@@ -48,9 +48,17 @@ SYSTEM_TESTS = (
     "tests/definitions/",
     "tests/disk_faults/",
     "tests/e2e/",
+    "tests/exdbsql/archive/",
     "tests/exdbsql/auth/test_login_in_cluster.py",
     "tests/exdbsql/client/test_failover.py",
+    "tests/exdbsql/daemon/",
+    "tests/exdbsql/database/test_exchange_schedule.py",
+    "tests/exdbsql/database/test_removed_databases.py",
+    "tests/exdbsql/dbapi/test_async_cluster.py",
     "tests/exdbsql/replication/",
+    "tests/exdbsql/session/test_consistency.py",
+    "tests/exdbsql/session/test_current_reads.py",
+    "tests/exdbsql/session/test_default_reads.py",
     "tests/exdbsql/sharing/test_shared_folders.py",
     "tests/exdbsql/sharing/test_shared_names.py",
     "tests/exdbsql/test_mpi.py",
@@ -58,6 +66,7 @@ SYSTEM_TESTS = (
     "tests/isolation/",
     "tests/schedules/",
     "tests/shell/",
+    "tests/soak/",
 )
 # `make test` runs these all the same, to cover the releases' programs and data, the manual, a cluster and the shell.
 QUICK_SYSTEM_TESTS = (
