@@ -131,6 +131,8 @@ class RequestHandler:
             return self._failure(request, InternalError(f"internal error in exdbsql: {type(error).__name__}: {error}"))
 
     def _failure(self, request: Request, error: Error) -> bytes:
+        if request[1] in ("copydata", "copyrows") and self._copy_in is not None:
+            self._copy_in.cancel()  # It lacks these rows, so it must not finish even if the client ignores the error.
         try:
             return self.refuse(request, error)
         except Error as too_long:

@@ -135,6 +135,22 @@ def test_a_copy_record_without_an_end_is_refused(client, options, start, context
     assert lengths(client) == [len(FITS)] * 3
 
 
+def test_a_copy_that_has_lost_a_message_cannot_finish(service, room):
+    room.limit_bytes = MB
+    with closing(exdb.connect(f"exdb://exdb@{service.address}/test")) as client:
+        client.autocommit = True
+        client.execute("CREATE TABLE notes (body text)")
+        with (
+            pytest.raises(exdb.OperationalError, match="canceling"),
+            client.cursor().copy("COPY notes FROM STDIN") as copy,
+        ):
+            with pytest.raises(exdb.OperationalError, match="cannot spare"):
+                for body in [FITS, *["short"] * 20_000]:
+                    copy.write_row([body])
+            copy.write_row(["last"])
+        assert lengths(client) == []
+
+
 def test_the_commit_of_a_computed_row_needs_room(monkeypatch):
     monkeypatch.setattr(reservations, "resident_bytes", lambda: 0)
     with Database("room", Engine(Dictionary(), memory_limit=2**30)) as database:
