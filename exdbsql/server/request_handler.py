@@ -132,7 +132,7 @@ class RequestHandler:
 
     def _failure(self, request: Request, error: Error) -> bytes:
         if request[1] in ("copydata", "copyrows") and self._copy_in is not None:
-            self._copy_in.cancel()  # It lacks these rows, so it must not finish even if the client ignores the error.
+            self._copy_in.fail(error)  # The message may have been refused before it reached the COPY.
         try:
             return self.refuse(request, error)
         except Error as too_long:

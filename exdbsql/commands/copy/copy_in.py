@@ -101,7 +101,7 @@ class CopyIn:
         self._table, self._pending = table, PendingRows(session.engine, table)
         self._size_of_rows = rows_size_function(_input_table(table, self._columns))
         self._received = self._decoded = 0
-        self._is_cancelled = False
+        self._failure: Error | None = None
         session.copying = self
 
     @property
@@ -115,14 +115,22 @@ class CopyIn:
         return self._session.is_logged(self._insert)
 
     def cancel(self) -> None:
-        """From another thread: refuse what comes next."""
-        self._is_cancelled = True
+        """Make the next call fail with 57014. Any thread may call."""
+        self.fail(StatementCancelled.error())
+
+    def fail(self, error: Error) -> None:
+        """Make all further calls raise the first error. Rows may be missing, so the COPY must not finish."""
+        self._failure = self._failure or error
 
     def _carry_out[T](self, work: Callable[..., T], *arguments: Any) -> T:
-        if self._is_cancelled:
-            self.abort("cancelled")
-            raise StatementCancelled.error()
-        made: T = self._session.run_cancellable(work, *arguments)
+        if self._failure is not None:
+            self.abort(self._failure.message)
+            raise self._failure
+        try:
+            made: T = self._session.run_cancellable(work, *arguments)
+        except BaseException as problem:
+            self.fail(problem if isinstance(problem, Error) else StatementCancelled.error())
+            raise
         return made
 
     def write(self, data: bytes | str) -> None:

@@ -5,6 +5,7 @@ import os
 import stat
 import threading
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -35,6 +36,16 @@ def load(con: Connection, data: str | bytes, options: str = "", columns: str = "
     with cur.copy(f"COPY t {columns} FROM STDIN {options}") as copy:
         copy.write(data)
     return cur.rowcount
+
+
+def test_a_copy_cannot_finish_after_an_ignored_error(connect: Connect) -> None:
+    con = connect()
+    con.autocommit = True
+    with pytest.raises(DataError, match='"x"'), con.cursor().copy("COPY t (id, name) FROM STDIN") as copy:
+        for number in range(3000):
+            with suppress(DataError):
+                copy.write_row(["x" if number == 1500 else str(number), "name"])
+    assert rows(con) == []
 
 
 def test_a_stream_in_and_out(connect: Connect) -> None:

@@ -141,7 +141,7 @@ def test_a_copy_that_has_lost_a_message_cannot_finish(service, room):
         client.autocommit = True
         client.execute("CREATE TABLE notes (body text)")
         with (
-            pytest.raises(exdb.OperationalError, match="canceling"),
+            pytest.raises(exdb.OperationalError, match="cannot spare"),
             client.cursor().copy("COPY notes FROM STDIN") as copy,
         ):
             with pytest.raises(exdb.OperationalError, match="cannot spare"):
