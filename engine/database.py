@@ -160,7 +160,7 @@ class Database(EngineState):
                 )
                 for store in by_table:
                     writes = by_table[store].writes
-                    if not writes or store.dropped or store.kind is not REPLICATED:
+                    if not writes or store.is_obsolete or store.kind is not REPLICATED:
                         is_valid = False
                     changes.append((store, writes))
                 if is_valid:
@@ -385,7 +385,7 @@ class Database(EngineState):
             else:
                 self.certification.remember(position, origin_node, changes)
             if prepared is not None and prepared.is_open and prepared.local_changes:
-                changes = changes + [change for change in prepared.local_changes if not change[0].dropped]
+                changes = changes + [change for change in prepared.local_changes if not change[0].is_obsolete]
         if prepared is not None:
             self.close_prepared(prepared)
         return outcome, changes

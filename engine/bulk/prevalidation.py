@@ -72,7 +72,7 @@ class Known(NamedTuple):
 
 def rules_of(table: StoredTable) -> object:
     """Return a value that changes with any DDL that can affect a check of the table's rows, or the name of a check."""
-    return table.dropped, table.definition, [(index.name, index) for index in table.checked_indexes]
+    return table.is_obsolete, table.definition, [(index.name, index) for index in table.checked_indexes]
 
 
 class Check(NamedTuple):
@@ -104,7 +104,7 @@ class Prevalidation:
         self._rules = dict(committed.values())
         self._originals = [old for table, (old, _) in committed.items() if old is not table or old in known.reindexed]
         self._journals = {
-            table: table.new_journal() for table in committed if table in self._rules and not table.dropped
+            table: table.new_journal() for table in committed if table in self._rules and not table.is_obsolete
         }
         self._version, self._tolerates, self._is_void = known.version, check.tolerates, False
 

@@ -91,7 +91,7 @@ def is_repeatable(transaction: Transaction) -> bool:
         and transaction.temporary is transaction.temporary_before
         and not (has_client_writes(transaction, catalog) or transaction.replaced_tables())
         and not (isinstance(transaction, SerializableTransaction) and transaction.has_unlisted_reads)
-        and not (isinstance(transaction, SerializableTransaction) and transaction.read_at)
+        and not (isinstance(transaction, SerializableTransaction) and transaction.read_after_ddl)
         and catalog.moved_sequences.items() <= catalog.restarted.items()
     )
 
@@ -202,7 +202,7 @@ def _check_conflicts(
     for store, writes in changes:
         origin, altered = catalog.origin_of(store), catalog.altered.get(store.definition.id)
         has_new_keys = altered is not None and altered.has_other_stored_keys
-        if origin.dropped or origin.renamed_at > snapshot or (has_new_keys and origin.changed_at > snapshot):
+        if snapshot < origin.writable_from or (has_new_keys and origin.changed_at > snapshot):
             raise constraints.missing_table_conflict(origin.name)
         if origin.changed_at > snapshot:
             commits.check_first_committer(origin, writes, snapshot)

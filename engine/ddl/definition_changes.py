@@ -5,6 +5,7 @@ from collections.abc import Collection, Iterable
 from itertools import product
 
 from exdbsql.engine.txn.altering.rebuilds import unique_definitions
+from exdbsql.engine.txn.altering.row_mapping import RowMapping
 from exdbsql.schema.errors import DdlNotSupportedError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.objects.domains import expanded
@@ -29,10 +30,22 @@ from exdbsql.schema.types.sql_types import SqlType
 
 def needs_rebuild(before: Table, after: Table) -> bool:
     """Whether rows change, or a row that fits the one definition might not fit the other."""
+    if not has_same_values(before, after):
+        return True
     before, after = expanded(before), expanded(after)
-    types = [(old.type, new.type) for old, new in zip(before.columns, after.columns, strict=False)]
-    same_values = all(old == new or _continues(old, new) for old, new in types)
-    return not same_values or _layout(before) != _layout(after) or not _promises(after) <= _promises(before)
+    return _layout(before) != _layout(after) or not _promises(after) <= _promises(before)
+
+
+def has_same_values(before: Table, after: Table) -> bool:
+    """Whether the values of each column are values of its new type as they stand."""
+    pairs = zip(expanded(before).columns, expanded(after).columns, strict=False)
+    return all(old.type == new.type or _continues(old.type, new.type) for old, new in pairs)
+
+
+def keeps_rows(mapping: RowMapping, before: Table, after: Table) -> bool:
+    """Whether a mapping leaves all keys and values as they stand."""
+    is_unchanged = mapping.sources == RowMapping.unchanged(before).sources
+    return is_unchanged and before.key_positions == after.key_positions and has_same_values(before, after)
 
 
 def _layout(table: Table) -> object:

@@ -2,8 +2,7 @@
 
 A commit of DDL has two phases. :mod:`exdbsql.engine.ddl.schema_change` does everything that can fail, such as building a
 unique index, without visible effects. `install_schema_change` publishes the result and cannot fail. Concurrent
-transactions keep reading the tables and indexes that they hold. One that wrote to a dropped or rebuilt table fails at
-commit, unless it can follow the change (:mod:`exdbsql.engine.ddl.remote_ddl`).
+transactions keep the versions of the tables that they hold (:mod:`exdbsql.engine.mvcc.tables.identity`).
 """
 
 from collections.abc import Callable, Collection, Iterable
@@ -16,10 +15,12 @@ from exdbsql.engine.ddl.node_local_rows import another_origin, successors
 from exdbsql.engine.ddl.stores import indexes_for, new_store
 from exdbsql.engine.ddl.violations import current_row_check
 from exdbsql.engine.mvcc.tables.catalog import Definitions
+from exdbsql.engine.mvcc.tables.identity import Replacement
 from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.table import StoredTable, footprint_of, shape_of
 from exdbsql.engine.txn.altering.doubtful_rows import DoubtfulRows
-from exdbsql.engine.txn.altering.rebuilds import RowChange, key_change, loses_key, takes_writes
+from exdbsql.engine.txn.altering.rebuilds import RowChange, key_change, loses_key
+from exdbsql.engine.txn.altering.row_mapping import RowMapping
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
 from exdbsql.engine.txn.integrity.foreign_keys import NO_LINKS, ForeignKeyGraph, relinked
 from exdbsql.engine.txn.sequences import UNUSED
@@ -71,6 +72,7 @@ class SchemaChange:
         touched: the ids of the tables that are created, changed or dropped.
         indexes: the new index sets of retained tables.
         rebuilt_tables: the replaced tables, with their replacements and row conversions (None for unchanged rows).
+        mappings: the conversions of those whose earlier rows also fit their replacements.
         sequences: the positions of created and restarted sequences (`ResolvedDdl.sequences`), by final id.
         ids: the final ids of new tables and sequences, by the ids that the origin gave them.
         tables, links: the tables by name and their foreign keys. `link` sets these and the following.
@@ -82,6 +84,7 @@ class SchemaChange:
     touched: list[int]
     indexes: dict[StoredTable, dict[str, Index]] = field(default_factory=dict)
     rebuilt_tables: dict[StoredTable, tuple[StoredTable, RowChange | None]] = field(default_factory=dict)
+    mappings: dict[StoredTable, RowMapping | None] = field(default_factory=dict)
     sequences: dict[int, tuple[int, bool]] = field(default_factory=dict)
     ids: dict[int, int] = field(default_factory=dict)
     tables: PersistentMap[str, StoredTable] = field(default_factory=PersistentMap)
@@ -178,7 +181,7 @@ def _taken_over(database: EngineState, made: Dictionary, table: Table) -> Stored
     ):
         return store
     anew = new_store(database, table)
-    anew.rebuilt_at = database.head[0] + 1
+    anew.since = database.head[0] + 1
     return anew
 
 
@@ -289,14 +292,14 @@ def _replace(database: EngineState, schema_change: SchemaChange, *, advances: bo
     for old, (anew, change) in schema_change.rebuilt_tables.items():
         _move_what_is_set_aside(old, anew, change)
         _take_over(database, anew)
-        if database.in_cluster and old.kind is not TableKind.REPLICATED and takes_writes(old, anew):
-            old.successor = anew, change
+        mapping = schema_change.mappings.get(old)
+        old.identity.add(Replacement(old, anew, anew.since, database.dictionary, change, mapping))
     for store in schema_change.dropped:
         _drop(database, store)
     for table in filter(None, map(made.table_by_id, schema_change.touched)):
         store = schema_change.stores[table.id]
         if store.name != table.name:
-            store.renamed_at = version
+            store.writable_from = database.ddl_versions.named_at = version
         _redefine(store, table)
         store.row_check = current_row_check(database, table)
         indexes = schema_change.indexes.get(store)
@@ -306,9 +309,10 @@ def _replace(database: EngineState, schema_change: SchemaChange, *, advances: bo
             index.created_at = index.created_at or database.head[1] + 1
         if store in schema_change.added:
             database.memory.used += store.size
-        database.ddl_versions.rebuilt_at = max(database.ddl_versions.rebuilt_at, store.rebuilt_at)
+            database.ddl_versions.named_at = version
+        database.ddl_versions.replaced_at = max(database.ddl_versions.replaced_at, store.since)
     for store in triggered:
-        store.renamed_at = version
+        store.writable_from = version
     for store in schema_change.dropped:
         database.row_counts.retire(store, schema_change.stores.get(store.definition.id))
     database.tables_by_id = schema_change.stores
@@ -331,7 +335,7 @@ def _replace(database: EngineState, schema_change: SchemaChange, *, advances: bo
 
 def _take_over(database: EngineState, store: StoredTable) -> None:
     if store.inheritance is not None:
-        store.inheritance.complete(store.rebuilt_at)
+        store.inheritance.complete(store.since)
         store.inheritance = None
     if store.storage.is_converting:
         database.pruner.converting[store] = None
@@ -394,7 +398,7 @@ def _adopt_indexes(database: EngineState, store: StoredTable, indexes: dict[str,
 
 
 def _drop(database: EngineState, store: StoredTable) -> None:
-    store.dropped = True
+    store.make_obsolete()
     store.arm_lazy_frees()
     database.pruner.unpruned.pop(store, None)
     database.pruner.converting.pop(store, None)

@@ -203,7 +203,7 @@ def node_local_writes(database: EngineState, prepared: PreparedCommit) -> Change
         if tables.get(store.definition.id) is store or store.definition.is_temporary:
             changes.append((store, writes))
             continue
-        is_private = not store.dropped and store.name != UNKNOWN_TABLE
+        is_private = not store.is_obsolete and store.name != UNKNOWN_TABLE
         match = _after_own_ddl(store.definition, definitions, made) if definitions and is_private else None
         if match is None or not takes_writes(store, tables[match.table.id]):
             doubtful.append(DoubtfulRows(store, "discarded", writes))

@@ -86,7 +86,7 @@ def _check_written_tables(transaction: Transaction, catalog: PrivateCatalog, bas
     check_triggers_known(transaction, catalog, base)
     for overlay in transaction.overlays:
         store = overlay.store
-        if store.dropped and transaction.is_shared(store) and store not in catalog.reshaped:
+        if store.is_obsolete and transaction.is_shared(store) and store not in catalog.reshaped:
             raise definitions_conflict()
 
 

@@ -6,13 +6,13 @@ The transaction's earlier statements therefore count as preceding it, and their 
 DDL of this node is excluded, because its transaction may have copied this node's rows.
 """
 
-from collections.abc import Iterator
 from functools import partial
 
 from exdbsql.engine.mvcc.base.batches import batches_of
+from exdbsql.engine.mvcc.tables.identity import Replacement
 from exdbsql.engine.mvcc.tables.overlay import Overlay
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn.altering.rebuilds import RowChange, key_change, moved_writes
+from exdbsql.engine.txn.altering.rebuilds import RowChange, key_change, moved_writes, takes_writes
 from exdbsql.engine.txn.commits import check_first_committer
 from exdbsql.engine.txn.integrity import constraints
 from exdbsql.engine.txn.transaction import Transaction
@@ -45,33 +45,36 @@ def follow_remote_ddl(txn: Transaction) -> None:
         may_follow, replaced = must_follow(txn), []
         for overlay in txn.overlays:
             is_followed = may_follow and overlay.store.kind is not REPLICATED
-            if is_followed and overlay.store.successor is not None:
+            if is_followed and _steps(overlay.store):
                 _check_unchanged(txn, overlay)
                 replaced.append(overlay.store)
             else:
                 txn.check_writes(overlay, allows_rename=is_followed)
         for store in replaced:
-            for step in _replacements(store):
-                _move(txn, *step)
+            for step in _steps(store):
+                _move(txn, step.old, step.new, step.change)
         txn.move_snapshot()
 
 
 def _is_altered(store: StoredTable, snapshot: int) -> bool:
-    return store.kind is not REPLICATED and (store.successor is not None or store.renamed_at > snapshot)
+    """Whether DDL has replaced a node-local table, or has renamed it or given it a trigger."""
+    if store.kind is REPLICATED:
+        return False
+    return bool(_steps(store)) if store.is_obsolete else snapshot < store.writable_from
 
 
-def _replacements(store: StoredTable) -> Iterator[tuple[StoredTable, StoredTable, RowChange | None]]:
-    while store.successor is not None:
-        yield store, *store.successor
-        store = store.successor[0]
+def _steps(store: StoredTable) -> tuple[Replacement, ...]:
+    """The replacements up to the current version, or none unless the writes to `store` can follow them all."""
+    steps = store.identity.steps_from(store)
+    return steps if all(takes_writes(step.old, step.new) for step in steps) else ()
 
 
 def _check_unchanged(txn: Transaction, overlay: Overlay) -> None:
     """The replacements lack the row versions since the snapshot, so the rows themselves are compared."""
-    store, steps = overlay.store, list(_replacements(overlay.store))
-    newest = steps[-1][1]
-    if newest.dropped or any(
-        new in txn.by_table or (store in txn.origins and key_change(old, new)) for old, new, _ in steps
+    store, steps = overlay.store, _steps(overlay.store)
+    newest = steps[-1].new
+    if newest.is_obsolete or any(
+        one.new in txn.by_table or (store in txn.origins and key_change(one.old, one.new)) for one in steps
     ):
         raise constraints.missing_table_conflict(store.name)
     txn.check_stale_keys(store)
@@ -80,8 +83,8 @@ def _check_unchanged(txn: Transaction, overlay: Overlay) -> None:
         version = store.changed_at
     for batch in batches_of(overlay.writes):
         seen = dict(zip(batch, store.get_many(batch, version), strict=True))
-        for old, new, change in steps:
-            seen = dict(moved_writes(old, new, seen, change))
+        for step in steps:
+            seen = dict(moved_writes(step.old, step.new, seen, step.change))
         for (key, row), now in zip(seen.items(), newest.get_many(seen), strict=True):
             if row is not now and pack(row) != pack(now):
                 raise constraints.write_conflict(newest, key, None)

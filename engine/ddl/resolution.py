@@ -82,7 +82,7 @@ def catch_up(database: EngineState, transaction: Transaction, catalog: PrivateCa
 def _catch_up(altered: AlteredTable, version: int, written: Collection[Key]) -> None:
     """A key in `written` is left to the check for write conflicts. Rows newer than `version` are validated again."""
     origin = altered.origin
-    if origin.dropped:
+    if origin.is_obsolete:
         raise constraints.missing_table_conflict(origin.name)
     if altered.caught_up is None:
         altered.caught_up = _at_snapshot(altered, altered.mapping.recomputed)
@@ -126,7 +126,7 @@ def _at_snapshot(altered: AlteredTable, unchanged: dict[int, int]) -> CaughtUp:
 
 def _table_change(database: EngineState, catalog: PrivateCatalog, table_id: int, is_written: bool) -> TableChange:
     origin, altered = catalog.shared[table_id], catalog.altered.get(table_id)
-    if origin.dropped:
+    if origin.is_obsolete:
         raise constraints.missing_table_conflict(origin.name)
     if altered is None or not (altered.is_rewritten or (is_written and _checks_writes_differently(catalog, altered))):
         return TableChange(table_id, has_new_references=altered is not None and altered.has_new_references)

@@ -9,9 +9,11 @@ from collections.abc import Callable
 
 from exdbsql.engine.builds.builder import Builder
 from exdbsql.engine.ddl.column_ids import with_column_ids
+from exdbsql.engine.ddl.definition_changes import keeps_rows
 from exdbsql.engine.ddl.definitions import SchemaChange, complete_installation_for
 from exdbsql.engine.ddl.layouts import hub_tables_after, layouts_after
 from exdbsql.engine.ddl.node_local_rows import carry_dots
+from exdbsql.engine.ddl.snapshot_catalog import mapping_for_any_row
 from exdbsql.engine.ddl.stores import Verifies, altered_store, indexes_for, new_store
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.altering.rebuilds import rebuilt
@@ -113,3 +115,6 @@ def _alter(
         carry_dots(old, store)
     row_change = None if change.mapping is None else change.mapping.row_change(old.definition, table)
     schema_change.rebuilt_tables[old] = store, row_change
+    schema_change.mappings[old] = mapping_for_any_row(old, table, change)
+    if change.mapping is not None and not change.has_new_keys and keeps_rows(change.mapping, old.definition, table):
+        store.row_form = old.row_form

@@ -1,13 +1,12 @@
 """Lets an old snapshot read tables that DDL has replaced since: its own rows, under the newest definitions.
 
-A replaced table stays the `former` of its successor while such a snapshot is open. The reader makes a private table
-from it, as a transaction with uncommitted DDL does.
+The table keeps its earlier versions while such a snapshot is open (:mod:`exdbsql.engine.mvcc.tables.identity`). The
+reader makes a private table from one of them, as a transaction with uncommitted DDL does.
 """
 
 from collections import ChainMap
 from collections.abc import Collection, Iterable
 from functools import partial
-from typing import NamedTuple
 
 from exdbsql.engine.ddl.inherited_indexes import inherited_indexes
 from exdbsql.engine.ddl.widening import keeps_values
@@ -29,16 +28,8 @@ from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.wider_types import includes
 
 
-class Former(NamedTuple):
-    """A replaced table, its dictionary, and the conversion of its rows."""
-
-    store: StoredTable
-    dictionary: Dictionary
-    mapping: RowMapping
-
-
-def former_table(old: StoredTable, before: Dictionary, table: Table, change: TableChange) -> Former | None:
-    """Return `StoredTable.former`, or None if the conversion may fit only the newest rows."""
+def mapping_for_any_row(old: StoredTable, table: Table, change: TableChange) -> RowMapping | None:
+    """Return the conversion of a table's rows, or None if it may fit only the newest ones."""
     mapping = change.mapping or (RowMapping.unchanged(table) if table == old.definition else None)
     if mapping is None or mapping.has_computed:
         return None
@@ -47,7 +38,7 @@ def former_table(old: StoredTable, before: Dictionary, table: Table, change: Tab
             was = old.definition.columns[source.position]
             if not (keeps_values(was, column) or includes(column.type, was.type)):
                 return None
-    return Former(old, before, mapping)
+    return mapping
 
 
 class SnapshotCatalog(SessionCatalog):
@@ -87,11 +78,11 @@ def _state(catalog: Catalog, name: str) -> object:
 
 def _at_snapshot(old: StoredTable, table: Table, made: Dictionary, transaction: Transaction) -> StoredTable:
     mapping, before, snapshot = RowMapping.unchanged(table), made, transaction.snapshot
-    while old.rebuilt_at > snapshot:
-        if old.former is None or old.former.store in transaction.by_table:
+    while old.since > snapshot:
+        step = old.identity.step_to(old)
+        if step is None or step.mapping is None or step.old in transaction.by_table:
             raise altered_table_conflict(table.name)
-        old, before, earlier = old.former
-        mapping = earlier.then(mapping, table)
+        old, before, mapping = step.old, step.dictionary, step.mapping.then(mapping, table)
     was = old.definition
     nullable = [
         name

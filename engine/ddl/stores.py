@@ -6,7 +6,7 @@ from typing import Final, Protocol, cast
 
 from exdbsql.engine.builds.builder import Builder
 from exdbsql.engine.ddl.inherited_indexes import Inherited, inherited_indexes
-from exdbsql.engine.ddl.snapshot_catalog import former_table
+from exdbsql.engine.ddl.snapshot_catalog import mapping_for_any_row
 from exdbsql.engine.mvcc.base.derived_rows import without_keys
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.builds.table_build import Conversion, RowsBuild
@@ -113,14 +113,14 @@ def altered_store(
     without: Collection[Key] = frozenset() if change.has_new_keys else written if is_spilled else frozenset(written)
     if mapping is None or without:  # The table is complete only with the commit's rows, which get the next version.
         store.changed_at += 1
-    store.rebuilt_at, store.former = store.changed_at, former_table(old, before, table, change)
+    store.since = store.changed_at
     store.indexes = {}  # Those of its unique constraints have no entries.
     if not change.has_new_keys:
         share_history(old, store)
     known: dict[str, Index] = {}
     if mapping is None:
         builder = Builder()
-    elif inherited is None or (is_spilled and not _takes_batch(store, old, mapping, inherited, len(written))):
+    elif inherited is None or (is_spilled and not _takes_batch(store, old, change, inherited, len(written))):
         _fill(store, old, mapping, without, change.has_new_keys, builder)
     else:
         known = _inherit(store, old, made, mapping, without, inherited, builder)
@@ -130,12 +130,14 @@ def altered_store(
     return store, store.indexes
 
 
-def _takes_batch(store: StoredTable, old: StoredTable, mapping: RowMapping, inherited: Inherited, count: int) -> bool:
+def _takes_batch(store: StoredTable, old: StoredTable, change: TableChange, inherited: Inherited, count: int) -> bool:
     """Whether a replacement should inherit all rows, and let `count` spilled writes overwrite some of them.
 
     A copy is faster if few rows remain. Row states depend on the overwritten rows, which a commit would not
     see here but its replay would.
     """
+    if (mapping := mapping_for_any_row(old, store.definition, change)) is None:  # Unchecked rows may not fit.
+        return False
     is_instant = mapping.projection(old.definition) is not None and all(inherited.values())
     is_faster = old.is_on_disk and 2 * count < old.count()
     return is_instant and is_faster and not store.definition.has_row_states and _fits_old_rows(store, old, mapping)
@@ -144,12 +146,12 @@ def _takes_batch(store: StoredTable, old: StoredTable, mapping: RowMapping, inhe
 def _fits_old_rows(store: StoredTable, old: StoredTable, mapping: RowMapping) -> bool:
     """Whether the indexes of a replacement compute the old entries of all rows, also of those that no DDL has checked.
 
-    Unchecked rows fit the new types if the table has a `former`. An inherited index also relies on NOT NULL.
+    An inherited index relies on NOT NULL.
     """
     before, after = (expanded(one.definition).columns for one in (old, store))
     required = {source.position for column, source in zip(after, mapping.sources, strict=True) if column.not_null}
     indexed = {at for index in old.indexes.values() for at in index.inputs}
-    return store.former is not None and all(before[at].not_null for at in indexed & required)
+    return all(before[at].not_null for at in indexed & required)
 
 
 def _renamed_indexes(old: StoredTable, table: Table, made: Dictionary, inherited: Inherited) -> dict[str, Index]:

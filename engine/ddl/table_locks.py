@@ -3,7 +3,8 @@
 from collections import Counter
 from dataclasses import replace
 
-from exdbsql.engine.ddl.definition_changes import checked_indexes, is_same_table
+from exdbsql.engine.ddl.definition_changes import checked_indexes, has_same_values, is_same_table, keeps_rows
+from exdbsql.engine.txn.altering.catalogs import PrivateCatalog
 from exdbsql.engine.txn.sequences import restarted_by
 from exdbsql.schema.isolation import lock_modes as modes
 from exdbsql.schema.isolation.lock_modes import ACCESS_EXCLUSIVE_LOCK, ACCESS_SHARE_LOCK, SHARE_UPDATE_EXCLUSIVE_LOCK
@@ -108,6 +109,8 @@ def implied_locks(before: Dictionary, made: Dictionary) -> dict[int, int]:
             continue
         if new is None or new.name != old.name or new.column_names != old.column_names:
             locks[old.id] = modes.ACCESS_EXCLUSIVE_LOCK
+        elif not has_same_values(old, new):  # ALTER TYPE converts the rows, so their locks could not follow.
+            locks[old.id] = modes.EXCLUSIVE_LOCK
         elif not is_same_table(old, new) or made.indexes_of(new.name) != before.indexes_of(old.name):
             locks[old.id] = modes.SHARE_ROW_EXCLUSIVE_LOCK
     for name in before.triggers.changed_keys(made.triggers):
@@ -120,6 +123,18 @@ def implied_locks(before: Dictionary, made: Dictionary) -> dict[int, int]:
                 if (table := before.table_by_id(parent)) is not None:
                     locks |= {one.id: max(locks.get(one.id, 0), mode) for one in subtree_of(before, table)}
     return locks
+
+
+def rewritten_tables(catalog: PrivateCatalog) -> set[int]:
+    """The IDs of the committed tables whose rows a transaction's DDL drops, or gives other keys or values."""
+    dropped = {old.id for old, new in changed_tables(catalog.base, catalog.dictionary) if old and not new}
+    return dropped | {
+        table_id
+        for table_id, one in catalog.altered.items()
+        if one.is_emptied
+        or one.has_new_keys
+        or not keeps_rows(one.mapping, one.origin.definition, one.store.definition)
+    }
 
 
 def sequence_locks(before: Dictionary, made: Dictionary, statement: DdlStatement) -> dict[int, int]:

@@ -87,7 +87,7 @@ def _check_used_tables(stores: list[StoredTable]) -> None:
     it wrote there with it.
     """
     for store in stores:
-        if store.dropped and not store.definition.is_temporary:
+        if store.is_obsolete and not store.definition.is_temporary:
             raise constraints.missing_table_conflict(store.name)
 
 

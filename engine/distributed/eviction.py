@@ -232,7 +232,7 @@ class _TableEviction:
 
     def check(self) -> None:
         store, links = self.store, self._database.links
-        is_replaced = store.dropped or store.distributed is not self._dots
+        is_replaced = store.is_obsolete or store.distributed is not self._dots
         has_lost_index = self.choice.bounds and not self._indexes.items() <= store.indexes.items()
         if is_replaced or has_lost_index or links.incoming.get(store, ()) != self.references:
             raise altered_during("an eviction", store)

@@ -696,7 +696,7 @@ class Exchange:
         store, dots = self._dots(table)
         if not self._database.commit_lock.locked():
             with self._database.commit_lock:
-                if len(dots.items()) == store.count() and not (self.is_installing or store.dropped):
+                if len(dots.items()) == store.count() and not (self.is_installing or store.is_obsolete):
                     dots.swept = dict(dots.vector)  # the next sweep need not read the present rows
         return max(len(dots.items()) - store.count(), 0)
 
@@ -729,5 +729,5 @@ class Exchange:
 def _check_tables(pending: PreparedExchange) -> None:
     """Raise ConflictError if DDL has invalidated the earlier steps of a validation."""
     for store, indexes in pending.watched.items():
-        if store.dropped or store.checked_indexes != indexes:
+        if store.is_obsolete or store.checked_indexes != indexes:
             raise shipments.altered_table(store.name, pending.source)

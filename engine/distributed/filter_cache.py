@@ -26,7 +26,7 @@ class FilterCache:
     def compile(self, store: StoredTable, text: str) -> RowFilter:
         """Return the filter for a stored text, or raise an Error. The caller holds the commit lock."""
         dictionary, key = self._database.dictionary, (store.definition.id, text)
-        if store.dropped:
+        if store.is_obsolete:
             raise ConflictError(f"table {store.name} was altered during the exchange")
         if dictionary is not self._dictionary or len(self._entries) > MAX_ENTRIES:
             self._dictionary, self._entries = dictionary, {}

@@ -51,7 +51,7 @@ class KeyRanges:
         """Read under the commit lock, while no exchange is partly installed. Dots have no older versions."""
         while True:
             with self._database.commit_lock:
-                if self._store.dropped:
+                if self._store.is_obsolete:
                     raise altered(self._store.name)
                 if not self._exchange.is_installing:
                     return read()

@@ -354,7 +354,7 @@ class PreparedExchange:
 
     def live(self) -> list[Incoming]:
         """The changes to tables that still exist."""
-        return [one for one in self.incoming.values() if not one.store.dropped]
+        return [one for one in self.incoming.values() if not one.store.is_obsolete]
 
     def move(self, old: StoredTable, anew: StoredTable, change: RowChange | None) -> None:
         """Move the pending writes from an altered table to its replacement, converting the rows."""

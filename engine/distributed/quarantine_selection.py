@@ -152,7 +152,7 @@ class SelectedEntries:
         """Move the other entries to the conflict log."""
         now, node = self._database.clock_us(), node_of(self._database.origin)
         for block in self._others:
-            if self.store.dropped:
+            if self.store.is_obsolete:
                 return
             conflicts, entries = pending.incoming_for(self.store).conflicts, block.entries()
             conflicts.quarantine.is_packed = True
@@ -174,7 +174,7 @@ def add_waiting_deletes(
             error = denied(f"permission denied for table {bare_name(store.name)}")
             error.detail = "Deletes of its rows wait for these entries, and would be discarded with them."
             raise error
-        if store.distributed is not None and not store.dropped:
+        if store.distributed is not None and not store.is_obsolete:
             own = chosen.setdefault(store.name, SelectedEntries(database, store, store.distributed, DISCARD))
             yield from own.add_deletes(dots)
 

@@ -133,7 +133,7 @@ class ReturnedParents:
         store, dots = table.store, table.store.distributed
         for some in pieces(wanted):
             with self._lock:
-                found = dict(zip(some, dots.get_many(some), strict=True)) if dots and not store.dropped else {}
+                found = dict(zip(some, dots.get_many(some), strict=True)) if dots and not store.is_obsolete else {}
             old = {key: dot for key, dot in found.items() if dot and covers(table.target.evicted, dot)}
             keys = [key for key, dot in old.items() if dot in table.own.received]
             for part, rows in read_slices(store, keys, partial(self._reads.get_each, store)):

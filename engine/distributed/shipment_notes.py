@@ -88,7 +88,7 @@ def _overruled(
     offered = table.target.offered
     for some in pieces(overruled):
         with database.commit_lock:
-            present = [] if table.store.dropped else dots.get_many(some)
+            present = [] if table.store.is_obsolete else dots.get_many(some)
         found = zip(some, present, strict=False)
         keys = [
             key for key, dot in found if dot and (overruled[key] not in offered or (is_trusted and dot not in offered))

@@ -214,7 +214,7 @@ def inventory_of(database: EngineState, store: StoredTable, dots: Dots) -> Inven
 
 def check_unaltered(store: StoredTable, dots: Dots) -> None:
     """Raise ConflictError if DDL has replaced a table."""
-    if store.dropped or store.distributed is not dots:
+    if store.is_obsolete or store.distributed is not dots:
         raise altered_during("a sweep", store)
 
 

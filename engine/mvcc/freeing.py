@@ -14,6 +14,7 @@ from typing import Any, NoReturn
 
 from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.memory.store import MemoryStore
+from exdbsql.engine.mvcc.tables.identity import TableIdentity
 from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.storage import AFTER_ALL, NEWEST
 from exdbsql.engine.mvcc.tables.table import StoredTable
@@ -38,7 +39,7 @@ class _FreedStore(MemoryStore):
 
 def free_table(table: StoredTable) -> None:
     """Empty a dropped table, unless a build or a move still follows it. The caller holds the commit lock."""
-    assert table.dropped
+    assert table.is_obsolete
     if table._journals:
         return
     table.changed_at = AFTER_ALL
@@ -52,4 +53,6 @@ def _empty(table: StoredTable) -> None:
     table.arm_lazy_frees()
     table.use(_FreedStore(table))
     table.drop_index_entries()
-    table.former, table.inheritance, table.touched, table.moves = None, None, {}, []
+    table.inheritance, table.touched = None, {}
+    if table.identity.current is table:
+        table.identity = TableIdentity(table)

@@ -49,7 +49,7 @@ class Move(ABC):
         """Whether a step has failed, or the table has changed in a way that the journal does not tell."""
         store = self.store
         has_changed = not self._journal.follows(store.followed()) or self._indexes != store.secondary_indexes()
-        return bool(self._is_broken or store.dropped or has_changed)
+        return bool(self._is_broken or store.is_obsolete or has_changed)
 
     def step(self) -> bool:
         """Copy some rows of the current pass. Return False if there were none."""

@@ -45,7 +45,7 @@ class OldSnapshots:
         due = []
         with suppress(DiskError):  # The versions stay, and the next write reports it.
             for table in stores:
-                if isinstance(store := table.storage, DiskStore) and not table.dropped:
+                if isinstance(store := table.storage, DiskStore) and not table.is_obsolete:
                     drop_unread(contents := store._contents, readers)
                     floor = readers.floor_from(contents.begin)
                     if floor < min(self._reviewed[0], contents.versions.latest) and contents.versions.chains:

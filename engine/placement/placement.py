@@ -280,7 +280,7 @@ class Placement:
 
     def move_to_disk(self, store: StoredTable) -> None:
         """Have a table on disk, beside commits. The caller holds no lock."""
-        while not (store.is_on_disk or store.dropped or self._is_closed):
+        while not (store.is_on_disk or store.is_obsolete or self._is_closed):
             self._move(store, to_disk=True)
 
     def _move(self, store: StoredTable, to_disk: bool) -> None:

@@ -90,7 +90,9 @@ class PreparedCommit:
     @property
     def kept_changes(self) -> Changes:
         """The node-local writes to log, which exclude temporary tables."""
-        return [change for change in self.local_changes if not (change[0].dropped or change[0].definition.is_temporary)]
+        return [
+            change for change in self.local_changes if not (change[0].is_obsolete or change[0].definition.is_temporary)
+        ]
 
     @property
     def needs_record(self) -> bool:
@@ -141,7 +143,7 @@ def check_commit(
     is_checked = needs_no_checks or code.passes_fast_checks(changes)
     has_node_local_rows = False
     for store, writes in changes:
-        if store.dropped or store.renamed_at > snapshot:
+        if snapshot < store.writable_from:
             raise constraints.missing_table_conflict(store.name)
         if store.changed_at > snapshot:
             if transaction.released is not None:
@@ -170,10 +172,12 @@ def has_checked_snapshot(transaction: Transaction) -> bool:
 def check_shared_rows(transaction: Transaction) -> None:
     """Raise ConflictError if a locked, unwritten row has changed after the snapshot, or its table is gone."""
     shared, snapshot = transaction.shared or {}, transaction.snapshot
-    if transaction.takes_locks and any(store.dropped for store in shared):  # DDL has overtaken the commit.
+    if transaction.takes_locks and any(
+        one.is_obsolete or (one in transaction.unlisted_locks and one.changed_at > snapshot) for one in shared
+    ):  # The listed keys cannot tell, so the rows are compared again.
         shared = transaction.locker.shared_reads(transaction)
     for store, reads in shared.items():
-        if store.dropped:
+        if store.is_obsolete:
             raise constraints.missing_table_conflict(store.name)
         # All rows count as locked if the transaction has changed the table's keys or dropped it.
         if reads.whole and store.changed_at > snapshot:
@@ -183,24 +187,26 @@ def check_shared_rows(transaction: Transaction) -> None:
 
 def check_replaced_tables(transaction: Transaction) -> None:
     """Raise ConflictError if one of `Transaction.replaced_tables` has changed since it was read or locked."""
-    for store, version in transaction.replaced_tables().items():
-        if store.dropped or store.changed_at > version:
+    for store in transaction.replaced_tables():
+        if store.is_obsolete or store.changed_at > transaction.snapshot:
             raise constraints.changed_source_conflict(store.name, takes_locks=transaction.takes_locks)
 
 
 def with_replaced_tables(reads: ReadSet, transaction: Transaction) -> ReadSet:
     """Add scans of `Transaction.replaced_tables` to a read set, so that certification repeats their check."""
+    return _with_scans(reads, transaction.replaced_tables())
+
+
+def _with_scans(reads: ReadSet, stores: Iterable[StoredTable]) -> ReadSet:
     scan = TableReads()
     scan.read_all()
-    return {**reads, **dict.fromkeys(transaction.replaced_tables(), scan)}
+    return {**reads, **dict.fromkeys(stores, scan)}
 
 
 def read_set_of(transaction: Transaction, reads: ReadSet) -> tuple[SerializedReads, ...]:
     """Serialize a transaction's reads for its log entry."""
-    are_locked = transaction.takes_locks and not (
-        transaction.isolation == SERIALIZABLE or transaction.has_unlisted_locks
-    )
-    return serialize_reads(reads, are_locked=are_locked)
+    are_locked = transaction.takes_locks and transaction.isolation != SERIALIZABLE
+    return serialize_reads(_with_scans(reads, transaction.unlisted_locks), are_locked=are_locked)
 
 
 def _stays_parent(store: StoredTable, key: Key, row: Row | None) -> bool:

@@ -4,7 +4,7 @@ from collections.abc import Callable, Collection, Sequence
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from exdbsql.engine.mvcc.base.snapshots import SnapshotRegistry
-from exdbsql.engine.mvcc.base.versions import Key
+from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.reading.read_set import ReadSet
 
@@ -25,11 +25,11 @@ class RowLocker(Protocol):
     """The row locks of a session.
 
     Attributes:
-        selected: the rows that the running statement has selected for locking, with their lock mode and snapshot.
+        selected: the rows that the running statement of an optimistic transaction has selected, with their lock mode.
         effects: functions that undo what the running statement has done outside its transaction.
     """
 
-    selected: list[tuple[StoredTable, Sequence[Key], int, int]]
+    selected: list[tuple[StoredTable, Sequence[Key], int]]
     effects: list[Callable[[], object]]
 
     @property
@@ -112,8 +112,11 @@ class RowLocker(Protocol):
     def counts_updates(self, store: StoredTable) -> bool:
         """Begin the update counts of a table if that is possible. Return whether this node's commits write them."""
 
-    def share(self, transaction: Transaction, store: StoredTable, keys: Collection[Key]) -> None:
-        """Require that the rows stay unchanged until the commit."""
+    def share(self, transaction: Transaction, store: StoredTable, rows: dict[Key, Row | None]) -> None:
+        """Require that committed rows keep these values until the commit."""
+
+    def excludes_writers(self, store: StoredTable) -> bool:
+        """Whether the transaction holds a table lock that makes other sessions' changes wait."""
 
     def shared_reads(self, transaction: Transaction) -> ReadSet:
         """Return the keys of those rows in their current tables, or raise ConflictError if one has changed."""

@@ -48,11 +48,9 @@ def lock_rows(
             newest.update(lock_rows(txn, store, some, mode, snapshot))
         return newest
     txn.locker.lock([(rows_of(store), keys, mode)])
-    if store.successor is not None:  # The previous holder may have committed there.
-        raise constraints.altered_table_conflict(store.name)
-    if store.changed_at <= snapshot:
+    if store.changed_at <= snapshot and not store.is_obsolete:
         return {}
-    changed = changed_rows(txn, store, keys, mode, snapshot)
+    changed, store = changed_rows(txn, store, keys, mode, snapshot), store.identity.current
     if changed and (count := len(txn.newer_rows or ())) > _SINGLE_ROWS and count > room_for(txn, changed.items()):
         txn.summarize_newer(store)
     for key, row in changed.items():
@@ -64,61 +62,41 @@ def lock_rows(
     return changed
 
 
-def lock_selected(
+def lock_and_follow(
     txn: Transaction, store: StoredTable, keys: Collection[Key], mode: int, snapshot: int
 ) -> dict[Key, tuple[Key, Row | None]]:
-    """Lock the rows of a locking clause, and return what `follow_moves` returns.
-
-    The table lock of a query lets DDL replace the store, so the rows are followed into the replacement too.
-    """
+    """Call `lock_rows`, and return what `follow_moves` returns."""
     changed = lock_rows(txn, store, keys, mode, snapshot)
-    newest = follow_moves(txn, store, keys, changed, mode, snapshot) if changed or store.moves else {}
-    if (current := replacement(txn, store)) is store:
-        return newest
-    last = {old: newest.get(old) or (old, store.get(old, snapshot)) for old in yielding(keys)}
-    rows = {key: row for key, row in last.values() if row is not None}
-    later = follow_moves(
-        txn, current, rows, _changed_in_replacement(txn, current, rows, mode, snapshot), mode, snapshot
-    )
-    own = txn.by_table[current].writes if current in txn.by_table else ()
-    later |= {key: (key, None) for key in rows if key in own}  # A cursor omits the rows of later own writes.
-    return newest | {old: later[key] for old, (key, row) in last.items() if row is not None and key in later}
+    return follow_moves(txn, store, keys, changed, mode, snapshot) if changed or store.identity.moves else {}
 
 
-def _changed_in_replacement(
-    txn: Transaction, store: StoredTable, rows: Mapping[Key, Row], mode: int, snapshot: int
-) -> dict[Key, Row | None]:
-    """Like the check of `lock_rows`. The store lacks the changes of earlier replacements, so the rows are compared."""
-    written, changed = {*store.changed_keys(snapshot, rows)}, {}
-    for key, old in yielding(rows.items()):
-        row = store.newest(key)
-        if (key in written or not is_identical(old, row)) and _concerns(store, mode, old, row):
-            may_have_moved = row is None and key not in written  # It vanished before this store began.
-            if may_have_moved or txn.isolation != READ_COMMITTED:
-                raise constraints.write_conflict(store, key, None)
-            txn.note_newer(store, key, row)
-            changed[key] = row
-    return changed
+def current_version(store: StoredTable) -> StoredTable:
+    """The version in which a locked row now is. DDL that keeps the rows, such as ADD FOREIGN KEY, does not wait for it.
 
-
-def replacement(txn: Transaction, store: StoredTable) -> StoredTable:
-    """The store that now has the rows under waiting locks, or else `store`. ADD FOREIGN KEY does not wait for them."""
-    if not (store.dropped and txn.takes_locks):
-        return store
-    new = txn._database.tables_by_id.get(store.definition.id, store)
-    old, now = store.definition, new.definition
-    return new if (old.columns, old.key_positions) == (now.columns, now.key_positions) else store
+    Raises:
+        ConflictError: DDL has dropped or rewritten the table, which only a race or another node's DDL can do.
+    """
+    current = store.identity.current
+    if not current.has_rows_of(store) or (current.is_obsolete and current is store.identity.current):
+        raise constraints.altered_table_conflict(store.name)
+    return current
 
 
 def changed_rows(
     txn: Transaction, store: StoredTable, keys: Collection[Key], mode: int, snapshot: int
 ) -> dict[Key, Row | None]:
-    """The newest versions of the rows that others have changed. KEY_SHARE and PROBE regard only unique values."""
-    own, changed = txn.by_table[store].writes if store in txn.by_table else (), {}
-    for key in store.changed_keys(snapshot, keys):
+    """The newest values of the rows that others have changed. KEY_SHARE and PROBE regard only unique values."""
+    current, written = current_version(store), store.changed_keys(snapshot, keys)
+    if current is not store:  # No version lists all changes, so the rows are compared too.
+        listed = {*written, *current.changed_keys(snapshot, keys)}
+        written = [
+            key for key in yielding(keys) if key in listed or not is_identical(store.newest(key), current.newest(key))
+        ]
+    own, changed = txn.by_table[current].writes if current in txn.by_table else (), {}
+    for key in written:
         if key not in own:
-            row = store.newest(key)
-            if not mode & (KEY_SHARE | PROBE) or _concerns(store, mode, store.get(key, snapshot), row):
+            row = current.newest(key)
+            if not mode & (KEY_SHARE | PROBE) or _concerns(current, mode, store.get(key, snapshot), row):
                 changed[key] = row
     return changed
 
@@ -147,7 +125,7 @@ def lock_found[T](
         keys: that of each target row, or None if MERGE has found no row.
     """
     found = [key for key in keys if key is not None] if None in keys else keys
-    if not ((changed := lock_rows(txn, store, found, mode, snapshot)) or store.moves):
+    if not ((changed := lock_rows(txn, store, found, mode, snapshot)) or store.identity.moves):
         return items
     return rechecked(items, keys, follow_moves(txn, store, found, changed, mode, snapshot), recheck)
 
@@ -173,12 +151,17 @@ def follow_moves(
         raise constraints.replaced_state_conflict()  # The node has skipped the commits that tell where the row is.
     newest = {key: (key, row) for key, row in changed.items()}
     locked: dict[Key, Key | None] = {}
-    while store.moves and (moved := moved_keys(store, keys, snapshot)) != locked:  # A row can move again during a wait.
+    while (
+        store.identity.moves and (moved := moved_keys(store, keys, snapshot)) != locked
+    ):  # A row can move again during a wait.
         if txn.isolation != READ_COMMITTED:
             raise constraints.write_conflict(store, next(iter(moved)), None)
         _await_publication(txn)
         rows = lock_rows(txn, store, [key for key in moved.values() if key is not None], mode, snapshot)
-        newest |= {old: (key, None if key is None else rows.get(key, store.newest(key))) for old, key in moved.items()}
+        newest |= {
+            old: (key, None if key is None else rows.get(key, store.identity.current.newest(key)))
+            for old, key in moved.items()
+        }
         locked = moved
     return newest
 

@@ -193,7 +193,7 @@ def check_reads(database: EngineState, transaction: SerializableTransaction) -> 
     """
     reads = transaction.reads
     for store in reads:
-        if store.dropped:
+        if store.is_obsolete:
             raise constraints.missing_table_conflict(store.name)
     snapshot = transaction.snapshot
     for store, found in reads.items():

@@ -5,12 +5,10 @@ Names use regclass syntax: ``seq``, ``"Seq"``, ``public.seq``.
 
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager
-from copy import copy
 from dataclasses import field
 from itertools import islice
 from random import Random
 from typing import TYPE_CHECKING, Any, Final, Protocol
-from uuid import UUID
 
 from exdbsql.engine.txn.sequences import Position, SequenceLog, SequenceValues, after_value
 from exdbsql.schema.errors import OperationalError, ProgrammingError
@@ -29,7 +27,6 @@ from exdbsql.schema.sqlstate import (
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.threads.preemption import give_way, preempted
 from exdbsql.schema.values.date_style import DateStyle
-from exdbsql.schema.values.uuids import random_uuid
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.routine_host import RoutineHost
@@ -40,11 +37,7 @@ if TYPE_CHECKING:
 
 _MOST_CONSTANTS: Final = 1024
 
-_UUIDS: Final = 0
-"""In the place of a sequence's id, which is never 0: what gen_random_uuid gave."""
-
 _BATCH_ROWS: Final = 1000
-_NONE: Final[Iterator[Any]] = iter(())
 
 
 class SessionSettings(Protocol):
@@ -69,9 +62,6 @@ class SessionSettings(Protocol):
 
     def run_as[T](self, role: str, work: Callable[[], T], restricted: bool) -> T:
         """The session's part of `SessionValues.run_as`."""
-
-    def copy(self) -> SessionSettings:
-        """The current values, independent of the session."""
 
 
 class OrderedSource(Protocol):
@@ -98,23 +88,18 @@ class SessionValues:
         by_id: the last value of each sequence.
         constants: the values of `keep_constants`, by key. They last until a setting or a role changes.
         ddl_results: while a command with event triggers runs, the dictionaries before and after each of its steps.
-        is_copy: whether this is a result of `again`.
         current_user, session_user: the roles of the session.
         is_replica: whether ``session_replication_role`` is ``replica``.
         path: the database and search path of the session.
         last: the id of the sequence used last.
-        last_copy: the result of `copy`. Whatever changes the state sets it to None.
         locker: the session's row locks, if any.
         reserving: sets so many bytes aside for a block, or raises 53200. It is None without a limit on the process.
         lock_table: locks a table that a row of the running statement needs, if it takes locks. Its arguments are the
             store, the mode and the IDs to lock.
         host: runs the session's routines. It is None without a session.
-        former: by sequence, earlier values that a re-executed statement has yet to reuse.
         generator: that of ``random()``, once it is needed.
-        is_seeded: whether ``setseed`` has been called.
         setting_state: `SessionSettings.state` after the last change.
-        settings: the session's settings, if any. A re-executed statement sees the original ones.
-        statement: by sequence, the current statement's values if it may be re-executed; otherwise None.
+        settings: the session's settings, if any.
         work_memory: the bytes that a statement may take, or None.
     """
 
@@ -125,9 +110,7 @@ class SessionValues:
     constants: dict[object, tuple[Any, ...]] = field(default_factory=dict)
     setting_state: object = None
     generator: Random | None = None
-    is_copy: bool = False
     is_replica: bool = False
-    is_seeded: bool = False
     last: int | None = None
     locker: RowLocker | None = None
     reserving: Callable[[int, str], AbstractContextManager[object]] | None = None
@@ -136,9 +119,6 @@ class SessionValues:
     settings: SessionSettings | None = None
     work_memory: int | None = None
     ddl_results: list[Any] | None = None
-    statement: dict[int, list[Any]] | None = None
-    last_copy: SessionValues | None = None
-    former: dict[int, Iterator[Any]] = field(default_factory=dict)
 
     def run_as[T](self, role: str, work: Callable[[], T], *, restricted: bool = False) -> T:
         """Call `work` with `role` as the current user. All code that runs on behalf of another role goes through here.
@@ -148,46 +128,20 @@ class SessionValues:
         """
         user = self.current_user
         try:
-            self.current_user, self.last_copy = role, None
+            self.current_user = role
             return work() if self.settings is None else self.settings.run_as(role, work, restricted)
         finally:
-            self.current_user, self.last_copy = user, None
-
-    def copy(self) -> SessionValues:
-        """Return a read-only copy, which is reused until the state changes."""
-        if self.last_copy is None:
-            self.last_copy = self.again({})
-        return self.last_copy
-
-    def again(self, statement: dict[int, list[Any]]) -> SessionValues:
-        """Return the state for re-executing a statement. It reuses the same values, which the client may know from
-        currval.
-        """
-        given = SessionValues()
-        given.is_copy = True
-        given.by_id.update(self.by_id)
-        given.last, given.path, given.work_memory = self.last, self.path, self.work_memory
-        given.locker, given.host, given.is_replica = self.locker, self.host, self.is_replica
-        given.current_user, given.session_user = self.current_user, self.session_user
-        given.settings = None if self.settings is None else self.settings.copy()
-        given.generator = copy(self.generator) if self.is_seeded else self.generator
-        given.is_seeded = self.is_seeded
-        given.former = {one: iter(values) for one, values in statement.items()}
-        return given
+            self.current_user = user
 
     def draw(self, sequence: Sequence, values: SequenceValues, log: SequenceLog | None) -> int:
         """Take and record a value for nextval. The caller has checked the privilege, and has locked the sequence."""
         sequence_id, locker = sequence.id, self.locker
-        value: int | None = next(self.former[sequence_id], None) if sequence_id in self.former else None
-        if value is None and log is not None and locker is not None and locker.ordered is not None:
-            value = taken[0] if (taken := locker.ordered.take(sequence, 1)) else None
-        if value is None:
+        if log is not None and locker is not None and locker.ordered and (taken := locker.ordered.take(sequence, 1)):
+            value = taken[0]
+        else:
             value = values.next(sequence, log)
         self.by_id[sequence_id] = value
         self.last = sequence_id
-        self.last_copy = None
-        if self.statement is not None:
-            self.statement.setdefault(sequence_id, []).append(value)
         return value
 
     def draw_many(self, sequence: Sequence, values: SequenceValues, log: SequenceLog | None, number: int) -> list[int]:
@@ -196,49 +150,36 @@ class SessionValues:
         take = values.next_many if log is None else None if ordered is None else ordered.take
         drawn: list[int] = []
         while rest := number - len(drawn):
-            if take is None or sequence.id in self.former or not (taken := take(sequence, rest)):
+            if take is None or not (taken := take(sequence, rest)):
                 return drawn + [self.draw(sequence, values, log) for _ in range(rest) if not preempted or give_way()]
             drawn += taken
-            self.by_id[sequence.id], self.last, self.last_copy = taken[-1], sequence.id, None
-            if self.statement is not None:
-                self.statement.setdefault(sequence.id, []).extend(drawn[-len(taken) :])
+            self.by_id[sequence.id], self.last = taken[-1], sequence.id
         return drawn
 
     def random(self) -> float:
         """random(): at least 0, below 1."""
-        if self.is_seeded:
-            self.last_copy = None
         if self.generator is None:
             self.generator = Random()
         return self.generator.random()
 
     def set_seed(self, seed: float) -> None:
         """setseed(). A rollback does not undo it."""
-        self.generator, self.is_seeded, self.last_copy = Random(seed), True, None
-
-    def random_uuid(self) -> UUID:
-        """gen_random_uuid(): a statement that runs again gets the same ones, as from a sequence."""
-        value: UUID = next(self.former.get(_UUIDS, _NONE), None) or random_uuid()
-        if self.statement is not None:
-            self.statement.setdefault(_UUIDS, []).append(value)
-        return value
+        self.generator = Random(seed)
 
     def set(self, sequence_id: int, value: int) -> None:
         """Set the result of currval."""
         self.by_id[sequence_id] = value
-        self.last_copy = None
 
     def renumber(self, ids: dict[int, int]) -> None:
         """Follow uncommitted sequences to their new ids."""
         self.by_id.update({new: self.by_id.pop(old) for old, new in ids.items() if old in self.by_id})
-        self.last, self.last_copy = self.last and ids.get(self.last, self.last), None
+        self.last = self.last and ids.get(self.last, self.last)
 
     def keep_constants(self, key: object, values: tuple[Any, ...]) -> tuple[Any, ...]:
         """Remember and return values that depend only on the roles and the custom settings."""
         if len(self.constants) >= _MOST_CONSTANTS:
             self.constants.clear()
-        if not self.is_copy:  # Nothing tells a copy that its settings have changed.
-            self.constants[key] = values
+        self.constants[key] = values
         return values
 
     def outdate_constants(self) -> None:
@@ -247,15 +188,14 @@ class SessionValues:
         self.setting_state = self.settings and self.settings.state
 
     def settings_changed(self) -> None:
-        """The next copy must have the new settings."""
+        """Follow a change of the session's settings."""
         self.outdate_constants()
-        self.last_copy = None
         self.is_replica = self.settings is not None and self.settings.get("session_replication_role") == "replica"
 
     def forget(self) -> None:
         """Discard the recorded values."""
         self.by_id.clear()
-        self.last = self.last_copy = None
+        self.last = None
 
 
 NO_SESSION_VALUES: Final = SessionValues()

@@ -39,7 +39,7 @@ from exdbsql.engine.txn.waivers import Waiver
 from exdbsql.schema.changes.temporary_objects import with_current_roles
 from exdbsql.schema.credentials.keyring import Keyring
 from exdbsql.schema.errors import InterfaceError, OperationalError
-from exdbsql.schema.isolation.isolation_levels import SERIALIZABLE
+from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED, SERIALIZABLE
 from exdbsql.schema.lexer.stored_names import is_temporary_name
 from exdbsql.schema.memory.gc_untracking import BULK, untrack_rows
 from exdbsql.schema.model.dictionary import Dictionary
@@ -72,11 +72,6 @@ The last field has the tables with write buffers, if the transaction has execute
 def initial_savepoint(temporary: PrivateCatalog | None) -> Savepoint:
     """The savepoint of a transaction that has not begun."""
     return AS_DEFINED, 0, None, temporary, frozenset(), None, ()
-
-
-def with_deferral_of(mark: Savepoint, other: Savepoint) -> Savepoint:
-    """Return `mark` with the constraint modes of `other`."""
-    return other[:1] + mark[1:]
 
 
 class StartTimes(Protocol):
@@ -116,7 +111,6 @@ class Transaction(Reads):
         deferral: the deferred constraints.
         needed_tables: the IDs of the tables that its foreign keys have needed, or will need in a deferred check.
         has_spare_locks: whether a check of the client's statement has met NULL, which needs no table lock.
-        former: the transaction whose statements it is re-executing, or None.
         shared: the rows selected FOR SHARE, which certification validates, or None.
         given_values: the session's sequence values and settings.
         arbiters: the tables and unique constraints that ON CONFLICT consulted. No names means all constraints.
@@ -130,14 +124,14 @@ class Transaction(Reads):
         newer_tables: for the tables with too many `newer_rows`, the version up to which its writes are checked.
         origins: by table, where the rows with changed primary keys come from.
         departures: by table id, the committed keys of the rows that it has moved to other partitions.
-        log: under optimistic READ COMMITTED, the statements that a conflict would run again.
         emptied: the tables that TRUNCATE has emptied, or whose rows have all got new keys.
         waivers: the values of foreign keys that its statements have not checked, or None.
-        observed_tables: the names of the tables whose rows its statements may have shown.
-        read_at: by table id, the snapshot of the first statement that has read the table since the first DDL.
+        observed_tables: the names and IDs of the tables whose rows its statements may have shown.
+        read_after_ddl: the IDs of the tables that statements have read since the first DDL.
         has_fired_event_triggers: if so, its DDL must not be repeated without them.
         has_unlisted_reads: whether statements may have run before the first DDL.
-        has_unlisted_locks: whether a query has locked so many rows that `shared` may lack some.
+        unlisted_locks: the tables in which it has locked more rows than `shared` can list.
+        is_held_back: whether `refresh` has had to keep the snapshot.
         first_snapshot: its first snapshot, once `refresh` has moved it.
         began_during_ddl: whether its snapshot may include DDL that its plans do not know.
         shares_snapshot: whether it has exported or imported a snapshot.
@@ -166,20 +160,20 @@ class Transaction(Reads):
     start_times: StartTimes | None = None
     shared: ReadSet | None = None
     builds: Builds | None = None
-    former: Transaction | None = None
     temporary_before: PrivateCatalog | None = None
     arbiters: frozenset[tuple[str, tuple[str, ...]]] = frozenset()
     kept_snapshots: tuple[int, ...] = ()
     began_during_ddl = shares_snapshot = is_aborted = False
     emptied: frozenset[StoredTable] = frozenset()
-    observed_tables: frozenset[str] = frozenset()
+    unlisted_locks: frozenset[StoredTable] = frozenset()
+    observed_tables: frozenset[tuple[str, int]] = frozenset()
+    read_after_ddl: frozenset[int] = frozenset()
     streamed_kinds: frozenset[TableKind] = frozenset()
-    read_at: Mapping[int, int] = MappingProxyType({})
     origins: Mapping[StoredTable, Origins] = MappingProxyType({})
     departures: Mapping[int, list[Key]] = MappingProxyType({})
     newer_tables: Mapping[StoredTable, int] = MappingProxyType({})
     has_unlisted_reads = True
-    has_fired_event_triggers = has_unlisted_locks = False
+    has_fired_event_triggers = is_held_back = False
     first_snapshot = review_offset = 0
     waivers: list[Waiver] | None = None
     needed_tables: set[int] | None = None
@@ -208,7 +202,6 @@ class Transaction(Reads):
         self.takes_locks = self.has_spilled = False
         self.bytes_bound = 0
         self.deferral = AS_DEFINED
-        self.log: list[Any] | None = None
         self.catalog: PrivateCatalog | None = None
         self.temporary: PrivateCatalog | None = None
         self.by_table: dict[StoredTable, Overlay] = {}
@@ -331,7 +324,7 @@ class Transaction(Reads):
             ConflictError: another transaction has altered a table, and what the snapshot saw of it is gone.
         """
         self.check_written_tables(names)
-        if self.snapshot < self._database.ddl_versions.rebuilt_at:
+        if self.snapshot < self._database.ddl_versions.replaced_at:
             tables = self.definitions.tables
             for name in names:
                 store = tables.get(name)
@@ -349,7 +342,7 @@ class Transaction(Reads):
 
     def can_read(self, store: StoredTable) -> bool:
         """Whether a table has the rows of the snapshot."""
-        return store.rebuilt_at <= self.snapshot or store.storage.serves(self.snapshot, self._database.commit_lock)
+        return store.since <= self.snapshot or store.storage.serves(self.snapshot, self._database.commit_lock)
 
     def end_statement(self) -> None:
         """Wait for the statement's remaining locks, and check its size.
@@ -522,26 +515,50 @@ class Transaction(Reads):
         catalog = self.catalog
         return {store if catalog is None else catalog.origin_of(store) for store in stores if self.is_shared(store)}
 
-    def note_reads(self, names: Iterable[str]) -> None:
-        """Record the tables of a statement; see `replaced_tables`."""
-        tables = self.dictionary.tables
-        self.read_at = {**{tables[name].id: self.snapshot for name in names if name in tables}, **self.read_at}
+    def observe(self, tables: frozenset[tuple[str, int]]) -> None:
+        """Add to `observed_tables`.
 
-    def replaced_tables(self) -> dict[StoredTable, int]:
-        """The committed tables that must not change after a version, or the commit would lose a write.
+        Raises:
+            ConflictError: the snapshot stays, and another transaction has given the name of such a table to another.
+        """
+        if self.snapshot < self._database.ddl_versions.named_at and self.isolation != READ_COMMITTED:
+            for name, _ in self.observed_tables - tables:
+                if (store := self._database.tables.get(name)) is not None and (name, store.definition.id) in tables:
+                    raise constraints.altered_table_conflict(name)
+        self.observed_tables |= tables
+
+    def note_statement(self, names: Iterable[str], read: Iterable[str]) -> None:
+        """Record the tables that a statement reads, for `replaced_tables`. `names` are all that it uses.
+
+        Raises:
+            ConflictError: the snapshot `is_held_back`, and lacks a commit to one of them. Only an exchange can change a
+                table whose writers this transaction has locked out, and that counts as coming later.
+        """
+        tables = self.dictionary.tables
+        for name in names if self.is_held_back else ():
+            store = self._database.tables_by_id.get(tables[name].id) if name in tables else None
+            if (
+                store
+                and self.is_shared(store)
+                and self.lacks_changes([store])
+                and not self.locker.excludes_writers(store)
+            ):
+                raise constraints.held_back_conflict(name)
+        self.read_after_ddl |= {tables[name].id for name in read if name in tables}
+
+    def replaced_tables(self) -> list[StoredTable]:
+        """The committed tables that must not change after the snapshot, or the commit would lose a write.
 
         The transaction has emptied them, or it may have copied their rows and has altered, renamed or dropped them.
-        As in PostgreSQL, a READ COMMITTED transaction with waiting locks answers only for the time since its lock.
+        As in PostgreSQL, a READ COMMITTED transaction answers only for the time since it has locked them.
         """
-        found = dict.fromkeys(self.emptied, self.snapshot)
-        if self.catalog is not None and self.by_table:  # A trigger of TRUNCATE may have copied the rows.
-            found |= dict.fromkeys(self.catalog.truncated, self.snapshot)
-        is_current = self.takes_locks or self.has_one_snapshot
-        for store, loses_values in () if self.catalog is None else self.catalog.reshaped.items():
-            if loses_values and self.has_unlisted_reads:
-                found[store] = self.snapshot if is_current else self.first_snapshot
-            elif store.definition.id in self.read_at:
-                found[store] = self.snapshot if is_current else self.read_at[store.definition.id]
+        found, catalog = [*self.emptied], self.catalog
+        if catalog is not None:
+            if self.by_table:  # A trigger of TRUNCATE may have copied the rows.
+                found += catalog.truncated
+            for store, loses_values in catalog.reshaped.items():
+                if (loses_values and self.has_unlisted_reads) or store.definition.id in self.read_after_ddl:
+                    found.append(store)
         return found
 
     def drop_temporary(self) -> None:
@@ -587,8 +604,8 @@ class Transaction(Reads):
     def refresh(self) -> None:
         """Take a new snapshot, for the next statement under READ COMMITTED; own writes stay.
 
-        If others have changed a table that this transaction has altered, emptied or dropped, it keeps its snapshot. Its
-        commit needs that snapshot to find those changes.
+        If others have changed a table that this transaction has altered, emptied or dropped, the snapshot
+        `is_held_back`, because the commit needs it to find those changes.
 
         Raises:
             ConflictError: a row that this transaction has written was changed by another commit meanwhile, or an
@@ -603,7 +620,10 @@ class Transaction(Reads):
             self.move_snapshot()
             return
         with database.commit_lock:  # no commit may slip in between the check and the new snapshot
-            if self.may_move():
+            self.is_held_back = not self.may_move()
+            if self.is_held_back:
+                self.is_plain = False
+            else:
                 self.move_snapshot()
 
     def renew_snapshot(self) -> bool:
@@ -624,18 +644,18 @@ class Transaction(Reads):
         return True
 
     def _observed_stores(self) -> list[StoredTable | None]:
-        names = self.observed_tables.union(name for name, _ in self.arbiters)
+        names = {name for name, _ in (*self.observed_tables, *self.arbiters)}
         return [self._database.tables.get(name) for name in names]
 
     def lacks_changes(self, stores: Iterable[StoredTable | None]) -> bool:
         """Whether a commit after the snapshot has changed, replaced or renamed one of the tables. None is skipped."""
-        return any(max(one.changed_at, one.rebuilt_at, one.renamed_at) > self.snapshot for one in filter(None, stores))
+        return any(max(one.changed_at, one.since, one.writable_from) > self.snapshot for one in filter(None, stores))
 
     def may_move(self) -> bool:
         """Make the checks of `refresh`. The caller holds the commit lock."""
         if self.catalog is not None or self.emptied:
             copied = (*(() if self.catalog is None else self.catalog.origins), *self.replaced_tables())
-            if any(origin.dropped or origin.changed_at > self.snapshot for origin in copied):
+            if any(origin.is_obsolete or origin.changed_at > self.snapshot for origin in copied):
                 return False
         for overlay in self.by_table.values():
             self.check_writes(overlay)
@@ -661,7 +681,7 @@ class Transaction(Reads):
     def check_writes(self, overlay: Overlay, allows_rename: bool = False) -> None:
         """Raise the ConflictError of `refresh` for one table. The caller holds the commit lock."""
         store, snapshot = overlay.store, self.snapshot
-        if (store.dropped or (store.renamed_at > snapshot and not allows_rename)) and overlay.writes:
+        if snapshot < store.writable_from and (store.is_obsolete or not allows_rename) and overlay.writes:
             raise constraints.missing_table_conflict(store.name)
         if self.newer_rows and store in self.newer_tables:
             snapshot = max(snapshot, self.newer_tables[store])

@@ -204,9 +204,7 @@ class CommandSession(Protocol):
     def run(self, sql: str, parameters: Parameters = None) -> Answer:
         """Execute one statement."""
 
-    def open_query(
-        self, sql: str, parameters: Parameters, planned: PlannedStatement | None = None, *, scrolls: bool = False
-    ) -> Answer:
+    def open_query(self, sql: str, parameters: Parameters, planned: PlannedStatement | None = None) -> Answer:
         """Like `run`, for a cursor. In a transaction block, a query with effects or settings computes no row yet.
 
         `planned` runs without a check of privileges. If DDL has outdated it, this raises DefinitionsChanged.

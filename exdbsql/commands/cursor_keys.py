@@ -83,7 +83,7 @@ class KeyChanges:
                 return True
             if key in txn.origins.get(store, ()) and self._reinsertions.has(one.id, key, self._opened_at):
                 return True  # The row may have left its key and returned.
-            if self._sees_others and store.moves and moved_keys(store, (key,), self._snapshot):
+            if self._sees_others and store.identity.moves and moved_keys(store, (key,), self._snapshot):
                 return True
         return False
 

@@ -82,7 +82,7 @@ def _declare(session: CommandSession, statement: Declare) -> Answer:
         raise DefinitionsChanged
     # The privileges and the positions of the keys hold only for this plan, so DDL makes DECLARE start again.
     shape, first, _, more = session.open_query(
-        query.sql, statement.parameters, query.plan or (planned if query.keys else None), scrolls=bool(statement.scroll)
+        query.sql, statement.parameters, query.plan or (planned if query.keys else None)
     )
     if query.plan is not None and shape.columns:
         shown = shape.columns[: len(planned.shape.columns or ())]

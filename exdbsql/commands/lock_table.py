@@ -34,7 +34,7 @@ def lock_tables(session: CommandSession, statement: LockTables) -> None:
                 raise DefinitionsChanged
             if (
                 transaction is not None
-                and store.rebuilt_at > transaction.snapshot
+                and store.since > transaction.snapshot
                 and not (session.coordination.has_read or transaction.shares_snapshot)
             ):
                 transaction.refresh()  # the old snapshot could not read the table, and has read no other

@@ -332,8 +332,6 @@ def _set_constraints(session: CommandSession, names: tuple[str, ...] | None, def
         transaction = session.enter_statement(replicated=replicated)
         set_constraints(transaction, names, deferred=deferred)
         if not deferred and transaction.deferred_events is not None:
-            if transaction.log is not None:
-                transaction.log.append(None)  # a replay would fire them again
             session.fire_deferred(transaction, False)
     return _done("SET CONSTRAINTS")
 

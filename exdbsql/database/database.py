@@ -58,6 +58,7 @@ from exdbsql.session.pids import Pids
 from exdbsql.session.session import Session
 from exdbsql.session.system.activity import Activity
 from exdbsql.session.system.node_activity import NodeActivity
+from exdbsql.session.system.own_waits import refuse_own_wait
 from exdbsql.session.system.setting_functions import SettingFunctions
 
 if TYPE_CHECKING:
@@ -188,6 +189,7 @@ class Database(public.Database):
             InterfaceError: the database is closed.
         """
         session = Session(self)
+        session.coordination.check_long_wait = partial(refuse_own_wait, session)
         activity = Activity(session, self, self.activity)
         session.block.given_values.settings = SettingFunctions(session.settings, session.block, activity)
         if self.activity.scope != "node":

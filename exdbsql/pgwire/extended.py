@@ -51,7 +51,7 @@ class ExtendedProtocol:
         if session.consistency.catches_up:
             session.consistency.before_planning(text)
         if statement is not None and statement.plan is not None:
-            session.pipeline.lock_weakly(statement.plan.table_locks)  # the description must hold until it has run
+            session.table_access.lock_weakly(statement.plan.table_locks)  # the description must hold until it has run
         if statement is None or not statement.is_current(session):
             statement = self._new_statement(decode_text(sql, output.encoding), oids)
             if len(sql) <= SHORT_TEXT:
@@ -101,7 +101,7 @@ class ExtendedProtocol:
             # The description must hold until the portal runs. A statement that runs at once takes its own locks.
             if plan is not None and (following != frontend.RUN or session.coordination.contested):
                 session.timer.started, session.pipeline.last_query = perf_counter(), statement.text
-                session.pipeline.lock_weakly(plan.table_locks)
+                session.table_access.lock_weakly(plan.table_locks)
             if name and (key := decode_text(name, output.encoding)) in session.block.cursors:
                 raise ProgrammingError(f'cursor "{key}" already exists', sqlstate=states.DUPLICATE_CURSOR)
             if len(rest) > SMALL:  # The values can be far larger than their text, so they obey the memory limits.

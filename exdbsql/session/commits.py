@@ -12,7 +12,7 @@ from exdbsql.engine.bulk.publication import late_run_to_await
 from exdbsql.engine.ddl.ddl_commits import is_repeatable
 from exdbsql.engine.ddl.rebase import rebase
 from exdbsql.engine.ddl.resolution import catch_up
-from exdbsql.engine.ddl.table_locks import implied_locks, indexed_tables, is_concurrent
+from exdbsql.engine.ddl.table_locks import implied_locks, indexed_tables, is_concurrent, rewritten_tables
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.txn.certifying.certification import WINDOW
 from exdbsql.engine.txn.integrity.constraints import unique_conflict, was_looked_for
@@ -35,7 +35,6 @@ from exdbsql.session.statement_timer import StatementTimer
 from exdbsql.session.transactions.attempts import retry
 from exdbsql.session.transactions.concurrency_guard import ConcurrencyGuard
 from exdbsql.session.transactions.consistency import Consistency
-from exdbsql.session.transactions.read_committed import refresh, replay
 from exdbsql.session.transactions.transaction_block import TransactionBlock
 
 
@@ -119,12 +118,9 @@ class Committer:
                 try:
                     self._commit_any(transaction)
                 except ConflictError as conflict:
-                    if has_only_ddl and not self._locks.has_shared_rows:  # A retry would not check the locked rows.
-                        retry(self._locks, conflict, partial(self._commit_ddl_again, transaction))
-                    elif transaction.log is not None:
-                        retry(self._locks, conflict, self._commit_replayed)
-                    else:
+                    if not has_only_ddl or self._locks.has_shared_rows:  # A retry would not check the locked rows.
                         raise
+                    retry(self._locks, conflict, partial(self._commit_ddl_again, transaction))
         except BaseException as problem:
             try:
                 if isinstance(problem, Error):
@@ -146,7 +142,7 @@ class Committer:
             transaction.await_release()
             return
         try:
-            refresh(self._block, transaction)
+            self._block.refresh_snapshot(transaction)
         except ConflictError:  # The commit makes the same checks, but reports a taken value as a violation.
             if transaction.deferred_events is not None:
                 raise
@@ -160,10 +156,6 @@ class Committer:
             self.commit_transaction(transaction)
         else:
             self._commit_ddl(transaction)
-
-    def _commit_replayed(self, conflict: ConflictError, _: int) -> None:
-        replay(self._block, conflict)
-        self._commit_any(self._block.enter())
 
     def _commit_ddl_again(self, former: Transaction, conflict: ConflictError, _: int) -> None:
         """Execute a transaction with only DDL again, so that it commits if its statements are still valid."""
@@ -245,7 +237,7 @@ class Committer:
                 self._await_row_states(transaction)
             if transaction.needed_tables and self._engine.code.has_deferrable:
                 locks.lock_deferred_tables(transaction)
-                is_outdated = transaction.snapshot < self._engine.ddl_versions.rebuilt_at
+                is_outdated = transaction.snapshot < self._engine.ddl_versions.replaced_at
                 if is_outdated and transaction.isolation == READ_COMMITTED:
                     self._replace_snapshot(transaction)
             if locks.guarded and (
@@ -338,7 +330,7 @@ class Committer:
             tables = () if is_unlocked else {*implied_locks(catalog.base, catalog.dictionary), *catalog.altered}
             if is_unlocked and not locks.waits and self._engine.in_cluster:  # A write would abort a functional index.
                 tables = {one for one, altered in catalog.altered.items() if altered.store.functional_indexes}
-            locks.lock_catalog(tables)
+            locks.lock_catalog(tables, rewritten_tables(catalog))
             if catalog.merged_from is not None or (locks.waits and catalog.base is not self._engine.dictionary):
                 rebase(self._engine, transaction, catalog)
 
@@ -350,7 +342,7 @@ class Committer:
         if self._engine.tables_by_id[LARGE_OBJECTS.id] in transaction.by_table:  # The node may have detached since.
             self._locks.before_large_object_write()
         if transaction.position < self._engine.head[1] - WINDOW // 2 and transaction.isolation == READ_COMMITTED:
-            refresh(self._block, transaction)  # certification would find the snapshot too old
+            self._block.refresh_snapshot(transaction)  # certification would find the snapshot too old
         try:
             if self._locks.notifications.pending:
                 temporary.commit(transaction, self._commit_notifying)

@@ -4,13 +4,11 @@ from typing import Final
 
 from exdbsql.commands.planning.statement_cache import DefinitionsChanged, PlannedStatement
 from exdbsql.common.result import Parameters
-from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
 from exdbsql.schema.model.objects.table import REPLICATED
 from exdbsql.schema.types.value_size import room_behind
 from exdbsql.session.owner import SessionOwner
 from exdbsql.session.plans import SessionPlans
 from exdbsql.session.transactions.consistency import Consistency
-from exdbsql.session.transactions.read_committed import replays_soon
 from exdbsql.session.transactions.transaction_block import TransactionBlock
 
 FEW_ROWS: Final = 1000
@@ -47,9 +45,8 @@ class Forecast:
         transaction = self._block.transaction
         return (
             planned.dictionary is self._plans.catalog.dictionary
-            and (transaction is None or not transaction.log or replays_soon(transaction.log))
             and (
-                transaction is None or transaction.snapshot >= self._database.engine.ddl_versions.rebuilt_at
+                transaction is None or transaction.snapshot >= self._database.engine.ddl_versions.replaced_at
             )  # It may build a table.
             and not (planned.writes and self._write_blocks(planned))
             and not (self._consistency.catches_up and planned.uses_replicated and self._awaits_start)
@@ -107,7 +104,7 @@ class Forecast:
     def answers_at_once(self, sql: str, parameters: Parameters = None) -> bool:
         """Whether running this text surely ends soon, and waits for nothing at all."""
         may_wait = self._block.autocommitting or self._consistency.catches_up or self._block.locks.may_wait
-        return not may_wait and self._block.modes.isolation != READ_COMMITTED and self.is_short(sql, parameters)
+        return not may_wait and self.is_short(sql, parameters)
 
     @property
     def commits_soon(self) -> bool:
@@ -119,7 +116,7 @@ class Forecast:
             return True
         if transaction.deferred_events is not None or (block.cursors and block.cursors_to_complete()):
             return False
-        if not self._database.is_at_hand or (transaction.log and not replays_soon(transaction.log)):
+        if not self._database.is_at_hand:
             return False
         replication = None if self._database.storage is None else self._database.replication
         if replication is not None and (replication.holds_up_writes or transaction.written_kinds - {REPLICATED}):

@@ -4,7 +4,7 @@ Most sessions use the database's catalog. A session with uncommitted DDL (:mod:`
 or temporary tables (:mod:`exdbsql.engine.ddl.temporary`) has a private catalog, and private plans for these objects.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Any, Final
 
@@ -23,9 +23,8 @@ from exdbsql.engine.query.catalog.object_names import ObjectNames
 from exdbsql.engine.txn.altering.catalogs import SessionCatalog
 from exdbsql.engine.txn.transaction import Transaction, goes_through_log
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.errors import ConflictError, Error, IntegrityError, NoQuorumError, ProgrammingError
-from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED, SERIALIZABLE
-from exdbsql.schema.isolation.lock_modes import ACCESS_SHARE_LOCK, TableLocks
+from exdbsql.schema.errors import Error, IntegrityError, NoQuorumError, ProgrammingError
+from exdbsql.schema.isolation.lock_modes import ACCESS_SHARE_LOCK
 from exdbsql.schema.lexer.identifiers import long_names, split_identifiers
 from exdbsql.schema.lexer.stored_names import bare_name, split_name, without_prefixes
 from exdbsql.schema.model.names.search_path import Names, SearchPath
@@ -239,26 +238,12 @@ class SessionPlans:
         else:
             self.planned = self.statements.planned if identity is None else self.statements.authorized(identity)
 
-    def check_tables(
-        self, planned: PlannedStatement, transaction: Transaction, locks: Callable[[], TableLocks]
-    ) -> bool:
-        """Like `Transaction.check_tables`, but a query gets the former rows. Return False if it needs a new plan."""
-        try:
-            transaction.check_tables(planned.tables)
-        except ConflictError:
-            transaction.check_written_tables(planned.tables)  # The former rows would lack its writes too.
-            certifies_reads = transaction.isolation == SERIALIZABLE and not transaction.is_read_only
-            is_other = transaction.isolation == READ_COMMITTED or transaction is not self._block.transaction
-            if planned.changes_rows or transaction.catalog is not None or certifies_reads or is_other:
-                if is_other or not transaction.takes_locks:
-                    raise
-                transaction.check_tables(planned.locked_tables(locks()))  # Routing checks each further partition.
-                return self._old is None or planned.dictionary is self.catalog.dictionary
-            if self._old is None:
-                self._old, self._block.has_old_tables = SnapshotCatalog(transaction), True
-                self.choose_catalog()
-            self._old.add(planned.tables)
-        return self._old is None or planned.dictionary is self.catalog.dictionary
+    def use_earlier_versions(self, transaction: Transaction, tables: Iterable[str]) -> None:
+        """Plan the next statements for the versions of these tables that the snapshot sees. Raises ConflictError."""
+        if self._old is None:
+            self._old, self._block.has_old_tables = SnapshotCatalog(transaction), True
+            self.choose_catalog()
+        self._old.add(tables)
 
     def follow_ddl(self) -> None:
         """With waiting locks, let a transaction with DDL see the DDL that others have committed."""

@@ -58,12 +58,14 @@ from exdbsql.session.pipeline import Pipeline
 from exdbsql.session.plans import SessionPlans
 from exdbsql.session.routines.host import SessionHost
 from exdbsql.session.statement_timer import StatementTimer
+from exdbsql.session.table_access import TableAccess
 from exdbsql.session.transactions.concurrency_guard import ConcurrencyGuard
 from exdbsql.session.transactions.consistency import Consistency
 from exdbsql.session.transactions.held_state import HeldState
 from exdbsql.session.transactions.shared_snapshots import SessionSnapshots
 from exdbsql.session.transactions.transaction_block import TransactionBlock
 from exdbsql.session.utilities import Utilities
+from exdbsql.session.utility_steps import UtilitySteps
 
 
 class Client(NamedTuple):
@@ -161,7 +163,10 @@ class Session:
         self.committer = committer
         self.check_held = self.settings.check_growth = HeldState(database.engine, block, self.prepared).check_growth
         utilities = Utilities(self, block, guard, timer, committer, self.check_held)
-        pipeline = self.pipeline = Pipeline(block, locks, guard, timer, self.consistency, plans, committer, utilities)
+        access = self.table_access = TableAccess(block, guard, plans)
+        steps = UtilitySteps(block, guard, self.consistency, plans, access, committer)
+        pipeline = Pipeline(block, guard, timer, self.consistency, plans, access, committer, utilities, steps)
+        self.pipeline = pipeline
         self.streams, self.open_query = pipeline.streams, pipeline.open_query
         self.history_bytes: int | None = None
         self.forecast = Forecast(database, block, plans, self.consistency)
@@ -173,13 +178,9 @@ class Session:
 
         # The methods that a part implements are bound here, which saves a call.
         self.run, self.run_many, self.run_batch = pipeline.run, pipeline.run_many, pipeline.run_batch
-        self.run_nested, self.perform, self.enter_statement = (
-            pipeline.run_nested,
-            pipeline.perform,
-            pipeline.enter_statement,
-        )
-        self.run_as_transaction = pipeline.run_as_transaction
-        self.check_may_run, self.lock_tables = pipeline.check_may_run, pipeline.lock_tables
+        self.run_nested, self.perform, self.enter_statement = steps.run_nested, steps.perform, steps.enter_statement
+        self.run_as_transaction = steps.run_as_transaction
+        self.check_may_run, self.lock_tables = access.check_may_run, access.lock_tables
         self.commit, self.rollback, self.renew = committer.commit, committer.rollback, committer.renew
         self.fire_deferred = committer.fire_deferred
         self.run_cancellable = guard.run_cancellable
@@ -433,7 +434,7 @@ class Session:
             if isinstance(described, PlannedStatement) and described.is_denied:  # A dump grants privileges last.
                 return described
         while isinstance(found := self.plans.prepare(sql, parameters), PlannedStatement):
-            self.pipeline.lock_weakly(self.pipeline.locks_of(found, parameters))
+            self.table_access.lock_weakly(self.table_access.locks_of(found, parameters))
             if found.dictionary is self.dictionary:
                 return found
         raise ProgrammingError("expected a query or a data-modifying statement", sqlstate=states.SYNTAX_ERROR)
@@ -554,9 +555,8 @@ class Session:
             block.modes.refresh()
         self.consistency.refresh(self.settings)
         block.locks.refresh(self.settings)
-        if block.transaction is not None and block.transaction.takes_locks != block.locks.waits:
+        if block.transaction is not None:
             block.transaction.takes_locks = block.locks.waits
-            block.transaction.log = [None] if block.modes.replays and not block.autocommitting else None
         self.timer.refresh()
         if (style := self.settings.date_style()) != self.date_style:
             self._guard.use_date_style(style)

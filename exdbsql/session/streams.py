@@ -39,7 +39,7 @@ from exdbsql.session.statement_timer import StatementTimer
 from exdbsql.session.transactions.concurrency_guard import ConcurrencyGuard
 
 BATCH_ROWS: Final = 2000
-"""A batch ends after so many rows. READ COMMITTED can repeat a query only if it is complete by then."""
+"""A batch ends after so many rows."""
 
 _BATCH_BYTES: Final = 2 * 2**20
 """A batch also ends when the query has built values of this size for it, or has read them from disk."""

@@ -271,11 +271,7 @@ class SessionSlots:
                 note_message(transaction, database, prefix, data, is_transactional=True, of_node=of_node)
             else:
                 self._locks.call(transaction, "run_once", self._commit_message, prefix, data)
-        lsn: Lsn = self._locks.call(transaction, "run_once", self._current_lsn)  # A replay must give the same result.
-        return lsn
-
-    def _current_lsn(self) -> Lsn:
-        return lsn_of(self.newest(of_node=self.follows_node))
+        return lsn_of(self.newest(of_node=of_node))
 
     def _commit_message(self, prefix: str, data: bytes) -> None:
         own, outer_id = self._engine.begin(), commit_ids.current.set(None)  # That ID names the client's commit.

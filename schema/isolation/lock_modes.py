@@ -72,6 +72,8 @@ UNREPORTED: Final = 1 << 22
 """Stands for the weak table locks that a node has yet to report."""
 AWAIT_WRITERS: Final = 1 << 23
 """Waits for the transactions that are writing to a table. It admits new writers, and is never held."""
+COMMIT_REWRITE: Final = 1 << 24
+"""COMMIT_DDL that also excludes the holders of row locks, because it changes or drops the rows (level 6)."""
 
 ROW_STRENGTHS: Final = {"KEY SHARE": KEY_SHARE, "SHARE": SHARED, "NO KEY UPDATE": NO_KEY_UPDATE, "UPDATE": FOR_UPDATE}
 
@@ -95,13 +97,13 @@ def _at_least(weakest: int) -> int:
 ROW_LOCKS: Final = KEY_SHARE | SHARED | NO_KEY_UPDATE | FOR_UPDATE | UPDATED | REPLACED
 COMMITS: Final = COMMIT | COMMIT_REPLACE | COMMIT_REFERENCE
 
-STRONG: Final = _at_least(SHARE_LOCK) | COMMIT_DDL | AWAIT_WRITERS
+STRONG: Final = _at_least(SHARE_LOCK) | COMMIT_DDL | COMMIT_REWRITE | AWAIT_WRITERS
 """The table lock modes that conflict with a weak one."""
 
 EXPLICIT: Final = ROW_LOCKS | EXCLUSIVE | PROBE | OBJECT_LOCKS | AWAIT_WRITERS
 """The modes that an application can hold or await for any length of time."""
 
-IMPLICIT: Final = PRIORITY | COMMITS | COMMIT_DDL
+IMPLICIT: Final = PRIORITY | COMMITS | COMMIT_DDL | COMMIT_REWRITE
 """The modes that optimistic transactions wait for. Their wait for an explicit lock is bounded."""
 
 GUARDING: Final = ROW_LOCKS | EXCLUSIVE | PRIORITY
@@ -119,9 +121,9 @@ _PAIRS: Final = (
     (PRIORITY, FOR_UPDATE | _CHANGES | PRIORITY | COMMIT | COMMIT_REPLACE),
     (PROBE, _CHANGES),
     (ACCESS_SHARE_LOCK, ACCESS_EXCLUSIVE_LOCK),
-    (ROW_SHARE_LOCK, _at_least(EXCLUSIVE_LOCK)),
+    (ROW_SHARE_LOCK, _at_least(EXCLUSIVE_LOCK) | COMMIT_REWRITE),
     (ROW_EXCLUSIVE_LOCK | COMMIT | UNREPORTED, STRONG),
-    (SHARE_UPDATE_EXCLUSIVE_LOCK | COMMIT_DDL, _at_least(SHARE_UPDATE_EXCLUSIVE_LOCK)),
+    (SHARE_UPDATE_EXCLUSIVE_LOCK | COMMIT_DDL | COMMIT_REWRITE, _at_least(SHARE_UPDATE_EXCLUSIVE_LOCK)),
     (_at_least(SHARE_ROW_EXCLUSIVE_LOCK), _at_least(SHARE_LOCK)),
 )
 """Each mode on one side conflicts with each mode on the other."""
@@ -134,4 +136,4 @@ def _conflicts(mode: int) -> int:
     return found
 
 
-CONFLICTS: Final = {1 << bit: _conflicts(1 << bit) for bit in range(AWAIT_WRITERS.bit_length())}
+CONFLICTS: Final = {1 << bit: _conflicts(1 << bit) for bit in range(COMMIT_REWRITE.bit_length())}

@@ -69,7 +69,7 @@ class Right:
         self._planned_for = self._sizes()
 
     def _sizes(self) -> list[object]:
-        return [(store.dropped, store.is_on_disk, store.count().bit_length() // 2) for store in self.inputs]
+        return [(store.is_obsolete, store.is_on_disk, store.count().bit_length() // 2) for store in self.inputs]
 
     @property
     def is_outdated(self) -> bool:

@@ -127,11 +127,17 @@ class DiskStore(DiskRows):
             contents.past = [one for one in contents.past if floor is not None and one.end > floor]
             contents.changes = [one for one in contents.changes if floor is not None and one.latest > floor]
             self._forget_predecessors(NEWEST if floor is None else floor)
-        if self.table.moves:
-            self.table.moves = [one for one in self.table.moves if floor is not None and one[0] > floor]
+        if self.table.identity.moves:
+            self.table.identity.moves = [
+                one for one in self.table.identity.moves if floor is not None and one[0] > floor
+            ]
         if self._moved_at is not None and (floor is None or floor > self._moved_at):
             self._release_memory()
-        return contents.versions.prune(floor) and not (contents.has_past or self.table.moves) and self._moved_at is None
+        return (
+            contents.versions.prune(floor)
+            and not (contents.has_past or self.table.identity.moves)
+            and self._moved_at is None
+        )
 
     def _release_memory(self) -> None:
         """Drop the index entries that reads from before the move may have used."""

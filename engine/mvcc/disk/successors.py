@@ -118,8 +118,8 @@ def follow(store: DiskRows, old: DiskRows) -> None:
         and not (index.is_computed or former.is_computed)
         and (index.definition, index.method) == (former.definition, former.method)
     }
-    store._contents.changes, store._contents.begin = old._contents.changes, store.table.rebuilt_at
-    for end, generation, is_replaced in (*old._contents.past, (store.table.rebuilt_at, old._contents, True)):
+    store._contents.changes, store._contents.begin = old._contents.changes, store.table.since
+    for end, generation, is_replaced in (*old._contents.past, (store.table.since, old._contents, True)):
         own, spaces = copy(generation), generation.spaces
         own.past, own.changes = [], []
         own.spaces = WeakKeyDictionary({index: spaces[former] for index, former in alike.items() if former in spaces})
@@ -131,6 +131,6 @@ def serves(store: DiskRows, snapshot: int, commit_lock: AbstractContextManager[A
     """See `Storage.serves`."""
     if store._predecessor is not None:
         with commit_lock:
-            while store.table.rebuilt_at > snapshot and (old := store._predecessor) is not None:
-                store.table.rebuilt_at, store._predecessor = old.table.rebuilt_at, old._predecessor
-    return store.table.rebuilt_at <= snapshot
+            while store.table.since > snapshot and (old := store._predecessor) is not None:
+                store.table.since, store._predecessor = old.table.since, old._predecessor
+    return store.table.since <= snapshot

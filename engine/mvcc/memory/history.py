@@ -18,7 +18,7 @@ def serves(store: MemoryRows, snapshot: int, commit_lock: AbstractContextManager
     """See `Storage.serves`."""
     while store._predecessor is not None:
         with commit_lock:
-            old, version, indexes = store._predecessor, store.table.rebuilt_at, store.table.secondary_indexes()
+            old, version, indexes = store._predecessor, store.table.since, store.table.secondary_indexes()
         if version <= snapshot or old is None:
             break
         chains = chains_after_deletion(old, version)
@@ -27,7 +27,7 @@ def serves(store: MemoryRows, snapshot: int, commit_lock: AbstractContextManager
         except DataError:  # The index is newer than the rows.
             return False
         with commit_lock:
-            if store.table._journals or store.table.dropped:  # A build may have read the chains.
+            if store.table._journals or store.table.is_obsolete:  # A build may have read the chains.
                 return False
             if store._predecessor is old and indexes == store.table.secondary_indexes():
                 for index, values in zip(indexes, gone, strict=True):
@@ -35,12 +35,12 @@ def serves(store: MemoryRows, snapshot: int, commit_lock: AbstractContextManager
                 for key, chain in store._chains.items():
                     for changed_at, preimage in reversed(links(chain)):
                         chains[key] = longer(chains.get(key), changed_at, preimage)
-                store._chains, store._predecessor, store.table.rebuilt_at = (
+                store._chains, store._predecessor, store.table.since = (
                     chains,
                     old._predecessor,
-                    old.table.rebuilt_at,
+                    old.table.since,
                 )
-    return store.table.rebuilt_at <= snapshot
+    return store.table.since <= snapshot
 
 
 def chains_after_deletion(store: MemoryRows, version: int) -> dict[Key, Chain]:

@@ -298,7 +298,7 @@ class MemoryStore(MemoryRows):
             if not is_futile and floor > self._swept_floor and (is_urgent or self._credit >= len(self._chains)):
                 self._sweep(floor)
             return False
-        chains, self._chains, self.table.moves = self._chains, {}, []
+        chains, self._chains, self.table.identity.moves = self._chains, {}, []
         self._credit = 0
         if self._rewrites:
             self._rewrites.restart()
@@ -318,7 +318,7 @@ class MemoryStore(MemoryRows):
                 kept[key] = shorter if shorter[3] < chain[3] else chain
         self._chains = kept
         self._rewrites.restart(key for key, chain in kept.items() if chain[2])
-        self.table.moves = [commit for commit in self.table.moves if commit[0] > floor]
+        self.table.identity.moves = [commit for commit in self.table.identity.moves if commit[0] > floor]
         for index in self.table.secondary_indexes():
             index.forget_gone(floor)
         self._forget_predecessors(floor)

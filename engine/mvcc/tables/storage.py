@@ -48,7 +48,7 @@ NEWEST: Final = 2**62
 """The snapshot that sees every change."""
 
 AFTER_ALL: Final = NEWEST + 1
-"""The `changed_at` of a store whose index entries may belong to other rows than its own."""
+"""Later than every snapshot. It is the `changed_at` of a store whose index entries may belong to other rows."""
 
 LISTED_KEYS: Final = 25_000
 """Certification, builds and DDL list the keys of a staged commit up to this size, as they do for an ordinary one."""
@@ -311,7 +311,7 @@ class Storage(Shortcuts, Protocol):
     def _forget_predecessors(self, floor: int) -> None:
         """Release the predecessors that no snapshot from `floor` on can read."""
         store = self
-        while store._predecessor is not None and store.table.rebuilt_at > floor:
+        while store._predecessor is not None and store.table.since > floor:
             store = store._predecessor
         store._predecessor = None
 

@@ -1,12 +1,12 @@
-"""A table as transactions and plans see it: a definition, indexes, and a store in memory or on disk.
+"""One version of a table (:mod:`.identity`): a definition, its indexes, and a store in memory or on disk.
 
-A move (:mod:`exdbsql.engine.mvcc.moves`) replaces the store and keeps the table. Each read therefore takes the store
-from the table anew, and then stays with it.
+A move (:mod:`exdbsql.engine.mvcc.moves`) replaces the store and keeps the version. Each read therefore takes the store
+from the version anew, and then stays with it.
 """
 
 import hashlib
 import weakref
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import replace
 from operator import attrgetter
 from typing import Any, Concatenate, cast
@@ -24,9 +24,10 @@ from exdbsql.engine.mvcc.builds.journal import Journals
 from exdbsql.engine.mvcc.dots.version_vectors import Dots
 from exdbsql.engine.mvcc.tables.computed_index import ComputedIndex, make_unique_index
 from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
+from exdbsql.engine.mvcc.tables.identity import TableIdentity
 from exdbsql.engine.mvcc.tables.index import Index, PrimaryIndex
 from exdbsql.engine.mvcc.tables.row_counts import RowCounts
-from exdbsql.engine.mvcc.tables.storage import PLACES, Inheritance, Storage, Writes
+from exdbsql.engine.mvcc.tables.storage import AFTER_ALL, PLACES, Inheritance, Storage, Writes
 from exdbsql.schema.errors import Error, ProtocolError
 from exdbsql.schema.memory.lazy_free import Footprint, LazyFree
 from exdbsql.schema.model.objects.domains import expanded
@@ -41,7 +42,7 @@ def _from_store[**P, R](method: Callable[Concatenate[Storage, P], R]) -> Callabl
 
 
 class StoredTable:
-    """One table. Only this package uses the attributes that begin with an underscore.
+    """One version of a table. Only this package uses the attributes that begin with an underscore.
 
     Attributes:
         definition: the table of the dictionary.
@@ -63,12 +64,12 @@ class StoredTable:
             fail.
         functional_indexes, costly_indexes: see :mod:`exdbsql.engine.mvcc.tables.computed_index`.
         retired: dropped indexes that a plan may still use.
-        dropped: whether the table is gone.
-        rebuilt_at: version at which it took the place of a table of other definitions; 0 for never. It has nothing for
-            older snapshots.
-        former: what those snapshots read instead (:mod:`exdbsql.engine.ddl.snapshot_catalog`), or None.
-        successor: for a node-local table of a cluster, the store that has replaced it and the conversion of a row.
-        renamed_at: version at which it got its name; 0 if that is its first.
+        identity: the table that it belongs to. A version has one of its own until its DDL commits.
+        since: the first snapshot that it can answer; 0 for a table's first version.
+        is_obsolete: whether DDL has replaced it, or has dropped the table.
+        writable_from: a transaction that has written to it can commit only with this or a later snapshot. It grows
+            when the table gets a name or a trigger that earlier writers have missed, and is `AFTER_ALL` once obsolete.
+        row_form: an object that the versions with the same keys and values share.
         row_check: returns the compiled `exdbsql.engine.ddl.violations.row_check` of a committed table. It needs the commit lock.
         row_cost: the relative time that a commit takes for a row with its index entries.
         row_functions: a definition and its row functions, compiled on first use (`Transaction.row_rules`).
@@ -80,7 +81,6 @@ class StoredTable:
         _journals: record the changes for builds (:mod:`exdbsql.engine.mvcc.builds.journal`).
         reserved: what prepared commits have reserved.
         touched: replicated tables: (log position, origin node) of each key's last change, within certification history.
-        moves: the recent commits that have changed primary keys, each with its version and the new key of each old one.
         distributed: DISTRIBUTED tables: dots and vector (:mod:`exdbsql.engine.distributed.exchange`); else None.
     """
 
@@ -96,35 +96,34 @@ class StoredTable:
         "deferrable_keys",
         "definition",
         "distributed",
-        "dropped",
         "exclusions",
-        "former",
         "functional_indexes",
+        "identity",
         "indexes",
         "inheritance",
+        "is_obsolete",
         "is_on_disk",
         "key_of",
         "kind",
-        "moves",
         "name",
         "newest",
         "primary",
-        "rebuilt_at",
-        "renamed_at",
         "reserved",
         "retired",
         "row_check",
         "row_cost",
+        "row_form",
         "row_functions",
         "shape",
         "sharing",
+        "since",
         "size",
         "size_of",
         "size_of_rows",
         "storage",
-        "successor",
         "touched",
         "unique_indexes",
+        "writable_from",
     )
 
     newest: Callable[[Key], Row | None]
@@ -144,13 +143,11 @@ class StoredTable:
         self.changed_at = version
         self.counts = RowCounts()
         self.inheritance: Inheritance | None = None
-        self.dropped = False
-        self.successor: tuple[StoredTable, Callable[[Row], Row] | None] | None = None
-        self.rebuilt_at = self.renamed_at = 0
-        self.former: Any = None
+        self.identity, self.row_form = TableIdentity(self), object()
+        self.is_obsolete = False
+        self.since = self.writable_from = 0
         self.row_functions: Any = None
         self.retired: list[weakref.ref[Index]] = []
-        self.moves: list[tuple[int, dict[Key, Key | None]]] = []
         self.touched: dict[Key, tuple[int, int]] = {}
         self.reserved = Reservations()
         self.exclusions: tuple[ExclusionIndex, ...] = ()
@@ -180,6 +177,10 @@ class StoredTable:
     def is_committed(self) -> bool:
         """False for a table that uncommitted DDL has made."""
         return self.changed_at > 0
+
+    def has_rows_of(self, earlier: StoredTable) -> bool:
+        """Whether the DDL since an earlier version has kept all keys and values, as a new constraint does."""
+        return self.row_form is earlier.row_form
 
     def use(self, storage: Storage) -> None:
         """Read and write this store from now on. The call may be repeated after an interrupt."""
@@ -234,21 +235,9 @@ class StoredTable:
 
     # Commits, under the commit lock
 
-    def forget_formers(self, floor: int | None) -> None:
-        """Release the replaced tables that no snapshot from `floor` on can read."""
-        table = self
-        while table.former is not None and floor is not None and table.rebuilt_at > floor:
-            table = table.former.store
-        table.former = None
-
-    def replaced_tables(self) -> Iterator[StoredTable]:
-        """The tables that TRUNCATE or a rewrite has replaced, and that this one keeps for older snapshots."""
-        table = self
-        while True:
-            emptied, former = table.storage._predecessor, table.former
-            if emptied is None and former is None:
-                return
-            yield (table := former.store if emptied is None else emptied.table)
+    def make_obsolete(self) -> None:
+        """Take no more commits."""
+        self.writable_from, self.is_obsolete = AFTER_ALL, True
 
     def secondary_indexes(self) -> tuple[Index, ...]:
         """The indexes besides the primary key that commits have to keep up."""

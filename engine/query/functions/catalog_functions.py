@@ -21,7 +21,6 @@ from exdbsql.schema.model.names.search_path import Names
 from exdbsql.schema.types.catalog_types import INT2VECTOR, NUMBERED_ELEMENT, OIDVECTOR
 from exdbsql.schema.types.identifier_types import OID_ALIASES
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, CHAR, INTEGER, NAME, NUMERIC, OID, TEXT, SqlType, array_of
-from exdbsql.schema.values import date_style
 from exdbsql.schema.values.array import Array
 
 EXTENSIONS: Final = [
@@ -76,9 +75,6 @@ def set_config(transaction: Any, name: str | None, value: str | None, local: boo
     if settings is None:
         raise NotSupportedError("set_config outside a session is not supported")
     settings.set(name.lower(), value, bool(local))
-    if transaction.given_values.is_copy:  # In a replay, no session puts the change into force.
-        transaction.given_values.outdate_constants()
-        date_style.current.set(settings.date_style())
     return settings.get(name.lower())
 
 

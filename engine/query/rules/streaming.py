@@ -81,7 +81,7 @@ def may_stream(bound: BoundStatement, dictionary: Dictionary) -> bool:
         return False
     for part in walk(bound.query):
         match part:
-            case Call(template=template) if template not in ("random_uuid(txn)", "random_number(txn)"):
+            case Call(template=template) if template != "random_number(txn)":
                 if "txn" in template or template.startswith("own_"):
                     return False
             case AggregateCall(template=template) if "own_" in template:  # user-defined

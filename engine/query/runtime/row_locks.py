@@ -19,11 +19,9 @@ from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.partitions.tree import Leaf
 from exdbsql.engine.query.ir.plan import RowLock
 from exdbsql.engine.txn.certifying.moved_rows import moved_keys
-from exdbsql.engine.txn.integrity.constraints import write_conflict
-from exdbsql.engine.txn.large.backlog import room_for
 from exdbsql.engine.txn.large.pending_rows import BATCH_BYTES
 from exdbsql.engine.txn.row_locker import RowLocker
-from exdbsql.engine.txn.row_locks import changed_rows, lock_selected, replacement
+from exdbsql.engine.txn.row_locks import changed_rows, lock_and_follow
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ConflictError, OperationalError
@@ -117,8 +115,6 @@ def best_first(
 class QueryLocks:
     """One run of a locking clause. `reader` is the view of the tables that the query scans."""
 
-    _is_large = False
-    """Whether the commit relies on the locks of further rows alone, and keeps no copies to compare."""
     _since: int | None = None
     """For SKIP LOCKED, the locker's position after the last batch that had all the wanted rows."""
 
@@ -135,8 +131,6 @@ class QueryLocks:
             if len(batch) == most:
                 sample = batch[::_SAMPLE_STEP]
                 most = min(_MOST_ROWS, 1 + BATCH_BYTES * len(sample) // memory_size(sample))
-            if count >= most and self._txn.takes_locks and not self._is_large:
-                self._is_large = count > room_for(self._txn, batch)
             if self._txn.given_values.locker is not None:
                 batch = self._locked(batch)
             count += len(batch)
@@ -170,25 +164,27 @@ class QueryLocks:
         if table.clause.option and rows:
             rows = self._claimed(rows, table, mode)
         keys = list(map(table.key, rows))
-        if txn.takes_locks and store.kind is TableKind.DISTRIBUTED and not table.clause.option:
+        if not txn.takes_locks:
+            txn.locker.selected.append((store, keys, mode))
+            return rows
+        if store.kind is TableKind.DISTRIBUTED and not table.clause.option:
             txn.locker.await_reservations(store, keys)
-        if txn.takes_locks and (newest := lock_selected(txn, store, keys, mode, self._snapshot)):
+        if newest := lock_and_follow(txn, store, keys, mode, self._snapshot):
             rows = list(_surviving(rows, table, newest, newer))
-            keys = [newest[key][0] if key in newest else key for key in map(table.key, rows)]
-        if not self._is_large or store.kind is TableKind.DISTRIBUTED:
-            txn.locker.selected.append((store, keys, mode, self._snapshot))
-        elif mode != KEY_SHARE:
-            txn.has_unlisted_locks = True
+        if mode != KEY_SHARE:
+            keys = [key for key in keys if key not in newest] if newest else keys
+            locked = dict(zip(keys, store.get_many(keys, self._snapshot), strict=True))
+            txn.locker.share(txn, store, locked | {key: row for key, row in newest.values() if row is not None})
         return rows
 
     def _without_own_changes(self, table: LockedTable, rows: list[Row]) -> list[Row]:
-        if self._txn.takes_locks and self._reader is not self._txn and table.store in self._txn.by_table:
-            return [row for row in rows if not self._is_own_change(table.store, table.key(row))]
+        overlay = self._txn.by_table.get(table.store.identity.current)
+        if self._txn.takes_locks and self._reader is not self._txn and overlay is not None:
+            return [row for row in rows if not self._is_own_change(table.store, overlay.writes, table.key(row))]
         return rows
 
-    def _is_own_change(self, store: StoredTable, key: Key) -> bool:
+    def _is_own_change(self, store: StoredTable, writes: Mapping[Key, Row | None], key: Key) -> bool:
         """Whether this transaction has changed a row since the query began. PostgreSQL then omits the row."""
-        writes = self._txn.by_table[store].writes
         if key in writes:
             earlier = self._reader.get(store, key)  # Each read of a spilled row makes a copy.
             return writes[key] is not earlier if isinstance(writes, dict) else writes[key] != earlier
@@ -211,15 +207,10 @@ class QueryLocks:
         return [row for row in compress(rows, verdicts) if self._claims_moved(store, [table.key(row)], mode)]
 
     def _claims_moved(self, store: StoredTable, keys: list[Key], mode: int) -> bool:
-        """Claim the new keys of the rows that have moved, which `lock_selected` would wait for."""
-        txn = self._txn
-        current = replacement(txn, store)
-        for one in (store,) if current is store else (store, current):
-            if one.moves and (moved := moved_keys(one, keys, self._snapshot)):
-                if not txn.locker.claim(txn, one, [key for key in moved.values() if key is not None], mode):
-                    return False
-                keys = [new for key in keys if (new := moved.get(key, key)) is not None]
-        return True
+        """Claim the new keys of the rows that have moved, which `lock_and_follow` would wait for."""
+        moved = moved_keys(store, keys, self._snapshot) if store.identity.moves else {}
+        targets = [key for key in moved.values() if key is not None]
+        return not targets or self._txn.locker.claim(self._txn, store, targets, mode)
 
 
 class SkippingLocks(QueryLocks):
@@ -286,7 +277,11 @@ class SkippingLocks(QueryLocks):
     def _without_obsolete(self, table: LockedTable, rows: list[Row], mode: int) -> list[Row]:
         """Omit the rows that would fail their recheck, such as the jobs that others have finished since the snapshot."""
         changed = changed_rows(self._txn, table.store, list(map(table.key, rows)), mode, self._snapshot)
-        if not changed or table.store.moves or self._snapshot < self._txn._database.ddl_versions.state_replaced_at:
+        if (
+            not changed
+            or table.store.identity.moves
+            or self._snapshot < self._txn._database.ddl_versions.state_replaced_at
+        ):
             return rows
 
         def may_qualify(row: Row) -> bool:
@@ -338,17 +333,15 @@ def with_row_locks(call: Run) -> Run:
 
 
 def _mark_selected(transaction: Transaction, locker: RowLocker) -> None:
-    for store, selected, mode, snapshot in locker.selected:
+    """Make the commit of an optimistic transaction depend on the selected rows."""
+    for store, selected, mode in locker.selected:
         overlay = transaction.by_table.get(store)
         keys = selected if overlay is None else [key for key in selected if key not in overlay.writes]
         if not keys or store.definition.is_temporary:
             continue
-        if transaction.takes_locks:
-            locker.share(transaction, store, () if mode == KEY_SHARE else keys)
-        elif snapshot != transaction.snapshot and (changed := changed_rows(transaction, store, keys, mode, snapshot)):
-            raise write_conflict(store, next(iter(changed)), None)  # A routine has moved the snapshot past the change.
-        elif mode & (KEY_SHARE | SHARED):
-            locker.share(transaction, store, keys)
+        rows = {key: transaction.get(store, key) for key in keys}
+        if mode & (KEY_SHARE | SHARED):
+            locker.share(transaction, store, rows)
         elif store.kind is TableKind.DISTRIBUTED:
             if not locker.claim(transaction, store, keys, mode):
                 raise ConflictError(
@@ -356,7 +349,7 @@ def _mark_selected(transaction: Transaction, locker: RowLocker) -> None:
                     hint="Run the transaction again, or use SET row_locks = wait.",
                     table=store.name,
                 )
-            locker.share(transaction, store, keys)
+            locker.share(transaction, store, rows)
         else:
-            transaction.write(store, {key: row for key in keys if (row := transaction.get(store, key))})
+            transaction.write(store, {key: row for key, row in rows.items() if row})
     transaction.end_statement()

@@ -177,7 +177,7 @@ class PlanDependencies:
 
     def has_dropped(self) -> bool:
         """Whether the plan holds a table or an index that has been dropped or replaced."""
-        return any(store.dropped for store in self.definitions.tables.values()) or any(
+        return any(store.is_obsolete for store in self.definitions.tables.values()) or any(
             index in index.store.retired_indexes() for index in self._indexes
         )
 
@@ -240,7 +240,7 @@ def _linked(dictionary: Dictionary, table: str, *, removes: bool) -> Iterator[st
 
 def _store_state(store: StoredTable) -> tuple[object, ...]:
     """What DDL changes in place."""
-    return store, store.dropped, store.definition, [(index, index.is_usable) for index in store.indexes.values()]
+    return store, store.is_obsolete, store.definition, [(index, index.is_usable) for index in store.indexes.values()]
 
 
 def _state(names: Names, name: str) -> tuple[object, ...]:

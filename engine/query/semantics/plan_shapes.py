@@ -76,7 +76,7 @@ class LastingShapes[P: _Plan]:
     def release_dropped(self) -> None:
         """Discard the plans that hold dropped or replaced tables or indexes, so that these are freed."""
         stores = self._stores.copy()
-        dropped = set(filter(attrgetter("dropped"), stores))
+        dropped = set(filter(attrgetter("is_obsolete"), stores))
         if dropped or any(store.retired_indexes() for store in filter(attrgetter("retired"), stores)):
             self._stores -= dropped
             for key, shape in self._shapes.copy().items():

@@ -141,7 +141,7 @@ def rebuilt(
     store = new_table(definition, version, sized=old.size_of is not None)
     builder, store.indexes = Builder(), {}
     fill_rekeyed(builder, old, store, rows, partial(rekeyed, old, store, change=change))
-    store.rebuilt_at = version
+    store.since = version
     if same_key(old.definition, definition):
         share_history(old, store)
     wanted = [*unique_definitions(definition), *with_companions(definition, dictionary)]

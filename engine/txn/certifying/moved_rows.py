@@ -38,10 +38,10 @@ class MovingWrites(dict[Key, Row | None]):
 
 
 def record_moves(store: StoredTable, version: int, origins: Origins) -> None:
-    """Add the moves of a commit to `store.moves`, before its rows are applied."""
+    """Add the moves of a commit to `store.identity.moves`, before its rows are applied."""
     targets = {origin: key for key, origin in origins.items() if origin is not None and key is not None}
     departed = dict.fromkeys(origins.get(None) or (), _DEPARTED)
-    store.moves.append((version, dict.fromkeys(origins) | departed | targets))
+    store.identity.moves.append((version, dict.fromkeys(origins) | departed | targets))
 
 
 def with_origins_of(model: Mapping[Key, Row | None], writes: Mapping[Key, Row | None]) -> Mapping[Key, Row | None]:
@@ -51,7 +51,7 @@ def with_origins_of(model: Mapping[Key, Row | None], writes: Mapping[Key, Row | 
 
 def moved_keys(store: StoredTable, keys: Collection[Key], snapshot: int) -> dict[Key, Key | None]:
     """The present keys of those rows of a snapshot that have moved. A row that another has replaced has None."""
-    commits, moved = store.moves, dict[Key, Key | None]()
+    commits, moved = store.identity.moves, dict[Key, Key | None]()
     origins = {key: key for key in keys}
     for _, targets in yielding(commits[bisect_right(commits, snapshot, key=itemgetter(0)) :]):
         if targets.get(UNRECORDED) is _DEPARTED and (changed := store.changed_keys(snapshot, origins)):

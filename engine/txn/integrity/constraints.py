@@ -179,6 +179,15 @@ def altered_table_conflict(name: str) -> ConflictError:
     )
 
 
+def held_back_conflict(name: str) -> ConflictError:
+    """A READ COMMITTED statement would miss a commit, because its transaction cannot take a new snapshot."""
+    return ConflictError(
+        f"could not serialize access to table {name} after concurrent changes of a table that this transaction has altered",
+        hint="Run the transaction again, or commit the DDL first.",
+        table=name,
+    )
+
+
 def changed_source_conflict(name: str, *, takes_locks: bool = False) -> ConflictError:
     """A table changed after a transaction read it, and the transaction empties, rewrites or drops it."""
     remedy = "begin it with LOCK TABLE" if takes_locks else "use SET row_locks = wait"

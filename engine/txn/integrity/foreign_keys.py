@@ -383,7 +383,7 @@ class Reference:
 
 def _refuse_made_anew(store: StoredTable, reads: Reads) -> None:
     """What `Transaction.check_tables` does for the tables that a statement names."""
-    if store.rebuilt_at > reads.snapshot or reads.has_written_former(store):
+    if store.since > reads.snapshot or reads.has_written_former(store):
         raise altered_table_conflict(store.name)
 
 

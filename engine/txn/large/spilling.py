@@ -149,7 +149,7 @@ def review(txn: Transaction) -> None:
         if txn.journal:
             txn.journal.spill(database.disk)
         if spilled >= BULK_BYTES:
-            txn.is_bulk, txn.log = True, None
+            txn.is_bulk = True
             txn.limit_reads(MOST_KEYS)
 
 

@@ -71,7 +71,7 @@ class Reads(View):
     def has_written_former(self, store: StoredTable) -> bool:
         """Whether the transaction has written to a table that DDL has since replaced by this one."""
         for written, overlay in self.by_table.items():
-            is_former = written.dropped and written is not store and written.definition.id == store.definition.id
+            is_former = written.is_obsolete and written is not store and written.definition.id == store.definition.id
             if is_former and overlay.writes:
                 return True
         return False

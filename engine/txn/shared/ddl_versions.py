@@ -9,7 +9,8 @@ class DdlVersions:
     """The version of the last change of each kind, or 0.
 
     Attributes:
-        rebuilt_at: a table was rebuilt.
+        replaced_at: a table got a new version.
+        named_at: a table was created or renamed.
         altered_at: in a cluster, DDL changed a node-local table.
         own_ddl_at: that DDL came from this node.
         state_replaced_at: a snapshot was installed.
@@ -17,10 +18,19 @@ class DdlVersions:
         retimed_at: by table id, DDL changed or dropped a deferrable foreign key.
     """
 
-    __slots__ = ("altered_at", "deferrable_until", "own_ddl_at", "rebuilt_at", "retimed_at", "state_replaced_at")
+    __slots__ = (
+        "altered_at",
+        "deferrable_until",
+        "named_at",
+        "own_ddl_at",
+        "replaced_at",
+        "retimed_at",
+        "state_replaced_at",
+    )
 
     def __init__(self) -> None:
-        self.rebuilt_at = self.altered_at = self.own_ddl_at = self.state_replaced_at = self.deferrable_until = 0
+        self.replaced_at = self.named_at = self.altered_at = self.own_ddl_at = 0
+        self.state_replaced_at = self.deferrable_until = 0
         self.retimed_at: dict[int, int] = {}
 
     def has_only_remote_ddl(self, snapshot: int) -> bool:

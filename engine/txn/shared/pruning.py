@@ -39,7 +39,7 @@ CHANGES_PER_SNAPSHOT: Final = 16
 
 _MANY_INTERVALS: Final = 8
 _MOVE_BYTES: Final = 80
-"""One key in `StoredTable.moves`."""
+"""One key in `TableIdentity.moves`."""
 
 
 class Pruner:
@@ -72,8 +72,8 @@ class Pruner:
 
     def prune_if_worthwhile(self) -> None:
         """Prune at intervals, or if a table has many old versions. The caller holds the commit lock."""
-        version, rebuilt_at = self._database.head[0], self._database.ddl_versions.rebuilt_at
-        is_due = not self._snapshots.holders or not version % _PRUNE_EVERY or rebuilt_at == version
+        version, replaced_at = self._database.head[0], self._database.ddl_versions.replaced_at
+        is_due = not self._snapshots.holders or not version % _PRUNE_EVERY or replaced_at == version
         for store in self.unpruned:
             if is_due or store.version_count() > _FEW_CHAINS:
                 self.prune_locked()
@@ -99,9 +99,8 @@ class Pruner:
         floor = self._snapshots.oldest_floor() if self._snapshots.holders else None
         kept: dict[StoredTable, None] = {}
         for store in self.unpruned:
-            if store.former is not None:
-                store.forget_formers(floor)
-            if not store.storage.prune(floor, is_urgent) or store.former is not None:
+            has_past = store.identity.past and not store.identity.prune(floor)
+            if not store.storage.prune(floor, is_urgent) or has_past:
                 kept[store] = None
         self.unpruned = kept
 
@@ -116,10 +115,9 @@ class Pruner:
     def old_bytes(self) -> int:
         """Estimate the memory that only old snapshots need. Any thread may ask."""
         tables = list(self.unpruned)
-        replaced = {earlier for table in tables for earlier in table.replaced_tables()}
-        size = sum(one.size for one in replaced)
-        for table in {*tables, *replaced}:
-            size += table.storage.old_bytes() + _MOVE_BYTES * sum(len(keys) + 2 for _, keys in table.moves[:])
+        replaced = {step.old for table in tables for step in table.identity.past}
+        size = sum(one.size for one in replaced) + sum(one.storage.old_bytes() for one in {*tables, *replaced})
+        size += _MOVE_BYTES * sum(len(keys) + 2 for table in tables for _, keys in table.identity.moves[:])
         return size
 
     def convert_some(self, store: StoredTable, least: int = 0) -> None:
@@ -149,10 +147,10 @@ class IdleSnapshots:
         has_fewer_holders = len(snapshots.holders) < self._holders
         is_due = (
             max(rows - self._rows, self.written_rows) >= interval
-            or database.ddl_versions.rebuilt_at > self._version
+            or database.ddl_versions.replaced_at > self._version
             or (
                 has_fewer_holders
-                and (rows > _MANY_INTERVALS * interval or database.ddl_versions.rebuilt_at > snapshots.least_floor)
+                and (rows > _MANY_INTERVALS * interval or database.ddl_versions.replaced_at > snapshots.least_floor)
             )
         )
         if not is_due or database.in_force is None:
@@ -196,7 +194,7 @@ def _note_stale_keys(txn: Transaction, released: Released) -> bool:
     since = max(txn.snapshot, released.version)
     for overlay in txn.overlays:
         store = overlay.store
-        if store.dropped:  # `follow_remote_ddl` compares its rows with those of its replacement.
+        if store.is_obsolete:  # `follow_remote_ddl` compares its rows with those of its replacement.
             return False
         if store.changed_at > since and (keys := changed_among(store, since, overlay.writes)):
             released.stale.setdefault(store, {}).update(dict.fromkeys(keys))

@@ -5,6 +5,7 @@
 3. The rows name databases by `Oids.database_key` and roles by OID, so renaming these changes no row.
 """
 
+import secrets
 from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
@@ -126,7 +127,7 @@ class LargeObjects:
         else:
             self.check_writable(command)
             while not oid or self.find(oid):
-                oid = _NEW_OIDS[values.random_uuid().int % len(_NEW_OIDS)]  # A replay gets the same UUID.
+                oid = secrets.choice(_NEW_OIDS)
         made = LargeObject(self.database, oid, self._txn.below.access.role(values.current_user).id)
         self.save(made)
         return made

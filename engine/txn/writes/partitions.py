@@ -289,7 +289,7 @@ def lock_in_leaves[T](
     newest: dict[LeafKey | None, tuple[LeafKey, Row | None]] = {}
     for number, found in by_leaf.items():
         leaf = tree.leaves[number]
-        if (changed := lock_rows(txn, leaf.store, found, mode, snapshot)) or leaf.store.moves:
+        if (changed := lock_rows(txn, leaf.store, found, mode, snapshot)) or leaf.store.identity.moves:
             for old, (key, row) in follow_moves(txn, leaf.store, found, changed, mode, snapshot).items():
                 newest[number, old] = (number, key), row and in_root(leaf, row)
     return rechecked(items, keys, newest, recheck) if newest else items

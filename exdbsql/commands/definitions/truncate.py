@@ -14,7 +14,6 @@ from exdbsql.engine.ddl.truncation import delete_each_row, replace_by_empty, rep
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.query.binder.changes.triggers import firing
 from exdbsql.engine.query.codegen.trigger_conditions import compile_triggers
-from exdbsql.engine.txn.integrity.constraints import changed_source_conflict
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.triggers.deferred import check_not_in_use
 from exdbsql.engine.txn.writes.statement import Statement, Target
@@ -70,12 +69,7 @@ def _empty(session: CommandSession, statement: Truncate, names: list[str], trans
     stores = [transaction.table(name) for name in names]
     transaction.check_tables(names)
     if not session.block.autocommitting:  # alone, it may as well precede a concurrent insert
-        emptied = transaction.committed_tables(stores)
-        if transaction.has_writes and not (transaction.takes_locks or transaction.has_one_snapshot):
-            for store in emptied - transaction.emptied:  # an earlier statement may have copied its rows
-                if store.changed_at > transaction.first_snapshot:
-                    raise changed_source_conflict(store.name)
-        transaction.emptied |= emptied
+        transaction.emptied |= transaction.committed_tables(stores)
 
     def delete_rows() -> None:
         with _statement_triggers(transaction, [store.definition for store in stores]):

@@ -104,7 +104,7 @@ class PlannedStatement:
         is_call: whether it is CALL or DO.
         is_denied: whether the owner of a view lacks a privilege for it. No role may run it, so no text keeps it.
         tables: names of the tables that it touches.
-        observed_tables: the names of the tables whose rows its result may show.
+        observed_tables: the names and IDs of the tables whose rows its result may show.
         reads_definitions: whether it scans a system catalog.
         footprint: the ids of all tables that can affect it, or None if they are unknown.
         uses_replicated: whether it touches a replicated table.
@@ -165,9 +165,10 @@ class PlannedStatement:
         self.gives_rows = columns is not None
         self.writes = statement.writes
         self.tables = frozenset(statement.tables)
-        self.observed_tables = self.read_tables if statement.writes else self.tables
+        observed, known = self.read_tables if statement.writes else self.tables, dictionary.tables
         if statement.calls_routines:  # That includes the functions on large objects.
-            self.observed_tables |= LARGE_OBJECT_TABLES
+            observed |= LARGE_OBJECT_TABLES
+        self.observed_tables = frozenset([(name, known[name].id if name in known else 0) for name in observed])
         self.reads_definitions = Lazy(statement.reads_definitions)
         self.footprint = Lazy(None if statement.calls_routines else partial(statement.footprint, dictionary))
         self.uses_replicated = TableKind.REPLICATED in statement.kinds

@@ -29,8 +29,6 @@ def add(txn: Transaction, descriptor: Descriptor) -> int:
     if txn.journal is not None:
         txn.journal.append((opened.pop, number, None))
     txn.locker.effects.append(partial(opened.pop, number, None))
-    if txn.log is not None:
-        txn.log.append(None)  # A replay would miss the moves of statements that were rolled back.
     return number
 
 

@@ -10,7 +10,6 @@ from typing import Final
 import bcrypt
 
 from exdbsql.engine.query.functions.registry import Module
-from exdbsql.engine.query.functions.repeatable import repeatable
 from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import NotSupportedError, OperationalError, invalid_argument
@@ -103,7 +102,7 @@ MODULE: Final = Module(
         *(Function.by("digest", (t, TEXT), BYTEA, _digest) for t in (TEXT, BYTEA)),
         *(Function.by("hmac", (t, t, TEXT), BYTEA, _hmac) for t in (TEXT, BYTEA)),
         Function.by("crypt", (TEXT, TEXT), TEXT, _crypt),
-        *(repeatable("gen_salt", args, TEXT, _gen_salt) for args in ((TEXT,), (TEXT, INTEGER))),
-        repeatable("gen_random_bytes", (INTEGER,), BYTEA, _random_bytes),
+        *(Function.by("gen_salt", args, TEXT, _gen_salt, volatility="volatile") for args in ((TEXT,), (TEXT, INTEGER))),
+        Function.by("gen_random_bytes", (INTEGER,), BYTEA, _random_bytes, volatility="volatile"),
     ]
 )

@@ -6,7 +6,6 @@ from dataclasses import replace
 from typing import Final
 
 from exdbsql.engine.query.functions.registry import Module
-from exdbsql.engine.query.functions.repeatable import repeatable
 from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.engine.query.functions.uuid_functions import RANDOM_UUID
 from exdbsql.schema.types.sql_types import TEXT, UUID
@@ -23,12 +22,15 @@ _CONSTANTS: Final = {
 MODULE: Final = Module(
     [
         *(Function(name, (), UUID, "value", names=(("value", v),), is_quick=True) for name, v in _CONSTANTS.items()),
-        repeatable("uuid_generate_v1", (), UUID, lambda: uuid.uuid1(clock_seq=secrets.randbits(14))),
-        repeatable(
+        Function.by(
+            "uuid_generate_v1", (), UUID, lambda: uuid.uuid1(clock_seq=secrets.randbits(14)), volatility="volatile"
+        ),
+        Function.by(
             "uuid_generate_v1mc",
             (),
             UUID,
             lambda: uuid.uuid1(secrets.randbits(48) | _LOCAL_MULTICAST, secrets.randbits(14)),
+            volatility="volatile",
         ),
         Function.by("uuid_generate_v3", (UUID, TEXT), UUID, lambda space, name: uuid.uuid3(space, name)),
         replace(RANDOM_UUID, name="uuid_generate_v4"),

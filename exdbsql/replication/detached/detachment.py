@@ -139,7 +139,7 @@ class Detachment:
 
     def _changes(self) -> Iterator[LocalChange]:
         for store, before in self._before.items():
-            for key, row in () if store.dropped else before.items():
+            for key, row in () if store.is_obsolete else before.items():
                 if row != (now := store.newest(key)):
                     yield LocalChange(store, key, row, now)
 
@@ -147,7 +147,9 @@ class Detachment:
         """Return the replicated tables to the state of the log (R2, deterministic certification)."""
         engine = self._engine
         with engine.commit_lock:
-            engine.publish([(store, rows) for store, rows in self._before.items() if not store.dropped], engine.head[1])
+            engine.publish(
+                [(store, rows) for store, rows in self._before.items() if not store.is_obsolete], engine.head[1]
+            )
             engine.ddl_versions.state_replaced_at = engine.head[0]
         engine.pruner.prune()
 
@@ -273,7 +275,7 @@ class KeptTables:
             if takes_writes(old, converted):
                 self._move_commits(aside.tables.pop(old), old, engine.tables_by_id[table_id], match.change)
         for old in aside.tables:
-            old.dropped = True
+            old.make_obsolete()
         self._kept.remove(aside)
 
     def _report(self, definitions: Dictionary, doubtful: list[DoubtfulRows]) -> None:

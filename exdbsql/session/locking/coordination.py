@@ -25,7 +25,7 @@ from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.system.update_counts import can_count, is_counted
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import ClusterError, ConflictError, Error, NoQuorumError, OperationalError
+from exdbsql.schema.errors import ClusterError, Error, NoQuorumError, OperationalError
 from exdbsql.schema.isolation import lock_modes as modes
 from exdbsql.schema.model.objects.table import REPLICATED
 from exdbsql.schema.threads.cancellation import Cancellation
@@ -41,9 +41,6 @@ if TYPE_CHECKING:
     from exdbsql.cluster.host.advisory_watch import AdvisoryWatch
 
 log = logging.getLogger("exdbsql.service")
-
-_CALLS: Final = -(2**63)
-"""In the place of a sequence's id in `SessionValues`: the calls of a statement and their results."""
 
 _ADVISORY_MODES: Final = (modes.SHARE_LOCK, modes.EXCLUSIVE_LOCK)
 
@@ -102,18 +99,10 @@ class SessionCoordination(SessionLocks):
         self.counters = self.database.statistics.counters_of(name)
 
     def call(self, transaction: Transaction, method: str, *arguments: Any) -> Any:
-        """Run a method for an SQL function. A replayed statement gets the first results and has no new effect."""
-        values, running = transaction.given_values, self._running
-        if transaction.former is not None:
-            call, result = next(values.former.get(_CALLS, iter(())), (None, None))
-            if call != (method, arguments):
-                raise ConflictError("a concurrent transaction changed the arguments of a notification or advisory lock")
-            return result
+        """Run a method for an SQL function."""
         self.settle()
         own = (transaction,) if method == "advisory_lock" else ()
-        result = running.shielded(getattr(self, method), *own, *arguments)
-        if values.statement is not None:
-            values.statement.setdefault(_CALLS, []).append(((method, arguments), result))
+        result = self._running.shielded(getattr(self, method), *own, *arguments)
         self.check_cancelled()
         return result
 
@@ -265,16 +254,20 @@ class SessionCoordination(SessionLocks):
         """Whether this session takes waiting locks, or another one may hold some."""
         return self.waits or bool(self.manager.may_guard)
 
-    def lock_catalog(self, tables: Collection[int]) -> None:
+    def lock_catalog(self, tables: Collection[int], rewritten: Collection[int]) -> None:
         """Wait for the right to commit DDL on tables. An optimistic session has not locked them yet.
 
         Raises:
-            ConflictError: in an optimistic session, an open transaction has locks on one of the tables.
+            ConflictError: in an optimistic session, an open transaction writes to one of the tables, or locks rows of
+                one that is `rewritten`.
         """
         if self.meets_locks and not self.waits:
             began, stores = monotonic(), [*filter(None, map(self._engine.tables_by_id.get, tables))]
-            if not self._lock_tables(stores, modes.COMMIT_DDL, True):
-                raise self.locked(f"table {' or '.join(store.name for store in stores)}", stores[0].name, began)
+            strongest = modes.COMMIT_REWRITE if self._engine.features.has_level_6() else modes.COMMIT_DDL
+            for mode, is_rewritten in (strongest, True), (modes.COMMIT_DDL, False):
+                some = [store for store in stores if (store.definition.id in rewritten) is is_rewritten]
+                if not self._lock_tables(some, mode, True):
+                    raise self.locked(f"table {' or '.join(store.name for store in some)}", some[0].name, began)
 
     def require_quorum(self) -> None:
         """Like `Database.require_quorum`. A lock holder first waits for as long as it could keep its locks."""

@@ -17,6 +17,8 @@ from math import inf
 from time import monotonic, time
 from typing import TYPE_CHECKING, Any, Final
 
+from greenlet import getcurrent
+
 from exdbsql.cluster.locks.client import CommitLocks, LockClient, SequenceCall
 from exdbsql.cluster.locks.table import ALL_BUSY, BUSY, DEADLOCK, GRANTED, LockRequest, Space
 from exdbsql.cluster.locks.weak import WeakHolder
@@ -44,6 +46,9 @@ if TYPE_CHECKING:
 
 MIXED_WAIT_S: Final = 10.0
 """The longest wait for a node-local lock while holding a cluster-wide one. Neither lock table sees such a deadlock."""
+
+OWN_WAIT_S: Final = 10.0
+"""A wait calls `LockOwner.check_long_wait` at this interval."""
 
 SILENT_NODE_S: Final = 1.0
 """After this time, any wait for a strong table lock counts towards `lock_timeout`, because statements queue behind it."""
@@ -75,7 +80,7 @@ class LockOwner:
 
     Attributes:
         active: whether `end` must be called after the transaction.
-        waits: whether `row_locks` is ``wait``.
+        waits: whether the transaction uses waiting locks.
         reads_locally: whether `read_consistency` is ``local``. Its constraint checks then rely on the leader's grants.
         epoch: the lock epoch on which the transaction depends, or None.
         counters: those of the session's database.
@@ -84,6 +89,8 @@ class LockOwner:
         contested: the tables on which weak locks must be requested.
         in_routine: whether a routine is running. Its statements share the timeout and cancellation of the outer one.
         on_wait: called when a wait begins.
+        check_long_wait: raises an error if a long wait can never end.
+        last_caller: the greenlet, or that of the thread, that has last asked for a lock.
         while_waiting: called repeatedly during a wait for a lock, or None.
         verifies: whether the session may hold table or advisory locks, which a commit must verify.
         grants: counts the granted requests.
@@ -107,6 +114,7 @@ class LockOwner:
         "counters",
         "epoch",
         "grants",
+        "last_caller",
         "manager",
         "owner",
         "waits",
@@ -136,6 +144,8 @@ class LockOwner:
         self._holder = manager.weak.holders[self.owner] = WeakHolder(self.owner)
         self.weak, self.contested = self._holder.entries, manager.weak.contested
         self.on_wait: Callable[[], None] = lambda: None
+        self.check_long_wait: Callable[[], None] = lambda: None
+        self.last_caller: object = None
         self._wait_member: Callable[[], None] = lambda: None
         self.while_waiting: Callable[[], None] | None = None
 
@@ -187,7 +197,7 @@ class LockOwner:
                 if mode != ACCESS_SHARE_LOCK and self._is_replicated(table):
                     self.enter_epoch(awaits_start=True)
                     break
-        self.active = True
+        self.active, self.last_caller = True, getcurrent()
         self.weak[wanted] = None
         return not self.contested or self._lock_contested(wanted)
 
@@ -318,7 +328,7 @@ class LockOwner:
 
     def _request(self, locks: Locks, requests: Sequence[LockRequest]) -> bool:
         outcome: object = None
-        timer = None
+        timer, self.last_caller = None, getcurrent()
         try:
             if locks is self._local:
                 outcome = locks.acquire(requests)
@@ -351,14 +361,19 @@ class LockOwner:
         self.on_wait()
         timeout_s = self.lock_timeout_s if _is_timed(request) else inf
         is_mixed = locks is self.manager.local and len(self._used) > 1
+        next_check = began + OWN_WAIT_S
 
         def remaining_s() -> float:
             return (began + timeout_s if timer is None else timer.ends) - monotonic()
 
         def poll() -> float:
+            nonlocal next_check
             self.check_cancelled()
             if remaining_s() <= 0:
                 raise lock_timeout()
+            if monotonic() >= next_check:
+                self.check_long_wait()
+                next_check = monotonic() + OWN_WAIT_S
             mixed_s = began + MIXED_WAIT_S - monotonic() if is_mixed else inf
             if mixed_s <= 0:
                 self.counters.deadlocks += 1
@@ -366,7 +381,8 @@ class LockOwner:
             locks.poll(*requests)
             if self.while_waiting is not None:
                 self.while_waiting()
-            return min(timeout_s, remaining_s(), mixed_s, inf if self.while_waiting is None else POLL_S)
+            until_check_s = next_check - monotonic() if self.while_waiting is None else POLL_S
+            return min(timeout_s, remaining_s(), mixed_s, until_check_s)
 
         def wait() -> None:
             if not call.wait(max(0.0, min(POLL_S, timeout_s, remaining_s()))):

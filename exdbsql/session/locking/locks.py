@@ -11,7 +11,7 @@ drives several connections from one thread delays the others only briefly.
 import random
 import weakref
 from collections import defaultdict
-from collections.abc import Callable, Collection, Hashable, Sequence
+from collections.abc import Callable, Hashable, Sequence
 from contextlib import suppress
 from math import inf
 from time import monotonic
@@ -26,12 +26,9 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.overlay import changed_among
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn.altering.catalogs import PrivateCatalog
 from exdbsql.engine.txn.commits import changes_of, check_commit
-from exdbsql.engine.txn.integrity import constraints
 from exdbsql.engine.txn.lock_needs import commit_needs, deferred_needs, rows_of
-from exdbsql.engine.txn.reading.read_set import ReadSet, TableReads
-from exdbsql.engine.txn.row_locks import replacement
+from exdbsql.engine.txn.reading.read_set import ReadSet
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.writes.references import verify_deferred_parents
 from exdbsql.schema.errors import ClusterError, ConflictError
@@ -40,6 +37,7 @@ from exdbsql.schema.isolation.lock_modes import CLAIM, COMMIT, IMPLICIT, KEY_SHA
 from exdbsql.schema.model.objects.table import REPLICATED, TableKind
 from exdbsql.schema.threads.cancellation import Cancellation
 from exdbsql.session.locking.lock_manager import LockManager
+from exdbsql.session.locking.locked_rows import LockedRows
 from exdbsql.session.locking.notifications import SessionNotifications
 from exdbsql.session.locking.ordered_sequences import OrderedSequences
 from exdbsql.session.locking.recent_claims import Claim
@@ -47,7 +45,7 @@ from exdbsql.session.locking.session_ids import SessionIds
 from exdbsql.session.locking.statement_locks import StatementLocks
 
 ATTEMPTS: Final = 100
-"""How often the node runs a statement or a READ COMMITTED transaction before it reports a conflict."""
+"""How often the node runs a statement before it reports a conflict."""
 
 _COMMIT_MODES: Final = {modes.REPLACED: modes.COMMIT_REPLACE, KEY_SHARE: modes.COMMIT_REFERENCE}
 
@@ -130,7 +128,7 @@ class SessionLocks(StatementLocks):
         checks_commit: whether `verifies` may be set, or the transaction has selected rows.
         guarded: false if `before_commit` may be skipped.
         losses: the recent conflicts, or None.
-        selected: the rows that the running statement has selected for locking.
+        selected: see `RowLocker`.
         ordered: the source of sequence values if `sequence_allocation` is ``ordered`` in a cluster, else None.
         effects: functions that undo what the running statement has done outside its transaction, if a conflict ends it.
     """
@@ -164,8 +162,8 @@ class SessionLocks(StatementLocks):
         self.checks_commit = False
         self.ordered: OrderedSequences | None = None
         self.guarded = manager.may_guard
-        self.selected: list[tuple[StoredTable, Sequence[Key], int, int]] = []
-        self._shared: dict[tuple[StoredTable, Key], Row | None] = {}
+        self.selected: list[tuple[StoredTable, Sequence[Key], int]] = []
+        self._shared = LockedRows()
         self._claimed: set[Claim] = set()
         self.losses: Losses | None = None
         self._has_lost = False
@@ -173,10 +171,13 @@ class SessionLocks(StatementLocks):
 
     def refresh(self, settings: Settings) -> None:
         """Apply changed settings."""
-        self.waits = settings.get("row_locks") == "wait"
         self.reads_locally = settings.get("read_consistency") == "local"
-        self.manager.note_mode(self.owner, waits=self.waits)
         self.lock_timeout_s = milliseconds(settings.get("lock_timeout")) / 1000 or inf
+
+    def choose_mode(self, waits: bool) -> None:
+        """Switch between waiting locks and the optimistic mode."""
+        self.waits = waits
+        self.manager.note_mode(self.owner, waits=waits)
 
     @property
     def may_wait(self) -> bool:
@@ -209,16 +210,18 @@ class SessionLocks(StatementLocks):
         while len(self.effects) > kept:
             self.effects.pop()()
 
-    def share(self, transaction: Transaction, store: StoredTable, keys: Collection[Key]) -> None:
-        """Require that selected rows stay unchanged until the commit."""
-        current = replacement(transaction, store)
-        if current.rebuilt_at <= transaction.snapshot:  # The query may have returned rows of the replacement.
-            store = current
-        own = transaction.by_table[store].writes if store in transaction.by_table else ()
+    def share(self, transaction: Transaction, store: StoredTable, rows: dict[Key, Row | None]) -> None:
+        """See :meth:`RowLocker.share`. The commit checks the rows that the transaction has written anyway."""
         self.active = self.guarded = self.checks_commit = True
-        for key in keys if transaction.is_shared(store) else ():
-            if key not in own and (transaction.former is not None or (store, key) not in self._shared):
-                self._shared[store, key] = transaction.get(store, key)
+        if transaction.is_shared(store):
+            if (overlay := transaction.by_table.get(store)) is not None:
+                rows = {key: row for key, row in rows.items() if key not in overlay.writes}
+            self._shared.add(transaction, store, rows)
+
+    def excludes_writers(self, store: StoredTable) -> bool:
+        """See :meth:`RowLocker.excludes_writers`."""
+        held = self._held.get(modes.RELATIONS, {})
+        return any(mode & modes.STRONG and store.definition.id in tables for mode, tables in held.items())
 
     @property
     def has_shared_rows(self) -> bool:
@@ -298,7 +301,6 @@ class SessionLocks(StatementLocks):
         guarded = () if locks_all else self.manager.guarded()
         if not (locks_all or guarded):
             return
-        self._require_versions(transaction)
         changes, snapshot = changes_of(transaction), transaction.snapshot
         for store, writes in changes:
             if store.changed_at > snapshot and changed_among(store, snapshot, writes):
@@ -322,17 +324,7 @@ class SessionLocks(StatementLocks):
 
     def shared_reads(self, transaction: Transaction) -> ReadSet:
         """The selected rows that the transaction has not written. It raises ConflictError if one has changed."""
-        reads: ReadSet = {}
-        for (locked, key), row in self._shared.items():
-            if transaction.catalog is not None and not locked.is_committed:
-                _share_original(reads, transaction.catalog, locked.definition.id, key)
-                continue
-            store = replacement(transaction, locked)
-            if store.newest(key) != row:
-                raise constraints.read_conflict(store, key, None)
-            if store not in transaction.by_table or key not in transaction.by_table[store].writes:
-                reads.setdefault(store, TableReads()).keys.add(key)
-        return reads
+        return self._shared.verified(transaction)
 
     def count_conflict(self, conflict: ConflictError) -> None:
         """Add a conflict to the statistics, unless it was the last one added."""
@@ -404,15 +396,3 @@ class SessionLocks(StatementLocks):
         if not self._has_lost:
             self.losses = None
             self.active = False
-
-
-def _share_original(reads: ReadSet, catalog: PrivateCatalog, table_id: int, key: Key) -> None:
-    """Add a row of an altered table as a read of the committed table.
-
-    All rows count if the transaction has changed the table's keys, or has dropped it since.
-    """
-    found = reads.setdefault(catalog.shared[table_id], TableReads())
-    if (altered := catalog.altered.get(table_id)) is None or altered.has_other_stored_keys:
-        found.read_all()
-    else:
-        found.keys.add(key)

@@ -367,8 +367,6 @@ class StatementLocks(LockOwner):
 
     def _unavailable(self, transaction: Transaction, store: StoredTable, keys: Sequence[Key], mode: int) -> set[Key]:
         """The rows that this node refuses to a claim without a request."""
-        if transaction.former is not None:  # A replay must select the same rows.
-            return {*keys}
         found = written_by_others(self._engine.snapshots, transaction, store, keys)
         if store.reserved.keys or store.reserved.spilled:
             found.update(self._reserved(store, keys))
@@ -377,7 +375,7 @@ class StatementLocks(LockOwner):
     def _changed(self, transaction: Transaction, store: StoredTable, keys: Sequence[Key], mode: int) -> set[Key]:
         snapshot, claims = transaction.snapshot, self.manager.recent_claims
         claimed = claims.after(snapshot, store, keys) if store.kind is TableKind.DISTRIBUTED else ()
-        return {*keys} if store.dropped else {*claimed, *changed_rows(transaction, store, keys, mode, snapshot)}
+        return {*keys} if store.is_obsolete else {*claimed, *changed_rows(transaction, store, keys, mode, snapshot)}
 
     def applied_since(self, position: int) -> int:
         """See :meth:`RowLocker.applied_since`."""

@@ -13,7 +13,7 @@ from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.errors import ConflictError, OperationalError
+from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.statements.ddl_statements import DdlStatement
@@ -105,8 +105,6 @@ class CallStack:
             if start is not None and activation.is_volatile and not activation.is_series:
                 txn.statement_start = None
             if depth == 1:
-                if txn.former is not None and txn.given_values.path != self._session.block.given_values.path:
-                    raise ConflictError("a routine cannot run again, because the role or the search path has changed")
                 self._locks.in_routine, self.initial_dictionary = True, self._session.plans.catalog.dictionary
             frames = activation.frames = activation.frames + caller.frames + (STATEMENT_FRAMES if caller.running else 0)
             if frames < _SEGMENT_FRAMES and depth <= MAX_DEPTH:
@@ -144,13 +142,9 @@ class CallStack:
             activation.running = None
 
     def use_block(self, txn: Transaction) -> None:
-        """Prepare for work on the session's transaction block, which a replay cannot repeat."""
-        if txn.former is not None:
-            raise ConflictError("a concurrent transaction changed the statements that a routine executes")
+        """Prepare for work on the session's transaction block."""
         self._block.locks.settle()
         self._block.transaction, self.unused = txn, None  # an autocommit statement has not entered it there
-        if txn.log is not None and (not txn.log or txn.log[-1] is not None):
-            txn.log.append(None)
 
     def end_loops(self, kept: int) -> None:
         """Close the queries of the innermost loops, until so many are left."""
@@ -158,14 +152,12 @@ class CallStack:
             if (loop := self.loops.pop()) is not None:
                 loop.close()
 
-    def wants_snapshot(self, txn: Transaction) -> bool:
-        """Under READ COMMITTED, whether the next statement takes a new snapshot. Optimistic DDL must keep its own.
+    def wants_snapshot(self) -> bool:
+        """Under READ COMMITTED, whether the next statement takes a new snapshot.
 
         A routine that is not volatile takes one at most, if an expression of a volatile routine has called it.
         """
-        activation, locks = self.top, self._locks
-        if txn.former is not None or (locks.defining and not locks.waits):
-            return False
+        activation = self.top
         if activation.is_volatile:
             return True
         caller, has_snapshot, activation.has_snapshot = activation.caller, activation.has_snapshot, True

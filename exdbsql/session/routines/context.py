@@ -6,6 +6,7 @@ from exdbsql.commands.copy.copy_in import CopyingSession
 from exdbsql.session.locking.coordination import SessionCoordination
 from exdbsql.session.pipeline import Pipeline
 from exdbsql.session.plans import SessionPlans
+from exdbsql.session.table_access import TableAccess
 from exdbsql.session.transactions.consistency import Consistency
 from exdbsql.session.transactions.transaction_block import TransactionBlock
 
@@ -18,3 +19,4 @@ class RoutineSession(CopyingSession, Protocol):
     coordination: SessionCoordination
     pipeline: Pipeline
     plans: SessionPlans
+    table_access: TableAccess

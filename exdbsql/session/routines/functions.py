@@ -61,7 +61,7 @@ class SessionFunction:
     def _call_as_defined(self, txn: Transaction, *inputs: Any) -> Any:
         work = partial(self._call_compiled, txn, *inputs)
         if self.routine.settings:
-            work = partial(self._with_settings, txn, work)
+            work = partial(self._with_settings, work)
         return txn.given_values.run_as(self._owner(), work) if self.routine.is_security_definer else work()
 
     def _call_compiled(self, txn: Transaction, *inputs: Any) -> Any:
@@ -77,30 +77,21 @@ class SessionFunction:
             self._plans.redact(error)
             raise
 
-    def _with_settings(self, txn: Transaction, work: Callable[[], Any]) -> Any:
+    def _with_settings(self, work: Callable[[], Any]) -> Any:
         """Apply the SET clauses during a call. A SET without LOCAL in the routine outlasts it."""
         settings = self._settings
         before, names = settings.values, {name for name, _ in self.routine.settings}
         if "session_authorization" in names:
             names.add("role")
-        if "role" in names:  # A replay has its own copy of the roles.
-            self._stack.use_block(txn)
-        copy = txn.given_values.settings if txn.former is not None else None  # which a replayed statement reads
-        copied = {name: copy.get(name) for name in names} if copy else {}
         try:
             for name, value in self.routine.settings:
                 try:
                     settings.set(name, value, local=True, in_transaction=True)
                 except NotSupportedError:  # An earlier release has stored a value that it ignored.
                     continue
-                if copy:
-                    copy.set(name, value, True)
             return work()
         finally:
             now = settings.values
             local = {name: value for name, value in now.local.items() if name not in names}
             local |= {name: before.local[name] for name in names if name in before.local and name in now.local}
             settings.go_back(Values(now.session, local))
-            if copy:
-                for name, value in copied.items():
-                    copy.set(name, value, True)

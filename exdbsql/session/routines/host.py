@@ -222,10 +222,9 @@ class SessionHost:
         return NestedUtility(self, sql, control, query, read_only=read_only, is_dynamic=is_dynamic)
 
     def notice(self, notice: Notice) -> None:
-        """Queue a message for the client. A replayed statement has sent it already."""
-        if not self._block.is_replaying:
-            self._block.locks.before_volatile()
-            self.session.notice(notice)
+        """Queue a message for the client."""
+        self._block.locks.before_volatile()
+        self.session.notice(notice)
 
     # Transactions
 

@@ -66,7 +66,7 @@ class NestedPlan:
         self._session, self._stack, self._plans, self._locks = session, stack, session.plans, session.coordination
         self._variables, self._read_only, self._results = variables, read_only, results
         self._tables = {name: row_type for name, (row_type, _) in stack.top.tables.items()}
-        self._engine, self._consistency = session.engine, session.consistency
+        self._engine, self._consistency, self._access = session.engine, session.consistency, session.table_access
         self._cache: StatementCache | None = None
         self._planner = self._plans.statements.planner.shared
         self._bound: Bound | None = None
@@ -142,7 +142,7 @@ class NestedPlan:
     def with_keys(self, values: tuple[Any, ...]) -> KeyedQuery:
         """The query for a cursor. Its plan takes the same values as this one."""
         if self._locks.waits:  # DDL during a later wait would move the keys.
-            self._session.pipeline.lock_weakly(self.locks_for(values))
+            self._access.lock_weakly(self.locks_for(values))
         planned = self.plan()
         if self._keyed is None or self._keyed[0] is not planned:
             self._keyed = (
@@ -218,7 +218,7 @@ class NestedPlan:
         """Take the table locks and the snapshot, and return the plan that is valid for them."""
         planned, plans, locks = self.planned, self._plans, self._locks
         self._stack.unused = None
-        follows = txn.isolation == READ_COMMITTED and self._stack.wants_snapshot(txn)
+        follows = txn.isolation == READ_COMMITTED and self._stack.wants_snapshot()
         if locks.queued_by is planned:  # An INSERT reads nothing, and its locks reveal each commit that matters to it.
             follows = False
         elif locks.waits:
@@ -228,14 +228,14 @@ class NestedPlan:
                 planned = self.plan()
                 if planned.changes_rows and txn.catalog:
                     self._authorize(planned)
-            if planned.changes_rows and txn.former is None and (txn.is_read_only or not txn.by_table):
+            if planned.changes_rows and (txn.is_read_only or not txn.by_table):
                 self._session.check_may_run(planned)
             if locks.waits:
                 wanted = self.locks_for(values) if planned.statement.partition_locks else planned.table_locks
                 if wanted not in locks.weak or locks.contested:
-                    self._session.pipeline.lock_weakly(wanted)
+                    self._access.lock_weakly(wanted)
             if follows:
-                if self._consistency.catches_up and not (self._only_inserts and locks.waits):
+                if self._consistency.catches_up and not self._only_inserts:
                     is_own = self._stack.top.is_volatile  # The statements of other routines share a snapshot.
                     self._consistency.before_snapshot(planned.uses_replicated, planned if is_own else None)
                 elif self._consistency.lags and planned.writes_replicated and not self._only_inserts:
@@ -245,18 +245,9 @@ class NestedPlan:
             self._consistency.before_nested(txn, planned)
             if planned.dictionary is plans.catalog.dictionary:
                 break
-        if txn.catalog is not None:
-            txn.note_reads(planned.read_tables)
-        if txn.snapshot < self._engine.ddl_versions.rebuilt_at:
-            if follows and locks.waits and not (txn.catalog or txn.emptied):  # DDL on a partition that is not locked
-                with self._engine.commit_lock:
-                    is_outdated = txn.snapshot != self._engine.head[0]
-                if is_outdated:
-                    return self._before_run(txn, values)
-            if not plans.check_tables(planned, txn, partial(self.locks_for, values)):
-                return self._before_run(txn, values)
-        elif txn.began_during_ddl:
-            txn.check_written_tables(planned.tables)
+        may_differ = not txn.is_plain or txn.snapshot < self._engine.ddl_versions.replaced_at
+        if may_differ and not self._access.check_versions(planned, txn, partial(self.locks_for, values), follows):
+            return self._before_run(txn, values)
         return planned
 
 

@@ -96,7 +96,7 @@ class NestedUtility:
     def run(self, txn: Transaction, values: tuple[Any, ...]) -> list[Row] | int:
         """Return the rows, or else the number of changed rows."""
         host, control = self._host, self._control
-        if isinstance(control, Notify):  # in this form, it can be replayed
+        if isinstance(control, Notify):  # It needs no transaction block, so its statement can run again.
             host.session.coordination.call(txn, "notify", control.channel, control.payload)
             return 0
         if isinstance(control, SetModes) and self._may_begin and host.begin_with(txn, control.modes):
@@ -135,7 +135,7 @@ class NestedUtility:
             statement = cast(Control | DdlText, session.plans.prepare(self.sql))
         else:
             created = session.plans.resolved(cast(Control, self._control))
-            session.pipeline.lock_weakly(self._query.locks_for(values))
+            session.table_access.lock_weakly(self._query.locks_for(values))
             parameters = self._query.with_tables(values)
             statement = replace(cast(CreateTableAs, created), planned=self._query.plan(), parameters=parameters)
         _refuse_outside_block(statement, self.tag)

@@ -94,7 +94,3 @@ class SettingFunctions:
     def blocking(self) -> AbstractContextManager[None]:
         """A context in which the session's thread does not count towards the limit of the server's pool."""
         return blocking()
-
-    def copy(self) -> SettingFunctions:
-        """The current values, independent of the session."""
-        return SettingFunctions(self._settings.copy(), self._block, self.activity)

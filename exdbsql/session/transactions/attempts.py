@@ -1,7 +1,7 @@
 """The loop that runs work again after a conflict. A lock wait under READ COMMITTED never leads here.
 
-The work is an autocommit statement, a transaction with only DDL, or an optimistic READ COMMITTED transaction
-(:mod:`.read_committed`). The client has seen no result that a new attempt could contradict.
+The work is an autocommit statement, or a transaction with only DDL. The client has seen no result that a new attempt
+could contradict.
 """
 
 import itertools

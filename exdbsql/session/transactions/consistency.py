@@ -96,7 +96,7 @@ class Consistency:
         self._is_due = False
         """Whether the running statement has gone without the barrier for its definitions."""
         self._plans_first = self._is_deferred = False
-        """Whether rule 3 applies to the session, and whether it has postponed the barrier of the running statement."""
+        """Whether rule 3 applies to optimistic transactions, and whether it has postponed the barrier of the running statement."""
         self._has_lagged = False
         """Whether a transaction has failed because its snapshot lagged. The next one then begins with a barrier."""
         self._snapshot_lags, self.sync = False, True
@@ -109,7 +109,7 @@ class Consistency:
         self.catches_up = in_cluster and settings.get("read_consistency") != "local"
         self.lags = not self.catches_up and replication is not None and replication.hub_only
         self.linearizable = in_cluster and settings.get("read_consistency") == "linearizable"
-        self._plans_first = self.catches_up and not self.linearizable and settings.get("row_locks") != "wait"
+        self._plans_first = self.catches_up and not self.linearizable
         self.everywhere = in_cluster and settings.get("synchronous_commit") == "all"
         self.sync = settings.get("synchronous_commit") != "off"
         self.is_ahead = self._is_current = False
@@ -128,7 +128,7 @@ class Consistency:
 
     def before_statement(self, sql: str) -> None:
         """Like `before_planning`, but it applies rule 3. The caller's planning must call `after_planning`."""
-        if self._plans_first and not self.is_ahead:
+        if self._plans_first and not (self.is_ahead or self._block.modes.waits):
             self._is_current = self.has_only_definitions = False
             self._is_deferred = self._is_due = True
         else:
@@ -204,7 +204,8 @@ class Consistency:
         """Prepare for a plan that runs within another statement. Errors are those of `_confirm_snapshot`."""
         if self._snapshot_lags and planned.uses_replicated and self.catches_up:
             self._confirm_snapshot(transaction, planned)
-        transaction.observed_tables |= planned.observed_tables
+        if not planned.observed_tables <= transaction.observed_tables:
+            transaction.observe(planned.observed_tables)
 
     def before_procedure_transaction(self) -> None:
         """Catch up for the transaction that follows a procedure's COMMIT or ROLLBACK."""
@@ -294,8 +295,6 @@ class Consistency:
         """Let an optimistic transaction see the commits of a lock's former holder, or raise ConflictError."""
         if cluster_wide and (error := self._wait()) is not None:
             raise error
-        if transaction.isolation == READ_COMMITTED and transaction.catalog is None and not transaction.emptied:
-            return  # Its next statement takes a new snapshot. After DDL or TRUNCATE, it may keep the present one.
         if not transaction.renew_snapshot():
             raise ConflictError(
                 "could not serialize access because the snapshot may lack the commits of the lock's last holder",

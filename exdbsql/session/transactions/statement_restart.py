@@ -9,9 +9,12 @@ from functools import partial
 from typing import Any
 
 from exdbsql.commands.planning.statement_cache import DefinitionsChanged, PlannedStatement
+from exdbsql.engine.mvcc.tables.catalog import definitions_in_force
 from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.engine.query.semantics.plan_dependencies import name_states
 from exdbsql.engine.txn.deferral import AS_DEFINED
 from exdbsql.engine.txn.row_locks import catch_up
+from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.errors import ConflictError, IntegrityError
 from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
@@ -19,8 +22,10 @@ from exdbsql.schema.isolation.lock_modes import ROW_SHARE_LOCK
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.partitioning.partition_tree import subtree_of
 from exdbsql.session.locking.locks import NO_LOCKS
-from exdbsql.session.transactions.read_committed import Call, is_current
 from exdbsql.session.transactions.transaction_block import NamedSavepoint, TransactionBlock
+
+Call = Callable[[Transaction, Any], Any]
+"""The function of a statement. It takes the transaction and the values of the parameters."""
 
 
 def run_restartable(
@@ -44,11 +49,8 @@ def run_restartable(
             if journal is None and type(outcome) in (int, list) and not block.cursors:
                 transaction.journal = None  # Nothing has a position in it.
             return outcome
-    start = NamedSavepoint("", *position)
-    block.go_back(transaction, start)
+    block.go_back(transaction, NamedSavepoint("", *position))
     block.locks.undo_effects()
-    if transaction.log is not None:
-        del transaction.log[start.statements :]
     raise DefinitionsChanged
 
 
@@ -59,7 +61,17 @@ def _is_overtaken(block: TransactionBlock, planned: PlannedStatement, transactio
         has_remote_ddl = engine.ddl_versions.has_only_remote_ddl(snapshot)
     if not has_remote_ddl or block.transaction is not transaction or block.locks.has_lost_locks:
         return False
-    return planned.statement.calls_routines or not is_current(block, planned)
+    return planned.statement.calls_routines or not _is_current(block, planned, engine)
+
+
+def _is_current(block: TransactionBlock, planned: PlannedStatement, engine: EngineState) -> bool:
+    """Whether DDL has left all objects of a plan unchanged."""
+    if planned.dictionary is block.dictionary():
+        return True
+    if block.dictionary() is not engine.dictionary:
+        return False
+    needed, now = planned.statement.dependencies, definitions_in_force(engine)
+    return needed.hold(name_states(now.dictionary, needed.path), now.tables)
 
 
 def with_late_locks(block: TransactionBlock, planned: PlannedStatement, before: Dictionary, call: Call) -> Call:
@@ -93,11 +105,11 @@ def _run_locking(
             locks.settle()  # Others must wait for the new keys of a waiting statement.
         locks.lock_weakly(wanted)
         if (now := engine.dictionary) is not before and not wanted <= held:
-            is_replaced = store.dropped or store.rebuilt_at > transaction.snapshot
+            is_replaced = store.is_obsolete or store.since > transaction.snapshot
             if is_replaced or _rules(before, store.name, mode) != _rules(now, store.name, mode):
                 locks.settle()  # A rollback would drop the queued locks of earlier statements.
                 raise DefinitionsChanged
-        if store.rebuilt_at > transaction.snapshot and mode == ROW_SHARE_LOCK:  # A repeated INSERT keeps its snapshot.
+        if store.since > transaction.snapshot and mode == ROW_SHARE_LOCK:  # A repeated INSERT keeps its snapshot.
             catch_up(transaction)
 
     outer, effects = given.lock_table, len(locks.effects)

@@ -64,7 +64,7 @@ class TemporaryTables:
         engine = self._engine
         with engine.commit_lock:
             for store in stores:
-                store.dropped = True
+                store.make_obsolete()
                 engine.pruner.unpruned.pop(store, None)
                 growth -= _sizes([store])
             engine.memory.used += growth

@@ -5,7 +5,7 @@ LOCAL or SET TRANSACTION. As in PostgreSQL, the first query takes the snapshot, 
 transaction yet. After an error, the block is *failed* until ROLLBACK or ROLLBACK TO SAVEPOINT.
 """
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from datetime import UTC, datetime
 from time import perf_counter
 
@@ -14,12 +14,13 @@ from exdbsql.commands.open_cursor import OpenCursor
 from exdbsql.commands.syntax.control import Modes
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.discarded import report_discarded
+from exdbsql.engine.ddl.remote_ddl import follow_remote_ddl, must_follow
 from exdbsql.engine.txn.altering.catalogs import PrivateCatalog
 from exdbsql.engine.txn.session_sequences import SessionValues
-from exdbsql.engine.txn.transaction import Savepoint, StartTimes, Transaction, initial_savepoint, with_deferral_of
+from exdbsql.engine.txn.transaction import Savepoint, StartTimes, Transaction, initial_savepoint
 from exdbsql.replication.large.early_data import EarlyData
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.errors import OperationalError, ProgrammingError
+from exdbsql.schema.errors import ConflictError, OperationalError, ProgrammingError
 from exdbsql.schema.isolation.isolation_levels import SERIALIZABLE
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
@@ -33,11 +34,10 @@ _NO_CURSORS: frozenset[OpenCursor] = frozenset()
 
 @lazy_dataclass()
 class NamedSavepoint:
-    """A named transaction position with its statement log length, settings, cursors and access mode."""
+    """A named transaction position with its settings, cursors and access mode."""
 
     name: str
     mark: Savepoint
-    statements: int
     values: Values
     cursors: frozenset[OpenCursor]
     read_only: bool
@@ -55,7 +55,6 @@ class TransactionBlock:
         failed: a statement failed.
         has_old_tables: whether the session plans against a `SnapshotCatalog`.
         has_outer_statement: tells whether a statement is waiting for a routine. Its tables must then stay as they are.
-        is_replaying: whether READ COMMITTED is running earlier statements again.
         procedure_commits: how often a procedure has ended a transaction. Its statement can then not run again.
         started: the `perf_counter` value at its first timed statement, or 0.
         modes: isolation level and read-only mode.
@@ -81,7 +80,6 @@ class TransactionBlock:
             "dictionary",
             "early",
             "has_outer_statement",
-            "is_replaying",
             "procedure_commits",
         ),
         *(
@@ -110,10 +108,9 @@ class TransactionBlock:
         self.early: EarlyData | None = None
         self.failed = False
         self.has_outer_statement: Callable[[], bool] = bool
-        self.is_replaying = False
         self.procedure_commits = 0
         self.started = 0.0
-        self.modes = TransactionModes(settings, in_cluster=in_cluster)
+        self.modes = TransactionModes(settings, locks.choose_mode, in_cluster=in_cluster)
         self.given_values = SessionValues()
         self.start_times: StartTimes | None = None
         self.locks = locks
@@ -188,8 +185,6 @@ class TransactionBlock:
         if not (self.autocommitting or self.is_explicit) and self.transaction is None:
             self.started = perf_counter()
         transaction.locker, transaction.takes_locks = self.locks, modes.waits
-        if modes.replays and not self.autocommitting:
-            transaction.log = []
         if self._savepoints:
             transaction.open_journal()
         if self.temporary.catalog is not None:
@@ -212,13 +207,18 @@ class TransactionBlock:
                 self.transaction.began_at = datetime.now(UTC)
         return self.transaction
 
-    def replace(self, transaction: Transaction, marks: Sequence[Savepoint]) -> None:
-        """Continue with a replayed transaction. `marks` are the savepoints between its statements."""
-        old, self.transaction = self.transaction, transaction
-        for savepoint in self._savepoints:
-            savepoint.mark = with_deferral_of(marks[savepoint.statements], savepoint.mark)
-        if old is not None:
-            self._undo(old)
+    def refresh_snapshot(self, transaction: Transaction) -> None:
+        """Call `Transaction.refresh` between statements, and follow another node's DDL on the written tables.
+
+        Unfinished cursors and deferred triggers need the former versions of those tables, so they get the conflict.
+        """
+        try:
+            transaction.refresh()
+        except ConflictError:
+            is_reading = any(cursor.rows.is_pending and not cursor.held for cursor in self.cursors.values())
+            if is_reading or transaction.deferred_events is not None or not must_follow(transaction):
+                raise
+            follow_remote_ddl(transaction)
 
     def begin(self, modes: Modes) -> None:
         """BEGIN: make the block explicit.
@@ -401,11 +401,10 @@ class TransactionBlock:
 
     def position(
         self, transaction: Transaction | None, locks: Mark | None = None
-    ) -> tuple[Savepoint, int, Values, frozenset[OpenCursor], bool, Mark]:
+    ) -> tuple[Savepoint, Values, frozenset[OpenCursor], bool, Mark]:
         """The fields of a `NamedSavepoint` after its name, for a caller that rarely goes back."""
         return (
             initial_savepoint(self.temporary.catalog) if transaction is None else transaction.savepoint(),
-            len(transaction.log) if transaction and transaction.log else 0,
             self._settings.values,
             frozenset(self.cursors.values()) if self.cursors else _NO_CURSORS,
             self.modes.read_only,
@@ -436,11 +435,7 @@ class TransactionBlock:
             ProgrammingError: there is none of that name (3B001).
         """
         position = self._find(name)
-        savepoint = self._savepoints[position]
-        transaction = self.transaction
-        self.go_back(transaction, savepoint)
-        if transaction is not None and transaction.log is not None:
-            del transaction.log[savepoint.statements :]
+        self.go_back(self.transaction, self._savepoints[position])
         del self._savepoints[position + 1 :]
         self.failed = False
 

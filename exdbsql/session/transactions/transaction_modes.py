@@ -4,6 +4,7 @@ BEGIN and SET TRANSACTION override the session default. SET SESSION CHARACTERIST
 ``default_transaction_isolation`` set that default, which is initially REPEATABLE READ.
 """
 
+from collections.abc import Callable
 from typing import Final
 
 from exdbsql.commands.configuration.setting_definitions import check_mode
@@ -22,12 +23,13 @@ class TransactionModes:
         isolation_name: the level as requested. READ UNCOMMITTED behaves as READ COMMITTED.
         read_only: whether writes are rejected.
         chosen: the modes specified for this transaction only.
-        waits: whether `row_locks` is ``wait``.
-        replays: whether a transaction block logs its statements, as optimistic READ COMMITTED requires.
+        waits: whether the transaction uses waiting locks. READ COMMITTED always does, and the other levels do with
+            ``row_locks = wait``.
         checks_statements: whether a statement has work before its snapshot. An error also sets it.
     """
 
     __slots__ = (
+        "_choose_lock_mode",
         "_in_cluster",
         "_settings",
         "checks_statements",
@@ -35,16 +37,15 @@ class TransactionModes:
         "isolation",
         "isolation_name",
         "read_only",
-        "replays",
         "waits",
     )
 
-    def __init__(self, settings: Settings, *, in_cluster: bool) -> None:
-        self._settings = settings
+    def __init__(self, settings: Settings, choose_lock_mode: Callable[[bool], None], *, in_cluster: bool) -> None:
+        self._settings, self._choose_lock_mode = settings, choose_lock_mode
         self._in_cluster = in_cluster
         self.chosen = UNSPECIFIED
         self.isolation = self.isolation_name = ""
-        self.read_only = False
+        self.read_only = self.waits = False
         self.refresh()
 
     def choose(self, modes: Modes) -> None:
@@ -109,6 +110,8 @@ class TransactionModes:
 
     def choose_steps(self) -> None:
         """Decide which steps of the pipeline the next statements need."""
-        self.waits = self._settings.get("row_locks") == "wait"
-        self.replays = self.isolation == READ_COMMITTED and not self.waits
-        self.checks_statements = self.waits or self.replays or self.read_only or self._in_cluster
+        waits = self.isolation == READ_COMMITTED or self._settings.get("row_locks") == "wait"
+        if waits != self.waits:
+            self._choose_lock_mode(waits)
+            self.waits = waits
+        self.checks_statements = waits or self.read_only or self._in_cluster

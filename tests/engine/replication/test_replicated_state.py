@@ -292,7 +292,7 @@ def test_distributed_rows_follow_what_was_altered_meanwhile(
 ) -> None:
     target, origin = away_and_back(make_database, alterations)
     store = target.tables["spread"]
-    assert list(store.rows_at().values()) == [row] and not store.dropped
+    assert list(store.rows_at().values()) == [row] and not store.is_obsolete
     assert store.distributed is not None and store.distributed.storage.by_key == {1: (origin, 1)}
     assert target.origin == origin
     store.check()

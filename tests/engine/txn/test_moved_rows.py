@@ -32,7 +32,7 @@ def test_moves_are_kept_until_the_last_older_snapshot_ends(database):
     changed(database, "UPDATE t SET id = 9 WHERE id = 2").commit()
     assert moved_keys(store, [1, 2, 3], waiter.snapshot) == {1: 9, 2: 3, 3: 4}
     waiter.rollback()
-    assert store.moves == []
+    assert store.identity.moves == []
 
 
 def test_the_moves_of_an_entry_below_level_3_are_guessed(database):

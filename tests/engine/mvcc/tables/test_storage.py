@@ -440,7 +440,7 @@ def test_an_emptied_table_serves_older_snapshots(history):
     for version in (4, 6):
         old, history.store = history.store, beside(history.store, DICTIONARY.table("t"), version)
         history.store.adopt_indexes({one.name: empty_index(history.store, one, DICTIONARY) for one in INDEXES})
-        history.store.rebuilt_at = version
+        history.store.since = version
         history.store.follow(old)
         history.rows.append({})
         history.commit(history.writes(200))
