@@ -2,13 +2,14 @@
 
 import pytest
 
+from exdbsim import table_lock_world
 from exdbsim.checks import Violation
 from exdbsim.table_lock_world import TableLockWorld
 from exdbsql.cluster.locks.client import LockClient
 from exdbsql.cluster.locks.loans import Lender
 from exdbsql.cluster.locks.table import LockTable
 from exdbsql.cluster.locks.weak import WeakLocks
-from exdbsql.schema.isolation.lock_modes import AWAIT_WRITERS, UNREPORTED
+from exdbsql.schema.isolation.lock_modes import AWAIT_WRITERS, COMMIT_REWRITE, STRONG, UNREPORTED
 
 
 @pytest.mark.parametrize("seed", range(20))
@@ -21,6 +22,22 @@ def test_seed(seed):
 def test_many_seeds(first):
     for seed in range(first, first + 100):
         TableLockWorld(seed).run()
+
+
+@pytest.fixture
+def with_rewrites(monkeypatch):
+    monkeypatch.setattr(table_lock_world, "STRONG", (COMMIT_REWRITE, *table_lock_world.STRONG[1:]))
+
+
+@pytest.mark.parametrize("seed", range(10))
+def test_seed_with_optimistic_rewrites(with_rewrites, seed):
+    TableLockWorld(seed).run()
+
+
+def test_a_rewrite_that_overlooks_weak_locks_is_detected(with_rewrites, monkeypatch):
+    monkeypatch.setattr("exdbsql.cluster.locks.table.STRONG", STRONG & ~COMMIT_REWRITE)
+    with pytest.raises(Violation, match="both hold"):
+        [TableLockWorld(seed).run() for seed in range(100)]
 
 
 def report_nothing(contest):
