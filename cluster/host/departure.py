@@ -12,6 +12,7 @@ All calls come from the listener thread. Attributes are replaced and never mutat
 import logging
 from typing import TYPE_CHECKING, Any, Final
 
+from exdbsql.cluster.core.configuration import named
 from exdbsql.cluster.host import proposals
 from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.cluster.transport.frames import STOP
@@ -111,12 +112,9 @@ class Departure:
         if not self.is_stopping:
             is_draining = self._runtime.status.ready and self._runtime.node_id in self.draining
             return "clients to finish" if is_draining else ""
-        others = sorted(
-            self._runtime.status.present - self._runtime.status.confined - self.also_stopping - {self._runtime.node_id}
-        )
-        return (
-            f"stop() to be called at all active nodes; not yet at: {', '.join(f'node {i}' for i in others) or 'none'}"
-        )
+        status = self._runtime.status
+        others = status.present - status.confined - self.also_stopping - {self._runtime.node_id}
+        return f"stop() to be called at all active nodes; not yet at: {named(others) or 'none'}"
 
     def wishes_of_others(self) -> tuple[str, ...]:
         """One sentence for each node that is waiting for this node to stop."""

@@ -26,6 +26,7 @@ import time
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Final
 
+from exdbsql.cluster.core.configuration import named
 from exdbsql.cluster.transport.frames import GIL_CONTENTION, REACH
 from exdbsql.cluster.transport.wire import Frame
 from exdbsql.schema.errors import ProtocolError
@@ -225,10 +226,9 @@ class ReachabilityTransfer:
         reached, answering = reached & self._runtime.members(), replica.answering() - self._runtime.status.sites
         if node_id not in voters & answering or len(reached) <= len(answering) or self._is_too_soon(now):
             return
-        missed = ", ".join(f"node {i}" for i in sorted(reached - answering))
         log.warning(
             "%s cannot be reached from this node: transferring leadership to node %d, which can reach more members",
-            missed,
+            named(reached - answering),
             node_id,
         )
         replica.transfer_leadership(node_id)

@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from types import MappingProxyType
 from typing import Final
 
-from exdbsql.cluster.core.configuration import Member
+from exdbsql.cluster.core.configuration import Member, named
 from exdbsql.cluster.core.phases import IN_CLUSTER
 from exdbsql.cluster.information import ClusterState, MemberInfo, QuorumReport
 from exdbsql.cluster.replica.status import ReplicaStatus
@@ -93,7 +93,7 @@ def state_of(
     A blocking callback overrides any other state. `stops_with` says what a stopping node waits for.
     `missing_in_barrier` lists the nodes that a barrier waits for.
     """
-    meets_with = ", ".join(f"node {i}" for i in missing_in_barrier)
+    meets_with = named(missing_in_barrier)
     otherwise = meets_with and f"barrier() to be called at {meets_with}, as elsewhere"
     if status.is_unanswered and state in ("ready", "catching up"):
         state, otherwise = "without quorum", otherwise or "a quorum that answers"
@@ -140,7 +140,7 @@ def why_no_leader(status: ReplicaStatus, silences: Silences) -> str:
         return ""
     silent = ", ".join(f"node {i} for {s:.0f} s" for i, s in sorted(silences.items()))
     absent = {m.node_id for m in status.members} - status.present - status.unlinked
-    away = ", ".join(f"node {i}" for i in sorted(absent))
+    away = named(absent)
     told_already = not status.has_quorum  # the sum names them
     parts = (silent and f"no answer from {silent}", "" if told_already else away and f"no connection with {away}")
     return "; ".join(filter(None, parts))
