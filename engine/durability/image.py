@@ -38,7 +38,7 @@ from exdbsql.engine.mvcc.places import open_saved, saved_rows
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.query.dictionary import new_dictionary
 from exdbsql.engine.txn.certifying.write_set import key_from_wire
-from exdbsql.engine.txn.exported_rows import exported_rows
+from exdbsql.engine.txn.exported_rows import exported_rows, packed_rows
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.dictionary_wire import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.distribution.dot_set import NO_DOTS
@@ -48,10 +48,9 @@ from exdbsql.schema.model.objects.system_tables import UNSAVED_TABLES
 from exdbsql.schema.model.objects.table import Table, TableKind
 from exdbsql.schema.sqlstate import DATA_CORRUPTED
 from exdbsql.schema.types.codec import pack, unpack
-from exdbsql.schema.types.column_batches import BY_COLUMN, pack_batches, suits_columns
+from exdbsql.schema.types.column_batches import suits_columns
 from exdbsql.schema.types.column_decoding import unpack_chunk
 from exdbsql.schema.types.sql_types import SqlType
-from exdbsql.schema.types.value_size import rows_fit
 
 if TYPE_CHECKING:
     from exdbsql.engine.database import Database
@@ -177,19 +176,9 @@ def row_chunks(
     """Yield the "rows" chunks of an image, each with its number of rows."""
     for keys, rows in batches:
         if rows:  # The verification of a backup refuses an empty chunk.
-            yield from _packed(store.definition.id, keys if store.primary is None else None, rows, max_bytes, by_column)
-
-
-def _packed(
-    table_id: int, keys: list[Key] | None, rows: list[Row], max_bytes: int, by_column: bool
-) -> Iterator[tuple[bytes, int]]:
-    if len(rows) == 1 or rows_fit(rows, max_bytes):
-        content = (BY_COLUMN, pack_batches(keys, rows)) if by_column else (keys, rows)
-        yield pack(["rows", table_id, *content]), len(rows)
-        return
-    middle = len(rows) // 2
-    for half in (slice(middle), slice(middle, None)):
-        yield from _packed(table_id, None if keys is None else keys[half], rows[half], max_bytes, by_column)
+            yield from packed_rows(
+                store.definition.id, keys if store.primary is None else None, rows, by_column, max_bytes
+            )
 
 
 def load(database: Database, chunks: Iterable[bytes], may_lack: Callable[[int], bool] = lambda rows: False) -> None:

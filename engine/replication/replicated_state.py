@@ -21,12 +21,11 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from itertools import chain
 from typing import TYPE_CHECKING, Any, Final
 
-from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.certifying.certification import Remembered
 from exdbsql.engine.txn.certifying.claims import Claim
 from exdbsql.engine.txn.certifying.history_summary import HistorySummary
-from exdbsql.engine.txn.exported_rows import exported_rows
+from exdbsql.engine.txn.exported_rows import exported_rows, packed_rows
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.dictionary_wire import dictionary_to_wire
 from exdbsql.schema.model.dictionary import Dictionary
@@ -35,17 +34,16 @@ from exdbsql.schema.model.objects.table import TableKind
 from exdbsql.schema.model.withheld_tables import replicated_tables
 from exdbsql.schema.structures.copies import replace
 from exdbsql.schema.types.codec import pack
-from exdbsql.schema.types.column_batches import BY_COLUMN, pack_batches, suits_columns
-from exdbsql.schema.types.value_size import rows_fit
+from exdbsql.schema.types.column_batches import suits_columns
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.shared.state import EngineState
 
 FORMAT: Final = 1
 ROWS_PER_CHUNK: Final = 10_000
+"""The most rows of a chunk, if the caller gives no bound."""
 _PACKED_AT_ONCE: Final = 4 << 20
-"""Rows with more bytes are divided before they are packed, which copies them several times and holds the GIL."""
-"""Bound where the caller gives none."""
+"""A batch whose values have more bytes is divided before it is packed, unless the caller allows larger chunks."""
 _CLAIMS_PER_CHUNK: Final = 50
 _ENTRIES_PER_CHUNK: Final = 1000
 """Of certification's memory. Commits wait while a chunk of a checkpoint is encoded."""
@@ -110,7 +108,7 @@ def _chunks(
     try:
         yield b""
         yield pack(["head", FORMAT, transaction.position, dictionary_to_wire(dictionary)])
-        sent = 0
+        sent, at_once = 0, max(max_bytes, _PACKED_AT_ONCE)
         live = [store for store in tables if store.kind is TableKind.REPLICATED]
         # A dropped table loses its `touched` once `exported_rows` has ended the transaction.
         remembered = {id(store.touched) for store in live}
@@ -123,7 +121,8 @@ def _chunks(
             for keys, rows in batches:  # Empty batches are sent too, because skipping many would make one long step.
                 sent += len(rows)
                 row_ids = None if store.key_of is not None else keys
-                yield from _row_chunks(store.definition.id, row_ids, rows, max_bytes, has_columns[store])
+                for chunk, _ in packed_rows(store.definition.id, row_ids, rows, has_columns[store], at_once, max_bytes):
+                    yield chunk
         yield from (pack([kind, content]) for kind, content in sequences.items() if content)
         for entries in _memory_batches(memory, remembered, KEYS_PER_ROW * max_rows):
             yield from _memory_chunks(entries, max_bytes)
@@ -131,23 +130,6 @@ def _chunks(
         yield pack(["end", sent])
     finally:
         transaction.end()
-
-
-def _row_chunks(
-    table_id: int, keys: list[Key] | None, rows: list[Row], max_bytes: int, by_column: bool
-) -> Iterator[bytes]:
-    count = (len(rows) + 1) // 2
-    if len(rows) <= 1 or rows_fit(rows, max(max_bytes, _PACKED_AT_ONCE)):
-        content = (BY_COLUMN, pack_batches(keys, rows)) if by_column and rows else (keys, rows)
-        chunk = pack(["rows", table_id, *content])
-        if not max_bytes or len(chunk) <= max_bytes or len(rows) <= 1:
-            yield chunk
-            return
-        count = max(min(len(rows) * max_bytes // len(chunk), count), 1)  # Halving would repack a large row.
-        del chunk, content
-    for start in range(0, len(rows), count):
-        some = slice(start, start + count)
-        yield from _row_chunks(table_id, None if keys is None else keys[some], rows[some], max_bytes, by_column)
 
 
 def _claim_chunks(floor: int, claims: list[Claim]) -> Iterator[bytes]:
