@@ -55,6 +55,8 @@ class Readers(NamedTuple):
     def overlap_test(self) -> Callable[[int, int], bool]:
         """Return a function that tells whether a read may use a version from `begin` to before `end`."""
         lows, highs = zip(*sorted(self.spans), strict=True)
+        # `highest[n]` is the highest version of the first n spans. The lowest `begin` is -1, for a row from before all
+        # versions, so -2 makes the test false if no span starts before `end`.
         highest = [-2, *accumulate(highs, max)]
         return lambda begin, end: highest[bisect_left(lows, end)] >= begin
 

@@ -31,6 +31,10 @@ ROWS: Final = -1
 THIN_AFTER: Final = 32
 """Chains are thinned after so many changes of rows that had a chain already."""
 _MOST_KEPT: Final = 5000
+"""The most keys that stay in `Rewrites` after a thinning. This bounds the next one, which delays commits.
+
+A key that is left out is listed again when its row next changes.
+"""
 
 
 def longer(chain: Chain | None, version: int, preimage: Preimage) -> Chain:

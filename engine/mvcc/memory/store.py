@@ -41,6 +41,10 @@ from exdbsql.schema.memory.lazy_free import LARGE, Footprint, free_lazily
 
 _SAMPLED_ROWS: Final = 8
 _GONE_STEP: Final = 1000
+"""`thin` examines the removed index entries after it has thinned so many more chains than the indexes last kept entries.
+
+The examination reads all those entries, so this keeps its cost per thinned chain constant.
+"""
 
 
 class MemoryStore(MemoryRows):
@@ -331,7 +335,10 @@ class MemoryStore(MemoryRows):
         return len(self._rewrites) >= self._rewrites.due_at
 
     def thin(self, is_read: Callable[[int, int], bool]) -> None:
-        """It also drops the unseen values of plain indexes. For other indexes, that would evaluate expressions."""
+        """Drop the row versions that no open snapshot reads, and from time to time their entries in plain indexes.
+
+        Computed and inverted indexes keep such entries, because finding them would evaluate expressions.
+        """
         self._gone_credit -= self._rewrites.thin(self._chains, is_read)
         # An entry of `_spent` keeps the rows that its commit has replaced. The chains keep those that a reader needs.
         begins = [-1, *(version for version, _ in self._spent)]

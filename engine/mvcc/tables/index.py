@@ -53,6 +53,7 @@ Gone = dict[Any, dict[Key, int]]
 
 _SAMPLED_VALUES: Final = 200
 _BUCKET_BYTES: Final = 260
+"""The estimated bytes for each value in `_gone`: its entry there, and the small dictionary of its keys."""
 _MOST_EXAMINED: Final = 100_000
 """`keep_gone` holds the commit lock, so it skips an index with more removed entries."""
 

@@ -5,8 +5,8 @@ take such steps together could therefore pass the node's limit. They reserve the
 
 1. Input of at most `LARGE_BYTES` needs no reservation. Neither does the work for other nodes.
 2. A reservation succeeds if the process and all reservations stay within the limit.
-3. So that ordinary writes go on in a nearly full node, reservations of `_SPARE` in all can pass that limit. The process
-   and they can then exceed it by twice as much.
+3. A reservation also succeeds if all reservations together take at most `_SPARE` of the limit, and they and the process
+   exceed the limit by at most twice that share. Ordinary writes thus go on in a nearly full node.
 4. A session that does not fit waits for the others, at most for `WAIT_S`. It then fails with 53200, and at once if it is
    alone.
 5. The reservation for a message lapses after `HOLD_S`, because its client may stall, or its statement may wait for a
@@ -114,7 +114,11 @@ class Reservation:
                 is_trimmed = True
 
     def suspend(self) -> None:
-        """Note that the session waits for more of the message. A slow client then keeps nothing between its parts."""
+        """Note that the session waits for the next part of a message.
+
+        During that wait, the reservation lapses `HOLD_S` after the message's first part. A slow client thus cannot keep
+        the memory by sending a part now and then.
+        """
         self.lapses_at = min(self.lapses_at, self._first_lapse)
 
     def release(self) -> None:
