@@ -106,6 +106,8 @@ class SessionValues:
         last_copy: the result of `copy`. Whatever changes the state sets it to None.
         locker: the session's row locks, if any.
         reserving: sets so many bytes aside for a block, or raises 53200. It is None without a limit on the process.
+        check_rows: gets a table, a large write to it and its bytes, and raises 54000 for a row that is too large. It is
+            None outside a cluster.
         lock_table: locks a table that a row of the running statement needs, if it takes locks. Its arguments are the
             store, the mode and the IDs to lock.
         host: runs the session's routines. It is None without a session.
@@ -131,6 +133,7 @@ class SessionValues:
     last: int | None = None
     locker: RowLocker | None = None
     reserving: Callable[[int, str], AbstractContextManager[object]] | None = None
+    check_rows: Callable[[Any, Any, int], None] | None = None
     lock_table: Callable[[Any, int, tuple[int, ...]], None] | None = None
     host: RoutineHost | None = None
     settings: SessionSettings | None = None

@@ -229,7 +229,7 @@ class Transaction(Reads):
         With `moves_rows`, the deletions are the former keys of updated rows.
 
         Raises:
-            OperationalError: 25006, the transaction is read-only.
+            OperationalError: 25006, the transaction is read-only; 54000, a row is too large; 53200, no room to spill.
         """
         if self.is_read_only or not self.is_open:
             self._check_writable(store)
@@ -237,7 +237,9 @@ class Transaction(Reads):
             return
         size = 0 if store.size_of is None else store.size_of_rows([*filter(None, rows.values())])
         if size > spilling.BULK_BYTES:
-            with spilling.room_to_spill(self, store, size, len(rows)):
+            if self.given_values.check_rows is not None:
+                self.given_values.check_rows(store, rows, size)
+            with spilling.room_to_spill(self, store, rows):
                 self._buffer(store, rows, moves_rows, size)
         else:
             self._buffer(store, rows, moves_rows, size)

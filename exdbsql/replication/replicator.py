@@ -40,6 +40,8 @@ from exdbsql.engine.bulk.publication import large_commit, long_commit
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.index_problems import review_tables
 from exdbsql.engine.disk.errors import DiskError
+from exdbsql.engine.mvcc.tables.storage import Writes
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.serializable import SerializableTransaction
 from exdbsql.engine.txn.shared.faults import needs_room
@@ -620,7 +622,7 @@ class Replication:
         is_long: bool,
     ) -> bytes:
         """Check the size of a command, add its notifications, and record the node-local part of its commit."""
-        if len(command) > (limit := large_rows.row_limit(self._engine)):
+        if len(command) > (limit := self.row_limit()):
             large_rows.check_commit(prepared, limit)
         if len(command) > _UNTESTED_BYTES:
             self._require_room_for(prepared, len(command))
@@ -637,6 +639,14 @@ class Replication:
         if is_long or len(command) > ENTRY_BYTES:
             command = self._stages.shorten(token, command)
         return command if sent is None else with_notifications(sent, command)  # the gate cannot look into a stage
+
+    def row_limit(self) -> int:
+        """The most bytes of a row of a replicated table."""
+        return large_rows.row_limit(self._engine)
+
+    def check_written(self, store: StoredTable, writes: Writes, size: int) -> None:
+        """See `large_rows.check_written`."""
+        large_rows.check_written(store, writes, size, self.row_limit())
 
     def room_shortage(self) -> Error | None:
         """The error of a write that needs room, if the voters' disks are too full for it."""

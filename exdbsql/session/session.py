@@ -21,6 +21,7 @@ from exdbsql.commands.syntax.copy_syntax import Copy
 from exdbsql.commands.syntax.prepared_syntax import Prepare
 from exdbsql.common.client_defaults import SITE_DEFAULTS, postgresql_defaults
 from exdbsql.common.interface import DISCONNECTED, FAILED, IDLE, KEPT_NOTICES, OPEN, SessionInterface
+from exdbsql.common.large_input import COPIES
 from exdbsql.common.notifications import Notification
 from exdbsql.common.result import Parameters, Result, result_of
 from exdbsql.engine.mvcc.tables.catalog import Catalog
@@ -155,6 +156,10 @@ class Session:
         self.reservation = Reservation(database.watch.reservations, self.cancellation)
         if self.reservation.is_limited:
             block.given_values.reserving = self.reservation.holding
+            self.settings.report(max_row_size=str(int(database.watch.reservations.limit_bytes) // COPIES))
+        if database.replication is not None:
+            block.given_values.check_rows = database.replication.check_written
+            self.settings.report(max_row_size=str(database.replication.row_limit()))
         committer = Committer(
             self.settings, block, locks, guard, timer, self.consistency, plans.check_commit, self.reservation
         )

@@ -17,7 +17,10 @@ import pytest
 import loopback
 from benchmarks.postgres_server import PostgresServer
 from exdbsql.daemon.local_cluster import LocalCluster
+from exdbsql.schema.errors import OperationalError
 from exdbsql.shell.importing.following import catalog, pacing, slot
+from exdbsql.shell.importing.following.follower import follow
+from exdbsql.shell.importing.loading.target import Target
 from exdbsql.shell.importing.steps import Name
 from waiting import eventually
 
@@ -343,8 +346,7 @@ def test_a_row_that_is_set_aside_enters_when_its_obstacle_is_gone(move):
     sql(move.source, "INSERT INTO t (v) VALUES ('A')")
     move.wait(follower, lambda: "key (k)=(3)" in follower.output())
     sql(move.source, "DELETE FROM t WHERE v = 'a'")
-    sql(move.target, "ALTER TABLE t ADD CHECK (length(v) < 999)")  # These two stand for a limit on a row's size.
-    sql(move.target, "ALTER TABLE exdbsql_follow.item ADD CHECK (length(value) < 999)")
+    sql(move.target, "ALTER TABLE t ADD CHECK (length(v) < 999)")  # This stands for a limit on a row's size.
     sql(move.source, "UPDATE t SET v = repeat('x', 400000) WHERE k = 2; UPDATE t SET k = 9 WHERE k = 2")
     move.wait(follower, lambda: "key (k)=(9)" in follower.output())
     assert not sql(move.target, "SELECT FROM t WHERE k IN (2, 9)")
@@ -766,28 +768,90 @@ def test_wrong_usage(arguments, message):
     assert (done.returncode, message in done.stderr) == (2, True), done.stderr
 
 
+@pytest.fixture
+def small_node(tmp_path, request):
+    cluster = LocalCluster.create(tmp_path / "cluster", 1)
+    cluster.environment["EXDBSQL_DATABASE_MEMORY"] = getattr(request, "param", "256MB")
+    with cluster:
+        yield cluster.url(0)
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("megabytes", "correction"),
     [(12, "UPDATE bare SET b = 'short'"), (33, "DELETE FROM bare WHERE a = 1")],
-    ids=["refused at commit", "refused on arrival"],
+    ids=["refused by the statement", "refused on arrival"],
 )
-def test_an_oversized_row_is_set_aside_until_the_source_corrects_it(new_move, tmp_path, megabytes, correction):
-    cluster = LocalCluster.create(tmp_path / "cluster", 1)
-    cluster.environment["EXDBSQL_DATABASE_MEMORY"] = "256MB"
-    with cluster:
-        move, large = new_move(cluster.url(0)), f"repeat('x', {megabytes} << 20)"
-        sql(move.source, f"{SMALL}; CREATE TABLE bare (a int, b text); ALTER TABLE bare REPLICA IDENTITY FULL")
-        process = move.follow()
-        sql(move.source, f"UPDATE t SET v = {large} WHERE k = 1; INSERT INTO t VALUES (3, 'c')")
-        move.wait(process, lambda: "table public.t, key (k)=(1): the row is too large" in process.output())
-        sql(move.source, f"INSERT INTO bare VALUES (1, {large}), (3, 'small')")
-        move.wait(process, lambda: "cannot store 2 rows" in process.output())
-        process.kill()
-        process.wait()
-        assert sql(move.target, "SELECT k FROM t UNION ALL SELECT a FROM bare ORDER BY 1") == [(2,), (3,), (3,)]
-        assert "row (a, b)=(1, xxx" in move.run("--cut-over", code=1)  # This offers the rows to their tables again.
+def test_an_oversized_row_is_set_aside_until_the_source_corrects_it(new_move, small_node, megabytes, correction):
+    move, large = new_move(small_node), f"repeat('x', {megabytes} << 20)"
+    sql(move.source, f"{SMALL}; CREATE TABLE bare (a int, b text); ALTER TABLE bare REPLICA IDENTITY FULL")
+    process = move.follow()
+    sql(move.source, f"UPDATE t SET v = {large} WHERE k = 1; INSERT INTO t VALUES (3, 'c')")
+    move.wait(process, lambda: "table public.t, key (k)=(1): row is too big" in process.output())
+    sql(move.source, f"INSERT INTO bare VALUES (1, {large}), (3, 'small')")
+    move.wait(process, lambda: "cannot store 2 rows" in process.output())
+    process.kill()
+    process.wait()
+    assert sql(move.target, "SELECT k FROM t UNION ALL SELECT a FROM bare ORDER BY 1") == [(2,), (3,), (3,)]
+    assert "row (a, b)=(1, xxx" in move.run("--cut-over", code=1)  # This offers the rows to their tables again.
 
-        sql(move.source, f"UPDATE t SET v = 'short'; {correction}")
-        move.run("--cut-over")
-        assert contents(move.target) == contents(move.source)
+    sql(move.source, f"UPDATE t SET v = 'short'; {correction}")
+    move.run("--cut-over")
+    assert contents(move.target) == contents(move.source)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("small_node", ["384MB"], indirect=True)  # A row can have 16.8 MB.
+def test_only_the_refused_row_is_set_aside_and_it_keeps_its_values(new_move, small_node):
+    move, lengths = new_move(small_node), "SELECT k, length(a), length(b) FROM t ORDER BY k"
+    sql(move.source, "CREATE TABLE t (k int PRIMARY KEY, a text, b text); INSERT INTO t SELECT 1, repeat('a', 9000000)")
+    process = move.follow()
+    sql(move.source, "UPDATE t SET b = repeat('b', 9000000); INSERT INTO t VALUES (2, repeat('c', 10000000))")
+    move.wait(process, lambda: "cannot store 1 row:\n  table public.t, key (k)=(1): row is too big" in process.output())
+    assert sql(move.target, lengths) == [(2, 10_000_000, None)]
+    sql(move.source, "UPDATE t SET b = 'b' WHERE k = 1")
+    move.wait(process, lambda: "No row is set aside" in process.output())
+    assert sql(move.target, lengths) == [(1, 9_000_000, 1), (2, 10_000_000, None)]
+    assert sql(move.target, "SELECT FROM exdbsql_follow.piece") == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("small_node", ["384MB"], indirect=True)
+def test_a_row_that_grows_by_small_updates_is_named_and_set_aside(new_move, small_node):
+    move = new_move(small_node)
+    columns = [f"c{number}" for number in range(int(sql(small_node, "SHOW max_row_size")[0][0]) // 900_000 + 1)]
+    sql(move.source, f"CREATE TABLE t (k int PRIMARY KEY, {' text, '.join(columns)} text); INSERT INTO t VALUES (3)")
+    process = move.follow()
+    sql(move.source, "; ".join(f"UPDATE t SET {column} = repeat('y', 900000)" for column in columns))
+    move.wait(process, lambda: "table public.t, key (k)=(3): row is too big" in process.output())
+    process.kill()
+    sql(move.source, f"UPDATE t SET {' = NULL, '.join(columns[2:])} = NULL")
+    move.run("--cut-over")
+    assert contents(move.target) == contents(move.source)
+
+
+def test_a_passing_lack_of_memory_sets_no_row_aside(move, monkeypatch):
+    class Done(Exception):
+        pass
+
+    def change(target, text, rows):
+        if text.startswith("UPDATE public.t") and shortages:
+            raise shortages.pop()
+        return real_change(target, text, rows)
+
+    def say(line):
+        said.append(line)
+        if sql(move.target, "SELECT length(v) FROM t WHERE k = 1") != [(1,)]:
+            raise Done
+
+    sql(move.source, SMALL)
+    process = move.follow()
+    process.kill()
+    process.wait()
+    sql(move.source, "UPDATE t SET v = repeat('x', 2000000) WHERE k = 1")
+    real_change, said, shortages = Target.change, [], [OperationalError("out of memory", sqlstate="53200")]
+    monkeypatch.setattr(Target, "change", change)
+    with pytest.raises(Done):
+        follow(move.source, move.target, say)
+    assert "Trying again every second: table public.t, key (k)=(1): out of memory" in said
+    assert sql(move.target, "SELECT length(v) FROM t WHERE k = 1") == [(2_000_000,)]

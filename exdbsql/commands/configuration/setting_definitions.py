@@ -163,6 +163,7 @@ _READ_ONLY: Final = {
     "max_identifier_length": integer("63", 63, 63),
     "max_index_keys": integer("32", 32, 32),
     "max_prepared_transactions": integer("0", 0, 0),
+    "max_row_size": integer("0", 0),
     "server_encoding": text("UTF8"),
     "server_version": text(SERVER_VERSION),
     "server_version_num": integer("150000", 150_000, 150_000),

@@ -4,6 +4,7 @@ A part of a stage and a chunk of a snapshot hold whole rows, in msgpack. A long 
 with a byte that msgpack never uses, and a piece with nothing else ends the series.
 
 Only the origin of a commit checks the limit, so a larger row that is already stored still opens and replicates.
+With a memory limit, the statement that writes a row checks it too, so that a client can tell which row is refused.
 """
 
 from collections.abc import Iterable, Iterator
@@ -12,11 +13,13 @@ from typing import Final
 from exdbsql.engine.mvcc.base.row_sizes import encoded_size
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.storage import Writes
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.altering.resolved_ddl import chunks_of
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.model.objects.table import TableKind
 from exdbsql.schema.threads.preemption import yielding
 
 ROW_LIMIT: Final = 256 << 20
@@ -66,6 +69,13 @@ def check_rows(writes: Writes, limit: int) -> None:
         return
     for row in filter(None, yielding(writes.values())):
         _check(encoded_size(row), limit)
+
+
+def check_written(store: StoredTable, writes: Writes, size: int, limit: int) -> None:
+    """Like `check_rows`, for a statement's rows that take `size` bytes in memory. It encodes only the wide ones."""
+    wide = limit // 2  # Text in UTF-8 takes at most twice its size in memory.
+    if size > wide and store.kind is TableKind.REPLICATED and (size_of := store.size_of) is not None:
+        check_rows({key: row for key, row in yielding(writes.items()) if row and size_of(row) > wide}, limit)
 
 
 def check_commit(prepared: PreparedCommit, limit: int) -> None:

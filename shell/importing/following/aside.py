@@ -2,26 +2,28 @@
 
 Such a row is stored as text among the move's items, and commits with its batch. Its later changes apply to that text.
 The row enters its table as soon as that accepts it. The cut-over refuses while any row is set aside.
+
+An item of the kind "row" names the row. Its values are stored in short pieces, because together they can exceed
+the target's limit for a row.
 """
 
 import json
-from collections.abc import Iterator
-from functools import partial
+import secrets
+from collections.abc import Callable
 from typing import Final, NamedTuple
 
 from exdbsql.shell.importing.following.catalog import digest
-from exdbsql.shell.importing.following.move import ITEMS, Move
+from exdbsql.shell.importing.following.move import ITEMS, PIECES, Move
 from exdbsql.shell.importing.following.pgoutput import Row, Unchanged
-from exdbsql.shell.importing.following.size_limit import SizeLimit
 
 HINT: Final = "Correct or delete these rows on the source."
 _ROWS: Final = f"{ITEMS} WHERE kind = 'row'"
-_LARGE_CHARACTERS: Final = 100_000
+_PIECE_CHARACTERS: Final = 200_000  # The target reserves no memory for a message of this size.
 _SHOWN: Final = 10
 
 
 class RefusedRow(NamedTuple):
-    """A row of the table `oid`. A value that was too large to keep is `Unchanged`."""
+    """A row of the table `oid`. A value that alone exceeds the target's limit for a row is `Unchanged`."""
 
     oid: int
     values: Row
@@ -31,55 +33,50 @@ class RefusedRow(NamedTuple):
 class Aside:
     """The rows that are set aside. Its methods run in the caller's transaction."""
 
-    def __init__(self, move: Move, limit: SizeLimit) -> None:
-        self._move, self._target, self._limit = move, move.target, limit
+    def __init__(self, move: Move) -> None:
+        self._move, self._target = move, move.target
         self.has_changed = True  # The caller resets it.
 
     def put(self, identity: Row, name: str, row: RefusedRow) -> None:
-        """Stores a row under the values by which a change finds it. `name` is for the user.
-
-        A row that is too large even for this loses its large values, which the source must then replace.
-        """
-        key, self.has_changed = _key(row.oid, identity), True
-
-        def store(values: Row) -> None:
-            self._limit.admit(values)
-            self._move.store(
-                "row", {key: json.dumps([row.oid, values, name, row.reason], default=lambda _unchanged: 0)}
-            )
-
-        if self._target.attempt(partial(store, row.values)):
-            store([Unchanged.VALUE if len(str(value)) > _LARGE_CHARACTERS else value for value in row.values])
+        """Stores a row under the values by which a change finds it. `name` is for the user."""
+        self.has_changed = True
+        text, prefix = json.dumps(row, default=lambda _unchanged: 0), secrets.token_hex(16)
+        starts = range(0, len(text), _PIECE_CHARACTERS)
+        for number, start in enumerate(starts):
+            piece = f"{prefix} {number}", text[start : start + _PIECE_CHARACTERS]
+            self._target.query(f"INSERT INTO {PIECES} VALUES ($1, $2)", piece)
+        self._move.store("row", {_key(row.oid, identity): json.dumps([prefix, len(starts), name, row.reason])})
 
     def take(self, oid: int, identity: Row) -> RefusedRow | None:
         """Removes and returns a row, if there is one. A table without a key can have it several times."""
-        text = self._take(_key(oid, identity))
-        return None if text is None else _decoded(text)
-
-    def take_complete(self) -> Iterator[RefusedRow]:
-        """Removes and yields each row that has all its values. The caller can put rows back meanwhile.
-
-        Any other row keeps its key, which its remaining values may not give.
-        """
-        for (key,) in self._target.query(f"SELECT key FROM {_ROWS}"):
-            if (text := self._take(key)) is None:
-                continue
-            if Unchanged.VALUE in (row := _decoded(text)).values:
-                self._move.store("row", {key: text})
-            else:
-                yield row
-
-    def _take(self, key: str) -> str | None:
-        one = f"SELECT ctid FROM {_ROWS} AND key = '{key}' LIMIT 1"
-        if not (rows := self._target.query(f"DELETE FROM {ITEMS} WHERE ctid = ({one}) RETURNING value")):
+        key = _key(oid, identity)
+        if not (items := self._target.query(f"SELECT value FROM {_ROWS} AND key = $1 LIMIT 1", [key])):
             return None
+        row = self._read(items[0][0])
+        self._remove(key, items[0][0])
+        return row
+
+    def offer(self, accepts: Callable[[RefusedRow], bool]) -> None:
+        """Passes each row that has all its values to `accepts`, and removes the row if that returns True."""
+        for key, item in self._target.query(f"SELECT key, value FROM {_ROWS}"):
+            if Unchanged.VALUE not in (row := self._read(item)).values and accepts(row):
+                self._remove(key, item)
+
+    def _read(self, item: str) -> RefusedRow:
+        sql = f"SELECT value FROM {PIECES} WHERE key = $1"
+        oid, values, reason = json.loads("".join(self._target.query(sql, [key])[0][0] for key in _piece_keys(item)))
+        return RefusedRow(oid, [Unchanged.VALUE if value == 0 else value for value in values], reason)
+
+    def _remove(self, key: str, item: str) -> None:
         self.has_changed = True
-        return str(rows[0][0])
+        self._target.query(f"DELETE FROM {_ROWS} AND key = $1 AND value = $2", [key, item])
+        for piece in _piece_keys(item):
+            self._target.query(f"DELETE FROM {PIECES} WHERE key = $1", [piece])
 
     def discard(self, oid: int) -> None:
         """Removes the rows of a table."""
-        self.has_changed = True
-        self._target.query(f"DELETE FROM {_ROWS} AND starts_with(key, '{oid} ')")
+        for key, item in self._target.query(f"SELECT key, value FROM {_ROWS} AND starts_with(key, '{oid} ')"):
+            self._remove(key, item)
 
     def count(self) -> int:
         """Counts the rows."""
@@ -96,9 +93,9 @@ class Aside:
         return sorted(": ".join(json.loads(row[0])[2:]) for row in rows)
 
 
-def _decoded(text: str) -> RefusedRow:
-    oid, values, _, reason = json.loads(text)
-    return RefusedRow(oid, [Unchanged.VALUE if value == 0 else value for value in values], reason)
+def _piece_keys(item: str) -> list[str]:
+    prefix, count, *_ = json.loads(item)
+    return [f"{prefix} {number}" for number in range(count)]
 
 
 def _key(oid: int, identity: Row) -> str:

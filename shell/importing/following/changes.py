@@ -3,6 +3,10 @@
 A replica checks no foreign keys and fires no triggers, so only the order within each table matters. Consecutive changes
 of a table that need the same statement go to the target together. If the target refuses some changes, they are halved
 until the refused row is found, and that row is set aside (`aside`).
+
+The target refuses a row above its `max_row_size` in the statement that writes it (54000). A lack of memory (53200) is no
+refusal, and the follower tries again. The exception is a row whose sent values alone exceed `max_row_size`, because the
+target may never have the memory to receive it.
 """
 
 import re
@@ -11,14 +15,15 @@ from collections.abc import Iterator, Sequence
 from functools import partial
 from itertools import chain, compress, groupby, zip_longest
 from operator import itemgetter
+from sys import maxsize
 from typing import Final
 
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.errors import DataError, Error
+from exdbsql.schema.errors import DataError, Error, OperationalError
+from exdbsql.schema.memory.size_limits import byte_length
 from exdbsql.shell.importing.following.aside import Aside, RefusedRow
 from exdbsql.shell.importing.following.catalog import SourceTable, Tables, changed_definitions
 from exdbsql.shell.importing.following.pgoutput import Change, Relation, Row, Truncate, Unchanged
-from exdbsql.shell.importing.following.size_limit import LARGE_SIZE, SizeLimit
 from exdbsql.shell.importing.following.slot import BEGIN_AGAIN
 from exdbsql.shell.importing.loading.target import Target
 from exdbsql.shell.importing.translation.names import quote
@@ -75,6 +80,13 @@ class _Statements:
         """Returns the values by which a change finds the row."""
         return [row[at] for at in self._identifying.values()]
 
+    def sizes(self, row: Row) -> list[int]:
+        """Returns the bytes of each value that a change has sent. The text of a bytea has two digits for each byte."""
+        return [
+            0 if not isinstance(value, str) else len(value) // 2 - 1 if kind == "bytea" else byte_length(value)
+            for value, (_, _, kind) in zip(row, self._columns, strict=True)
+        ]
+
     def name(self, row: Row) -> str:
         """Names the table and the row for the user."""
         return self._table.row_name({name: row[at] for name, at in self._identifying.items()})
@@ -100,8 +112,9 @@ class _Statements:
 class Changes:
     """Buffers changes up to a fixed size. The caller begins a transaction, and calls `flush` before it commits."""
 
-    def __init__(self, target: Target, tables: Tables, aside: Aside, limit: SizeLimit) -> None:
-        self._target, self._tables, self._aside, self._limit = target, tables, aside, limit
+    def __init__(self, target: Target, tables: Tables, aside: Aside) -> None:
+        self._target, self._tables, self._aside = target, tables, aside
+        self._max_row_size = int(target.value("SELECT current_setting('max_row_size', true)") or 0) or maxsize
         self._statements = {oid: _Statements(table) for oid, table in tables.items()}
         self._is_stored: dict[int, list[bool]] = {}  # for the tables whose changes include generated columns
         self._pending: list[Change] = []
@@ -123,13 +136,15 @@ class Changes:
             self._is_stored[relation.oid] = [name not in generated for name in relation.columns]
 
     def add(self, change: Change, size: int) -> None:
-        """Takes a change whose message has `size` bytes. A large one runs alone, so that any error names its row."""
+        """Buffers a change whose message has `size` bytes. One that exceeds the buffer's size runs alone."""
         if is_stored := self._is_stored.get(change.oid):
             old, new = (row and list(compress(row, is_stored)) for row in (change.old, change.new))
             change = change._replace(old=old, new=new)
         if self._bytes + size > _BUFFER_BYTES:
             self.flush()
-        if size >= LARGE_SIZE and self._change_aside(change):  # The target may be unable to receive the old row.
+        # For a table without a key, the statement contains the whole old row. If that row is set aside for its size, the
+        # target could not receive the statement. A large change therefore looks among the rows that are set aside first.
+        if size > _BUFFER_BYTES and self._change_aside(change):
             return
         self._pending.append(change)
         self._bytes += size + _CHANGE_BYTES
@@ -156,28 +171,42 @@ class Changes:
 
     def retry(self) -> None:
         """Offers the rows that are set aside to their tables again. The obstacle can have been another row."""
-        for row in self._aside.take_complete():
-            self._insert(row)
+        self._aside.offer(lambda row: self._attempt([Change(row.oid, True, None, row.values)]) is None)
 
     def _apply(self, changes: Sequence[Change]) -> None:
-        try:
-            if (refusal := self._target.attempt(partial(self._run, changes))) is None:
-                return
-        except Error as error:
-            if len(changes) == 1:
-                self._name_row(error, changes[0])
-            raise
+        if (refusal := self._attempt(changes)) is None:
+            return
         if half := len(changes) // 2:
             self._apply(changes[:half])
             self._apply(changes[half:])
         else:
             self._divert(changes[0], refusal)
 
+    def _attempt(self, changes: Sequence[Change]) -> Error | None:
+        """Runs all changes or none, and returns the target's refusal."""
+        try:
+            return self._target.attempt(partial(self._offer, changes))
+        except Error as error:
+            if len(changes) == 1:
+                self._name_row(error, changes[0])
+            raise
+
+    def _offer(self, changes: Sequence[Change]) -> None:
+        """Like `_run`, but it raises 54000 in place of 53200 for a single row above the target's limit."""
+        try:
+            self._run(changes)
+        except Error as error:
+            if error.sqlstate == states.OUT_OF_MEMORY and len(changes) == 1 and (new := changes[0].new):
+                size = sum(self._statements[changes[0].oid].sizes(new))
+                if size > self._max_row_size:
+                    message = f"row is too big: size {size}, maximum size {self._max_row_size}"
+                    raise OperationalError(message, sqlstate=states.PROGRAM_LIMIT_EXCEEDED) from error
+            raise
+
     def _run(self, changes: Sequence[Change]) -> None:
         """Each change must find exactly one row. That fails for a row that is set aside."""
         by_table: defaultdict[int, list[Change]] = defaultdict(list)
         for change in changes:
-            self._limit.admit(change.new or [])
             by_table[change.oid].append(change)
         for oid, own in by_table.items():
             for sql, group in groupby(filter(None, map(self._statements[oid].of, own)), itemgetter(0)):
@@ -219,8 +248,11 @@ class Changes:
             self._apply([Change(row.oid, True, None, row.values)])
 
     def _put_aside(self, row: RefusedRow) -> None:
+        """Omits each value that no row of the target can hold. The source must replace that value in any case."""
         statements = self._statements[row.oid]
-        self._aside.put(statements.identity(row.values), statements.name(row.values), row)
+        sized = zip(row.values, statements.sizes(row.values), strict=True)
+        kept: Row = [Unchanged.VALUE if size > self._max_row_size else value for value, size in sized]
+        self._aside.put(statements.identity(row.values), statements.name(row.values), row._replace(values=kept))
 
 
 def _check_characters(rows: Sequence[Sequence[object]]) -> None:

@@ -12,7 +12,6 @@ from exdbsql.shell.importing.following.changes import Changes
 from exdbsql.shell.importing.following.move import Move, Say, State, open_move
 from exdbsql.shell.importing.following.pacing import Pacing
 from exdbsql.shell.importing.following.pgoutput import Begin, Change, Commit, Message, Relation, Truncate
-from exdbsql.shell.importing.following.size_limit import SizeLimit
 from exdbsql.shell.importing.steps import Definition
 
 # Each read makes the source decode its WAL from the oldest transaction that the slot holds, so a read has many batches.
@@ -22,9 +21,9 @@ _BATCH_BYTES: Final = 4 << 20
 _IDLE_S: Final = 0.2
 _RETRY_S: Final = 1.0
 _REPORT_S: Final = 5.0
-# These errors can pass: a lost connection or an unknown outcome, a conflict, too many connections, a server that stops
-# or starts, and a slot that another process reads.
-_PASSING_STATES: Final = ("08", "40", "53300", "57P", states.OBJECT_IN_USE)
+# These errors can pass: a lost connection or an unknown outcome, a conflict, a lack of memory, too many connections, a
+# server that stops or starts, and a slot that another process reads.
+_PASSING_STATES: Final = ("08", "40", states.OUT_OF_MEMORY, "53300", "57P", states.OBJECT_IN_USE)
 
 
 class MoveEnded(Exception):
@@ -43,9 +42,8 @@ class Follower:
         self._digests, self._definitions = move.stored("table"), move.stored("definition")
         move.target.query("ROLLBACK")
         self.tables = self._check_tables()
-        self._limit = SizeLimit()
-        self.aside = Aside(move, self._limit)
-        self._changes = Changes(move.target, self.tables, self.aside, self._limit)
+        self.aside = Aside(move)
+        self._changes = Changes(move.target, self.tables, self.aside)
         self._reasons: list[str] = []  # those of the rows that are set aside, as last printed
         self._has_retried = False
         self._committed = 0  # the last position that this process has committed
@@ -83,13 +81,6 @@ class Follower:
         except DataError, IntegrityError:
             self.check_definitions()  # A deferred key that the source has dropped is the better explanation.
             raise
-        except Error as error:
-            if not self._limit.lower(error):
-                raise
-        self._move.target.query("ROLLBACK")
-        self._changes = Changes(self._move.target, self.tables, self.aside, self._limit)
-        self._has_retried = False
-        return False
 
     def _read(self) -> bool:
         source, name = self._move.source, self.state.slot
@@ -135,13 +126,10 @@ class Follower:
 
     def _commit(self) -> None:
         self._changes.flush()
-        has_advanced = self._reached.position != self.state.position
         if self._reached.position != self._committed:
             self.state = self._move.update(self.state, self._reached)
         self._move.target.query("COMMIT")
         self._committed = self.state.position
-        if has_advanced:
-            self._limit.reset()
 
     def _take(self, message: Message, size: int) -> None:
         self._messages += 1

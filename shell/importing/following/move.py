@@ -17,6 +17,7 @@ from exdbsql.shell.importing.translation.names import literal
 
 SCHEMA: Final = "exdbsql_follow"
 ITEMS: Final = f"{SCHEMA}.item"
+PIECES: Final = f"{SCHEMA}.piece"
 _SETTINGS: Final = TEXT_SETTINGS | {"row_locks": "wait", "read_consistency": "linearizable", "synchronous_commit": "on"}
 _DROPPED: Final = (
     *(states.INVALID_SCHEMA_NAME, states.UNDEFINED_TABLE, states.UNDEFINED_COLUMN),
@@ -92,6 +93,7 @@ class Move:
         self.target.query(f"CREATE TABLE {SCHEMA}.move ({columns})")
         self.target.query(f"CREATE TABLE {ITEMS} (kind text, key text, value text)")
         self.target.query(f"CREATE INDEX ON {ITEMS} (key) WHERE kind = 'row'")
+        self.target.query(f"CREATE TABLE {PIECES} (key text PRIMARY KEY, value text)")
         self.target.change(f"INSERT INTO {SCHEMA}.move VALUES ($1, $2, $3, $4, $5)", [state])
         self.target.query("COMMIT")
         return state

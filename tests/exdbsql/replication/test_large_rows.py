@@ -5,7 +5,7 @@ from functools import partial
 
 import pytest
 
-from exdbsql import EARLY_DATA_SEND
+from exdbsql import EARLY_DATA_SEND, open_database
 from exdbsql.cluster.host.node import ClusterNode
 from exdbsql.cluster.replica.replica import ReplicaConfig
 from exdbsql.engine.placement import settings
@@ -80,6 +80,23 @@ def test_a_row_above_the_limit_is_never_proposed(tmp_path, sent):
             assert (caught.value.sqlstate, sent) == ("54000", [])
         con.execute(f"INSERT INTO t SELECT i, repeat('x', {LIMIT - 1}) FROM generate_series(2, 4) i")
         assert count(made) == 4
+
+
+def test_with_a_memory_limit_the_statement_refuses_the_row(tmp_path, monkeypatch):
+    monkeypatch.setattr(large_rows, "ROW_LIMIT", 2_000_000)
+    monkeypatch.setattr("exdbsql.open_database", partial(open_database, db_segment_size=2**30))
+    with nodes(tmp_path, ranks=(1,)) as made:
+        con = made.connect(0)
+        assert con.execute("SHOW max_row_size").fetchall() == [("2000000",)]
+        con.execute("CREATE TEMPORARY TABLE own AS SELECT repeat('x', 3000000) v")
+        for text in ("BEGIN", "INSERT INTO t VALUES (1, repeat('x', 1999000))", "SAVEPOINT one"):
+            con.execute(text)
+        for text in ("UPDATE t SET name = name || repeat('x', 1001)", "INSERT INTO t VALUES (2, repeat('é', 1100000))"):
+            with pytest.raises(Error, match="row is too big"):
+                con.execute(text)
+            con.execute("ROLLBACK TO one")
+        con.execute("COMMIT")
+        assert count(made) == 1
 
 
 @pytest.mark.slow
