@@ -16,8 +16,9 @@ outcome that the release reached: the same definitions, the same rows, or an err
 - `rules` assembles them. A stored definition that could not be respelled is also bound with them.
 - ``hooks.txt`` names every place outside this package whose behaviour these rules change.
 
-`schema_files` reads the start-up schemas that only earlier releases accepted. A record that differs from today's only in
-its fields is read by the function that decodes today's form, such as `dictionary_from_wire`.
+`schema_files` reads the start-up schemas that only earlier releases accepted, and `early_commits` a log entry that only
+they wrote. A record that differs from today's only in its fields is read by the function that decodes today's form, such
+as `dictionary_from_wire`.
 
 This package may import `schema` and all of `engine`. Only the modules that importlinter.toml lists may import it.
 """

@@ -23,7 +23,7 @@ from exdbsql.engine.replication import replicated_state
 from exdbsql.engine.txn.sequence_ledger import Ledger
 from exdbsql.replication.commit_ids import CommitRegistry
 from exdbsql.replication.durability.node_local_writes import LocalWriteTokens
-from exdbsql.replication.large.early_data import Parts
+from exdbsql.replication.large.value_parts import Parts
 from exdbsql.replication.ranges.sizes import ranged_sequences
 from exdbsql.schema.dictionary_wire import dictionary_to_wire
 from exdbsql.schema.model.dictionary import Dictionary

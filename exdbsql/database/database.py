@@ -273,7 +273,7 @@ class Database(public.Database):
 
     def follow_early_data(self) -> None:
         """Pass the node's early data setting to all sessions."""
-        early = None if self.replication is None else self.replication.log.early
+        early = None if self.replication is None else self.replication.early
         with self._lock:
             for session in list(self._sessions):
                 session.block.early = early

@@ -25,7 +25,7 @@ class IncomingState:
     """The :class:`~exdbsql.cluster.core.spool.Spool` of a state machine. It gives one chunk, which refers to it.
 
     Attributes:
-        records: the chunks before those of the engine: early data, commit IDs and tokens. Their size is bounded.
+        records: the chunks before those of the engine: values of DDL, commit IDs and tokens. Their size is bounded.
         tables: the engine's part.
         stages: the parts of large commits, which come last. Only a local checkpoint may refer to key spaces.
     """

@@ -17,7 +17,7 @@ from exdbsql.common.notifications import LOST, QUEUE_SIZE, Sent, size_of
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.txn.certifying.write_set import WriteSet
 from exdbsql.engine.txn.commits import PreparedCommit
-from exdbsql.replication.large.early_data import Sender, Sending
+from exdbsql.replication.large.sending import Sender, Sending
 from exdbsql.replication.state_machine import ReplicatedStateMachine, transaction_command, with_notifications
 from exdbsql.schema.errors import Error
 from exdbsql.schema.threads.locks import new_lock

@@ -58,9 +58,11 @@ from exdbsql.replication.durability.node_storage import NodeStorage
 from exdbsql.replication.durability.quorum_space import quorum_shortage
 from exdbsql.replication.event_keys import with_event_key
 from exdbsql.replication.homes.gate import HomeGate
-from exdbsql.replication.large import early_data, large_rows
+from exdbsql.replication.large import large_rows, value_parts
+from exdbsql.replication.large.early_rows import EarlyRows
 from exdbsql.replication.large.peer_builds import BuildService
 from exdbsql.replication.large.preparations import Peers, prepare_on_all_nodes
+from exdbsql.replication.large.sending import Sender
 from exdbsql.replication.large.site_lag import LagService
 from exdbsql.replication.large.stage_sender import ENTRY_BYTES, StageSender
 from exdbsql.replication.large.staged_rows import OutgoingRows
@@ -89,7 +91,6 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.objects.table import REPLICATED
 from exdbsql.schema.model.statements.ddl_statements import DdlStatement
 from exdbsql.schema.threads.cancellation import executing
-from exdbsql.schema.types import codec
 
 _UNTESTED_BYTES: Final = 16 << 10
 """The margin of the reserve covers shorter commands."""
@@ -116,6 +117,7 @@ class Replication:
         node: the cluster node, after `attach_node`.
         log: the state machine for the cluster node.
         storage: the storage of a durable node, or None.
+        early: sends rows before their commit under EARLY_DATA_SEND, and is None otherwise.
         homes: decides which databases this node serves.
         is_ready: the node has synchronised with a quorum or recovered its rows from disk. Until then, tables would
             wrongly appear empty.
@@ -178,9 +180,10 @@ class Replication:
         self.log.bound_chunks(max_rows, max_bytes)
         self.log.stop_serving = self.diverged
         self._stages = StageSender(self.log)
+        self.early: EarlyRows | None = None
         self._relay = NotificationRelay(self.log, self._relaying_node, engine)
         self.log.broker.relay = self._relay_notifications
-        self._part_prefix = early_data.new_token_prefix(node_id)
+        self._part_prefix = value_parts.new_token_prefix(node_id)
         self._builds = BuildService(engine, self.log, lambda: self.node, self.log.backup_marks)
         self.history_copies = HistoryCopies(engine, lambda: self.node, LagService(lambda: self.node, self._builds))
         self.peer_sessions = PeerSessions(lambda: self.node, engine.supervisor, self.history_copies)
@@ -274,8 +277,14 @@ class Replication:
             logging.getLogger("exdbsql").warning("the rows of this node's previous cluster are saved in %s", path)
 
     def _send_early(self, whether: bool) -> None:
-        if whether != (self.log.early is not None):
-            self.log.early = early_data.EarlyData(self.node, self._part_prefix) if whether else None
+        if self.early is not None:
+            self.early.close()
+        self.early = (self.early or EarlyRows(self._stages, self.log, self._may_send_early)) if whether else None
+
+    def _may_send_early(self) -> bool:
+        """A confined site would need a snapshot for a commit whose rows went ahead (R21)."""
+        has_sites = self._engine.dictionary.access.admissions
+        return not has_sites and self.can_commit() and self._has_level_6() and self.room_shortage() is None
 
     async def listen_beside(self, clients: Fibers) -> None:
         """Run the node in the event loop of an SQL service; see :meth:`ClusterNode.listen_beside`."""
@@ -486,7 +495,7 @@ class Replication:
         if self._detachment is None and not self.confined:
             self._relay.send(sent)
 
-    def _relaying_node(self) -> early_data.Sender | None:
+    def _relaying_node(self) -> Sender | None:
         """The node, if it may send notifications. Before the first activation, they would make a new log look old."""
         is_member = self._detachment is None and self.node.feature_level >= LOWEST_LEVEL
         return self.node if is_member and self.node.can_commit() else None
@@ -516,15 +525,13 @@ class Replication:
             None if locker is None else locker.for_commit(has_ddl=transaction.catalog is not None)
         )
         name = commit_ids.current.get()
-        ahead = None if self.log.early is None else self.log.early.take(transaction)
         if self._unknown and self._detachment is None:
             self._resolve_unknown()
         if self._detachment is not None or not (goes_through_log(transaction) or sent is not None):
-            self._drop_early(ahead)
             self._commit_locally(transaction, name)
             return
         token = name or self._process + next(self._tokens).to_bytes(8, "big")
-        command, ahead, large = self._prepare_entry(token, transaction, sent, locks, ahead)
+        command, large = self._prepare_entry(token, transaction, sent)
         repeats = False
         try:
             if transaction.is_open and locks is not None:
@@ -539,14 +546,9 @@ class Replication:
                 large.close()
         self._settle(token, committed=not isinstance(outcome, Error))
         if isinstance(outcome, Error):
-            self._drop_early(ahead)  # an entry that has lost its locks does not reach its parts
             if not repeats:
                 raise outcome
             self._commit(transaction, sent, attempt + 1)
-
-    def _drop_early(self, ahead: early_data.SentAhead | None) -> None:
-        if self.log.early is not None:
-            self.log.early.drop(ahead)
 
     def _commit_locally(self, transaction: Transaction, name: bytes | None) -> None:
         if name is not None and commit_ids.is_bound(name) and transaction.has_writes:
@@ -562,14 +564,9 @@ class Replication:
         transaction.commit()
 
     def _prepare_entry(
-        self,
-        token: bytes,
-        transaction: Transaction,
-        sent: Sent | None,
-        locks: CommitLocks | None,
-        ahead: early_data.SentAhead | None,
-    ) -> tuple[bytes, early_data.SentAhead | None, ExitStack | None]:
-        """Return the command of a commit, its early data, and what a large one must close after its outcome."""
+        self, token: bytes, transaction: Transaction, sent: Sent | None
+    ) -> tuple[bytes, ExitStack | None]:
+        """Return the command of a commit, and what a large one must close after its outcome."""
         large = logged = None
         try:
             self.require_quorum()
@@ -583,21 +580,20 @@ class Replication:
             if self.storage is not None:
                 self._require_room(transaction, rows.estimated_size() if is_spilled else 0)
             if is_spilled:
-                prepared, command = self._prepare_staged(token, transaction, rows, ahead)
+                prepared, command = self._prepare_staged(token, transaction, rows)
             else:
                 if transaction.has_spilled:
                     work = partial(prepare_on_origin, self._engine, transaction, transaction.online_builder())
                     run_cancellable(transaction, work)
                 prepared = self._prepare(token, transaction)
-                command = self._command_of(token, prepared, transaction, ahead)
-            command = self._complete_command(token, prepared, command, sent, logged, is_long)
+                command = transaction_command(token, prepared, transaction.builds)
+            command = self._complete_command(token, transaction, prepared, command, sent, logged, is_long)
             if transaction.stream_events is not None:
                 command = with_event_key(transaction.stream_events.key, command)
-            return command, ahead, large
+            return command, large
         except BaseException:  # an interrupt too: nothing has been proposed
             transaction.rollback()
             self._settle(token, committed=False)
-            self._drop_early(ahead)
             if large is not None:
                 large.close()
             raise
@@ -613,6 +609,7 @@ class Replication:
     def _complete_command(
         self,
         token: bytes,
+        transaction: Transaction,
         prepared: PreparedCommit,
         command: bytes,
         sent: Sent | None,
@@ -633,6 +630,8 @@ class Replication:
             if logged is not None and (redo := self._engine.redo) is not None:  # for the record of the outcome
                 logged.enter_context(redo.parts_ahead(prepared.kept_changes, self._engine.commit_lock))
             command = with_local_writes(self._take_place(token), token, command)
+        if (early := self.early) is not None:
+            command = early.abridge(transaction, token, prepared.write_set, command)
         # A stage also tells every node to expect a long entry (R19).
         if is_long or len(command) > ENTRY_BYTES:
             command = self._stages.shorten(token, command)
@@ -658,19 +657,10 @@ class Replication:
                 size + sum(len(one.packed) for one in self._prepared.copy().values() if one is not prepared)
             )
 
-    def _command_of(
-        self, token: bytes, prepared: PreparedCommit, transaction: Transaction, ahead: early_data.SentAhead | None
-    ) -> bytes:
-        if ahead is not None and prepared.definitions is None and ahead.arrived():
-            return codec.pack(ahead.command(token, prepared.write_set))
-        self._drop_early(ahead)
-        return transaction_command(token, prepared, transaction.builds)
-
     def _prepare_staged(
-        self, token: bytes, transaction: Transaction, rows: OutgoingRows, ahead: early_data.SentAhead | None
+        self, token: bytes, transaction: Transaction, rows: OutgoingRows
     ) -> tuple[PreparedCommit, bytes]:
         """The parts precede the origin's checks, so that few entries lie between those and certification."""
-        self._drop_early(ahead)
 
         def send_and_prepare() -> None:
             self._stages.send_rows(token, transaction, rows)

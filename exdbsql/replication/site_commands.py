@@ -62,7 +62,7 @@ class SiteCommands(Confinement):
 
     def has_confidential_state(self) -> bool:
         """Below feature level 6, a snapshot has the parts of unfinished large commits. This is rare, so any level waits."""
-        return any(stage.may_have_verifier for stage in self._machine.stages.by_id.copy().values())
+        return any(stage.may_have_verifier for stage in self._machine.stages.committing())
 
     def snapshot_for(self, site: int) -> Iterator[bytes] | None:
         """See Confinement."""

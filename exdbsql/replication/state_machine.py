@@ -10,6 +10,8 @@ A command is the byte "T" followed by a token and a write set, or one of these m
   feature level 2, earlier releases logged its text (:mod:`exdbsql.engine.upgrade.text_ddl`).
 - ``["staged", token, resolved DDL or b"", write set, outlines, stage id, number of parts]``: a transaction whose rows
   went ahead (:mod:`exdbsql.replication.large.staged_rows`).
+- ``["part" | "drop parts", ...]``: values that DDL has computed (:mod:`exdbsql.replication.large.value_parts`).
+- ``["commit of parts", ...]``: a transaction of an earlier release (:mod:`exdbsql.engine.upgrade.early_commits`).
 - ``["notify", database, pid, channels and payloads, command]``: a transaction that sends notifications if it commits.
 - ``["take" | "set" | "return" | "ranges", ...]``: sequence operations (:mod:`exdbsql.replication.logged_sequences`).
 - ``["assign" | "abort" | "count" | "sweep", ...]``: changes of system tables (:mod:`exdbsql.engine.txn.system.commands`).
@@ -49,7 +51,7 @@ from exdbsql.engine.txn.certifying.history_summary import TABLE_BYTES
 from exdbsql.engine.txn.certifying.write_set import WriteSet
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.system import commands as system_commands
-from exdbsql.engine.upgrade import levels, text_ddl
+from exdbsql.engine.upgrade import early_commits, levels, text_ddl
 from exdbsql.replication import commit_ids, logged_sequences
 from exdbsql.replication.command_forms import (
     NOTIFY,
@@ -67,17 +69,19 @@ from exdbsql.replication.durability.node_local_writes import OWN_PART, LocalWrit
 from exdbsql.replication.durability.node_storage import NodeStorage
 from exdbsql.replication.event_keys import EVENT_KEY, split_event_key
 from exdbsql.replication.incoming_state import SNAPSHOT, IncomingState
-from exdbsql.replication.large import early_data, preparations
+from exdbsql.replication.large import preparations, value_parts
 from exdbsql.replication.large.large_rows import in_pieces
 from exdbsql.replication.large.staged_rows import IncomingRows, OutgoingRows, add_staged_rows
 from exdbsql.replication.large.stages import (
     DISCARD,
     JOIN,
     PART,
+    SPLICE,
     STAGING,
     Stage,
     Stages,
     discarded_conflict,
+    is_early,
     part_has_verifier,
 )
 from exdbsql.replication.peers.backup_marks import MARK, BackupMarks
@@ -111,14 +115,13 @@ class ReplicatedStateMachine:
         starting: the storage during recovery, then None.
         level: the feature level at the applied position.
         has_failed: whether an entry could not be applied.
-        early: the rows that this node sent before committing, or None.
         broker: receives the notifications of committed transactions in log order.
         relay_prefix: begins the tokens of entries whose notifications this process has delivered already.
         named: the IDs of recent commits.
         backup_marks: the snapshots of backups of all nodes.
         stages: the parts of large commits.
         site_log: the entries as confined sites get them, or None below feature level 6.
-        own_stages: by stage id, the tokens of this process's unfinished commits.
+        own_stages: by stage id, the tokens under which this process keeps stages open.
         check_ranges: called after a change that may require new sequence ranges.
         watch_ids: called after a change that may have assigned transaction IDs.
         stop_serving: called when damage has made the replicated tables unusable.
@@ -135,7 +138,6 @@ class ReplicatedStateMachine:
     ) -> None:
         self.starting = storage
         self.has_failed = False
-        self.early: early_data.EarlyData | None = None
         self.named = commit_ids.CommitRegistry()
         self.broker = NotificationBroker()
         self.relay_prefix = commit_ids.new_process()
@@ -156,7 +158,7 @@ class ReplicatedStateMachine:
         self._prepared = prepared
         self._kept = kept
         self._storage = storage
-        self._parts = early_data.Parts()
+        self._parts = value_parts.Parts()
         self._local_write_tokens = LocalWriteTokens()
         self._max_rows, self._max_bytes = 0, 0
         self.level, self._knows_level = 0, False
@@ -306,24 +308,20 @@ class ReplicatedStateMachine:
                     return self._apply_commit(index, origin, token, apply)
             case [str(kind), int(fate), bytes(ddl), bytes(data)] if kind == RESULT:
                 return self._apply_result(index, origin, fate, ddl, data)
-            case [str(kind), bytes(ahead), bytes(data)] if kind == early_data.PART:
+            case [str(kind), bytes(ahead), bytes(data)] if kind == value_parts.PART:
                 return self._parts.add(index, ahead, data)
-            case [str(kind), bytes(ahead)] if kind == early_data.DROP:
+            case [str(kind), bytes(ahead)] if kind == value_parts.DROP:
                 return self._parts.drop(ahead)
-            case [str(kind), bytes(token), bytes(ahead), int(count), list(taken_back), bytes(data)] if (
-                kind == early_data.COMMIT
+            case [str(kind), bytes(token), bytes(ahead), int(count), list(withdrawn), bytes(data)] if (
+                kind == early_commits.COMMIT
             ):
                 parts = self._parts.take(ahead, count)
                 if isinstance(parts, Error):
                     return parts
                 self._weigh(index, len(data) + sum(map(len, parts)))
-                whole = None if self.early is None else self.early.own(ahead, taken_back, data)
-                if whole is None:
-                    whole = early_data.put_together(parts, taken_back, WriteSet.from_bytes(data))
-                if (late := self.named.refusal(token, origin.incarnation)) is not None:
-                    return late
-                prepared = self._take_prepared(token)
-                return self._noted(index, token, self._engine.apply_write_set(index, origin.node_id, whole, prepared))
+                whole = early_commits.put_together(parts, withdrawn, WriteSet.from_bytes(data))
+                apply = partial(self._engine.apply_write_set, index, origin.node_id, whole)
+                return self._apply_commit(index, origin, token, apply)
             case [str(kind), bytes(name), int(node_id), int(incarnation), list(over)] if kind == CLOSE:
                 self.named.close(name, (node_id, incarnation), over)
                 return Part()
@@ -365,7 +363,7 @@ class ReplicatedStateMachine:
         given = tables_for_sites(self._engine, self._node_id).get(self._node_id, ())
         chunks = export_replicated(self._engine, self._max_rows, self._max_bytes, given=given)
         with_room(partial(self._engine.import_replicated, chunks))
-        self._parts, self.stages = early_data.Parts(), Stages(self._engine)
+        self._parts, self.stages = value_parts.Parts(), Stages(self._engine)
         if self._storage is not None:
             self._storage.request_checkpoint_later()  # It replaces the files that have the rows.
 
@@ -416,7 +414,7 @@ class ReplicatedStateMachine:
         match command:
             case [str(kind), bytes(stage_id), int(number), bytes(data)] if kind == PART:
                 stage = self.stages.add(origin.node_id, stage_id, number, data)
-                if stage is not None and stage_id not in self.own_stages:
+                if stage is not None and stage_id not in self.own_stages and not is_early(stage_id):
                     with_room(partial(self._rows_of(stage).decode_some, stage))
                 return Part()
             case [str(kind), bytes(stage_id)] if kind == DISCARD:
@@ -426,6 +424,9 @@ class ReplicatedStateMachine:
                 if (stage := self.stages.take(stage_id, count)) is None:
                     return discarded_conflict()
                 return self._apply(index, origin, b"".join(map(stage.part, range(count))))
+            case [str(kind), bytes(stage_id), list(pieces)] if kind == SPLICE:
+                spliced = self.stages.splice(stage_id, pieces)
+                return discarded_conflict() if spliced is None else self._apply(index, origin, spliced)
         raise ProtocolError("invalid command for a staged commit")
 
     def _staged_write_set(self, rest: bytes, outlines: list[Any], stage_id: bytes, count: int) -> WriteSet | None:
@@ -442,7 +443,7 @@ class ReplicatedStateMachine:
 
     def has_stages(self, besides: int = 0) -> bool:
         """Whether more than so many large commits are under way. One counts until its last entry has been applied."""
-        return len(self.stages.by_id) + self._closing_stages > besides
+        return len(self.stages.committing()) + self._closing_stages > besides
 
     def expects_long(self) -> bool:
         """Whether even a short entry may take long, because it ends or awaits a large commit or a table's move."""
@@ -508,7 +509,7 @@ class ReplicatedStateMachine:
     def site_snapshot(self, site: int) -> Iterator[bytes]:
         """The part of the state that a confined site may have. It certifies nothing, so it needs no parts or history."""
         given = tables_for_sites(self._engine, site).get(site, ())
-        beside = itertools.chain(early_data.Parts().chunks(), self.named.chunks(), (self._local_write_tokens.chunk(),))
+        beside = itertools.chain(value_parts.Parts().chunks(), self.named.chunks(), (self._local_write_tokens.chunk(),))
         tables = export_replicated(self._engine, self._max_rows, self._max_bytes, by_column=True, given=given)
         return self._reported(in_pieces(itertools.chain(beside, tables)))
 
@@ -546,7 +547,7 @@ class ReplicatedStateMachine:
         chunks = chunks if self.starting is None else self.starting.restoring(chunks)
         state = IncomingState.of(self._engine, chunks, is_local=self.starting is not None)
         records, tables = iter(state.records), state.tables
-        parts = early_data.Parts.from_chunks(records)
+        parts = value_parts.Parts.from_chunks(records)
         named = self.named.after(records)
         local_write_tokens = LocalWriteTokens.from_chunk(next(records, b""))
         if next(records, None) is not None:
@@ -650,7 +651,7 @@ def has_verifier(command: bytes) -> bool:
                 return has_verifier(inner)
             case [str(kind), _, bytes(ddl), *_] if kind in (RESOLVED, _STAGED):
                 return contains_verifier(ddl)
-            case [early_data.PART | early_data.COMMIT, *_]:
+            case [value_parts.PART | early_commits.COMMIT, *_]:
                 return False
     return True
 

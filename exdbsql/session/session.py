@@ -143,7 +143,7 @@ class Session:
         self.coordination: SessionCoordination = locks
         block = TransactionBlock(database.engine, self.settings, locks, in_cluster=in_cluster)
         self.block: TransactionBlock = block
-        block.early = None if database.replication is None else database.replication.log.early
+        block.early = None if database.replication is None else database.replication.early
         guard = self._guard = ConcurrencyGuard(block, self.cancellation, in_cluster=in_cluster)
         self.consistency: Consistency = Consistency(database, block, guard)
         plans = SessionPlans(database, self.settings, block, guard, self.notice)

@@ -22,10 +22,10 @@ from exdbsql.engine.mvcc.memory.staged_rows import StagedRows
 from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.txn.certifying import history_summary
 from exdbsql.engine.txn.large.spilling import spill_table
-from exdbsql.replication.large import large_rows, staged_rows
+from exdbsql.replication.large import early_rows, large_rows, staged_rows
 from exdbsql.replication.large.preparations import staged_plan_of
-from exdbsql.replication.large.stage_sender import slices_of
-from exdbsql.replication.large.stages import DISCARD, JOIN, PART, STAGING, staging_command
+from exdbsql.replication.large.stage_sender import OutgoingStage, parts_of
+from exdbsql.replication.large.stages import DISCARD, JOIN, PART, SPLICE, STAGING, Stages, staging_command
 from exdbsql.replication.state_machine import staged_command, transaction_command
 from exdbsql.schema.errors import Error
 from logged_ddl import execute_ddl
@@ -122,7 +122,7 @@ class StagingMachine(SummaryMachine):
         elif (last := super()._commit(transaction)) is None or self._rng.random() < 0.85:
             return last
         else:
-            parts = list(slices_of(last))
+            parts = list(parts_of(last))
             last = staging_command(JOIN, stage_id, len(parts))
         first, *rest = [staging_command(PART, stage_id, *part) for part in enumerate(parts)]
         self._rng.shuffle(rest)
@@ -134,7 +134,7 @@ class StagingMachine(SummaryMachine):
 
     def _is_transaction(self, command):
         self.staged_commits += command[2:8] == b"staged"
-        return command[:1] != STAGING or command[3:7] == JOIN.encode()
+        return command[:1] != STAGING or command[3:].startswith((JOIN.encode(), SPLICE.encode()))
 
     def digest(self):
         """The open stages belong to the replicated state."""
@@ -251,6 +251,70 @@ class RepeatingMachine(StagingMachine):
         self.repeated += 1
 
 
+class EarlyMachine(StagingMachine):
+    """Each statement sends its rows early. Parts get lost, and later statements or a rollback outdate them.
+
+    The machine stands in for its `StageSender`. Every node must apply the very command that the origin has abridged.
+    """
+
+    schema = StagingMachine.schema + "CREATE TABLE note (id int PRIMARY KEY, n int);"
+    spliced_commits = 0
+
+    def __init__(self, node_id):
+        super().__init__(node_id)
+        log = self.replication.log
+        self._early, self._apply, log._apply = early_rows.EarlyRows(self, log, lambda: True), log._apply, self._checked
+
+    def _note(self, transaction, rng):
+        first = rng.getrandbits(24)
+        for step in range(3):
+            mark = transaction.savepoint()
+            self._run(transaction, f"INSERT INTO note SELECT {first + 2 * step} + i, 0 FROM generate_series(0, 1) i")
+            if change := rng.choice(("", "", "UPDATE note SET n = 1", "UPDATE note SET id = -id", "DELETE FROM note")):
+                self._run(transaction, f"{change} WHERE id = {first + rng.randrange(4)}")
+            if rng.random() < 0.3:
+                transaction.rollback_to(mark)
+
+    def _run(self, transaction, text):
+        result = super()._run(transaction, text)
+        self._early.after_statement(transaction)
+        return result
+
+    def open_early(self):
+        return OutgoingStage(self._rng.randbytes(17), None, 0)
+
+    def append(self, stage, parts, check):
+        for data in parts:
+            if self._rng.random() < 0.9:
+                self._unsent.append(staging_command(PART, stage.id, stage.count, data))
+            stage.count += 1
+
+    def finish(self, stage):
+        """The commit must do with the parts that have arrived."""
+
+    def commands_for(self, work, rng):
+        """Commit the transaction of the last call, and send the parts of a new one."""
+        self._rng, self._works = rng, lambda: (self._note, getattr(self, work))
+        last = self._commit(self._open.pop()) if self._open else None
+        self._open += filter(None, [self._work(rng)])
+        del self._works
+        parts, self._unsent = self._unsent, []
+        return [last, *parts] if last else parts
+
+    def _commit(self, transaction):
+        if (command := SummaryMachine._commit(self, transaction)) is None:
+            return None
+        abridged = self._early.abridge(transaction, b"", self._prepared[-1].write_set, command)
+        self._board.add(command)
+        return abridged
+
+    def _checked(self, index, origin, command):
+        assert command[:1] == STAGING or command in self._board, "no origin has encoded this command"
+        result = self._apply(index, origin, command)
+        type(self).spliced_commits += result is None and command[3:].startswith(SPLICE.encode())
+        return result
+
+
 class RivalWorld(World):
     """Now and then, all nodes commit the same kind of work at once."""
 
@@ -317,6 +381,32 @@ def test_a_repeated_commit_hides_no_conflict(seeds):
 def test_a_repeated_commit_that_has_lost_its_snapshot_is_found(monkeypatch):
     monkeypatch.setattr(RepeatingMachine, "_repeat", lambda self, txn: (txn.move_snapshot(), self._aborted.append(txn)))
     assert first_failure(range(20), lambda replica: None, RepeatingMachine, (1, 1, 1), "accounts' sum", kind=RivalWorld)
+
+
+@pytest.fixture
+def early_machine(monkeypatch):
+    monkeypatch.setattr(early_rows, "FROM_ROWS", 2)
+    return type("EarlyMachine", (EarlyMachine,), {"_board": set()})
+
+
+@pytest.mark.parametrize("seeds", SEEDS[1:])
+def test_early_rows_change_no_command(early_machine, seeds):
+    for seed in seeds:
+        run_seed(seed, machine=early_machine, ranks=(1, 1, 1), disks=seed % 2 == 1, kind=RivalWorld)
+    assert early_machine.spliced_commits
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize(
+    ("target", "broken"),
+    [
+        ("splice", lambda stages, stage_id, pieces, splice=Stages.splice: splice(stages, stage_id, pieces[1:])),
+        ("chunks", lambda *_, is_local: iter(())),
+    ],
+)
+def test_a_broken_early_stage_is_found(monkeypatch, early_machine, target, broken):
+    monkeypatch.setattr(Stages, target, broken)
+    assert first_failure(range(10), lambda replica: None, early_machine, ranks=(1, 1, 1), kind=RivalWorld) is not None
 
 
 def test_a_preparation_stops_waiting_for_a_stage_that_is_gone():

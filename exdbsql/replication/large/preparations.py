@@ -1,6 +1,6 @@
 """Prepares DDL on large tables and large writes, so that the commit itself is short on every node (R15).
 
-1. The origin resolves the DDL, and appends its computed values to the log as parts (:mod:`.early_data`).
+1. The origin resolves the DDL, and appends its computed values to the log as parts (:mod:`.value_parts`).
 2. It announces the rest as a *plan* (:mod:`.peer_builds`), and all nodes prepare it (:mod:`exdbsql.engine.builds`).
 3. The entry names the preparation, and says how many chunks of computed values each table has in the parts.
 
@@ -39,8 +39,9 @@ from exdbsql.engine.txn.certifying.write_set import WriteSet, write_set_of
 from exdbsql.engine.txn.commits import changes_of, split_by_kind
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.waivers import waivers_of
-from exdbsql.replication.large import early_data
+from exdbsql.replication.large import large_rows, value_parts
 from exdbsql.replication.large.peer_builds import FAILURES, POLL_S, Announcement, AppliedLog, log
+from exdbsql.replication.large.sending import Sender, Sending
 from exdbsql.replication.large.staged_rows import without_spilled_rows
 from exdbsql.schema.errors import ConflictError, Error, ProtocolError
 from exdbsql.schema.model.objects.table import REPLICATED
@@ -155,23 +156,23 @@ def _write_values(engine: Engine, redo: Redo, builds: Builds, resolved: Resolved
             return
 
 
-def send_values(sender: early_data.Sender, builds: Builds, resolved: ResolvedDdl) -> Ahead:
+def send_values(sender: Sender, builds: Builds, resolved: ResolvedDdl) -> Ahead:
     """Append the computed values to the log, and wait until they are applied. The entry carries the others."""
     ahead: dict[int, list[bytes]] = {}
-    sendings: list[early_data.Sending] = []
+    sendings: list[Sending] = []
     size = 0
     if not _has_many_values(resolved):
         return ahead
     for change in resolved.tables:
         chunks = chunks_of(change)
         for number, chunk in enumerate(chunks):
-            if (size := size + len(chunk)) > early_data.SENT_BYTES or early_data.is_long(chunk):
+            if (size := size + len(chunk)) > value_parts.SENT_BYTES or len(chunk) > large_rows.LONG_BYTES:
                 break
             if not sendings:
-                builds.on_close.append(partial(sender.send_ahead, pack([early_data.DROP, builds.key])))
+                builds.on_close.append(partial(sender.send_ahead, pack([value_parts.DROP, builds.key])))
             elif len(sendings) >= WAITING_PARTS and not _has_arrived(sendings[-WAITING_PARTS]):
                 return {}
-            sendings.append(sender.send_ahead(pack([early_data.PART, builds.key, chunk])))
+            sendings.append(sender.send_ahead(pack([value_parts.PART, builds.key, chunk])))
             ahead.setdefault(change.table_id, []).append(chunk)
             builds.job.report("sending new values", *_in_rows(change, number, len(chunks)))
     return ahead if all(map(_has_arrived, sendings)) else {}
@@ -182,7 +183,7 @@ def _in_rows(change: TableChange, done: int, total: int) -> tuple[int, int]:
     return rows * done // total, rows
 
 
-def _has_arrived(sending: early_data.Sending) -> bool:
+def _has_arrived(sending: Sending) -> bool:
     while not sending.wait(POLL_S):
         give_way()
     return not isinstance(sending.result, Exception)
@@ -203,7 +204,7 @@ def staged_plan_of(transaction: Transaction, resolved: ResolvedDdl | None, stage
 
 def prepare_plan(
     engine: Engine,
-    parts: early_data.Parts,
+    parts: value_parts.Parts,
     rows_of: Callable[[bytes, int], Mapping[int, Writes]],
     plan: bytes,
     builder: OnlineBuilder,

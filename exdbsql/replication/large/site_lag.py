@@ -9,7 +9,7 @@ from time import monotonic, sleep
 from typing import Any, Final, NamedTuple
 
 from exdbsql.cluster.host.peer_calls import PeerService
-from exdbsql.replication.large.early_data import Sending
+from exdbsql.replication.large.sending import Sending
 from exdbsql.schema.threads.preemption import blocking
 
 LAG_S: Final = 2.0

@@ -4,19 +4,28 @@ The origin waits for the healthy members after every `LAG_PARTS` parts, and afte
 committed. It waits for sites at the same points, but only for a limited time (:mod:`.site_lag`).
 """
 
-import secrets
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
+from dataclasses import dataclass, field
+from itertools import chain
 from time import monotonic
 from typing import Any, Final, Protocol
 
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.replication.large.early_data import Sending
 from exdbsql.replication.large.large_rows import check_rows, in_pieces, row_limit
+from exdbsql.replication.large.sending import Sending
 from exdbsql.replication.large.site_lag import LAG_S, SiteLag
 from exdbsql.replication.large.staged_rows import OutgoingRows
-from exdbsql.replication.large.stages import DISCARD, JOIN, PART, Stages, discarded_conflict, staging_command
+from exdbsql.replication.large.stages import (
+    DISCARD,
+    JOIN,
+    PART,
+    Stages,
+    discarded_conflict,
+    new_stage_id,
+    staging_command,
+)
 from exdbsql.schema.errors import ClusterError, CommitOutcomeUnknownError, Error, NoQuorumError
 from exdbsql.schema.threads.preemption import blocking, give_way
 
@@ -45,6 +54,24 @@ class AppliedLog(Protocol):
     @property
     def position(self) -> int:
         """The log position of the last applied commit or part."""
+
+
+@dataclass(slots=True)
+class OutgoingStage:
+    """A stage on its origin.
+
+    Attributes:
+        sites: limits and records the waits for sites.
+        window: the origin waits when so many parts are under way.
+        count: the number of parts that it has proposed.
+        waiting: the parts that it has yet to wait for.
+    """
+
+    id: bytes
+    sites: SiteLag
+    window: int
+    count: int = 0
+    waiting: deque[Sending] = field(default_factory=deque)
 
 
 class StageSender:
@@ -76,51 +103,66 @@ class StageSender:
     def _send(
         self, token: bytes, parts: Iterable[bytes], check: Callable[[], None], sites: SiteLag
     ) -> tuple[bytes, int]:
-        """Append parts to a new stage, and return its id and their number. It stays open until `release`.
+        """Fill a new stage for the commit `token`, and return its id and its number of parts. See `append`.
 
-        Args:
-            token: identifies the commit.
-            parts: in the order of their numbers.
-            check: called before each part and during waits. It raises an error to cancel the commit.
-            sites: limits and records the waits for sites.
+        The stage stays open until `release`.
 
         Raises:
             ConflictError: the stage was discarded.
             NoQuorumError, ClusterStoppedError: a part was not committed.
         """
-        stage_id, count, waiting = secrets.token_bytes(16), 0, deque[Sending]()
-        self._log.own_stages[stage_id], position = token, self._log.position
-        for number, data in enumerate(parts):
+        stage = OutgoingStage(new_stage_id(), sites, WAITING_PARTS)
+        self._log.own_stages[stage.id] = token
+        if (error := self.append(stage, parts, check) or self.finish(stage, check)) is not None:
+            raise error
+        return stage.id, stage.count
+
+    def open_early(self) -> OutgoingStage:
+        """Return an empty stage for a running transaction. Its id is also its token for `release`."""
+        # The keys and the rows of a statement are two parts, which travel during the next statement.
+        stage = OutgoingStage(new_stage_id(is_early=True), SiteLag(self.node), WAITING_PARTS + 1)
+        self._log.own_stages[stage.id] = stage.id
+        return stage
+
+    def append(self, stage: OutgoingStage, parts: Iterable[bytes], check: Callable[[], object]) -> Error | None:
+        """Propose parts. The last ones may still be under way afterwards. Return the error of one that has failed.
+
+        `check` is called before each part and during waits. It raises an error to cancel the sending.
+        """
+        waiting, position = stage.waiting, self._log.position
+        for data in parts:
             check()
-            waiting.append(self.node.send_ahead(staging_command(PART, stage_id, number, data)))
-            count += 1
-            if number == 0 or len(waiting) == WAITING_PARTS:
-                self._wait(stage_id, waiting.popleft(), check)
+            waiting.append(self.node.send_ahead(staging_command(PART, stage.id, stage.count, data)))
+            stage.count += 1
+            must_wait = stage.count == 1 or len(waiting) >= stage.window
+            if must_wait and (error := self._wait(stage.id, waiting.popleft(), check)) is not None:
+                return error
             # The commits of a member's clients also queue behind the parts that it has yet to apply.
-            if self._log.position != position or count % LAG_PARTS == 0:
+            if self._log.position != position or stage.count % LAG_PARTS == 0:
                 status = self.node.status()
-                members = status.awaited if count % LAG_PARTS else status.present
+                members = status.awaited if stage.count % LAG_PARTS else status.present
                 with suppress(ClusterError), blocking():
                     self.node.wait_applied_everywhere(LAG_S, members - status.sites)
-                sites.wait()
-        for sending in waiting:
-            self._wait(stage_id, sending, check)
-        return stage_id, count
+                stage.sites.wait()
+        return None
 
-    def _wait(self, stage_id: bytes, sending: Sending, check: Callable[[], None]) -> None:
+    def finish(self, stage: OutgoingStage, check: Callable[[], object] = bool) -> Error | None:
+        """Wait until this node has applied all parts. See `append`."""
+        return next(filter(None, (self._wait(stage.id, sending, check) for sending in stage.waiting)), None)
+
+    def _wait(self, stage_id: bytes, sending: Sending, check: Callable[[], object]) -> Error | None:
         with blocking():
             while not sending.wait(POLL_S):
                 check()
-        if isinstance(sending.result, CommitOutcomeUnknownError):  # that of the transaction is known
-            raise NoQuorumError("the cluster did not confirm the rows of this transaction, so it was rolled back")
+        if isinstance(sending.result, CommitOutcomeUnknownError):  # The outcome of the transaction is known.
+            return NoQuorumError("the cluster did not confirm the rows of this transaction, so it was rolled back")
         if isinstance(sending.result, Error):
-            raise sending.result
-        if stage_id not in self._log.stages.by_id:
-            raise discarded_conflict()
+            return sending.result
+        return None if stage_id in self._log.stages.by_id else discarded_conflict()
 
     def shorten(self, token: bytes, command: bytes) -> bytes:
         """Stage a long command, and return the short one that applies it. See `_send`."""
-        return staging_command(JOIN, *self._send(token, slices_of(command), lambda: None, SiteLag(self.node)))
+        return staging_command(JOIN, *self._send(token, parts_of(command), lambda: None, SiteLag(self.node)))
 
     def release(self, token: bytes) -> None:
         """Leave the stages of a finished commit to `discard_abandoned`, unless its entry has closed them."""
@@ -147,8 +189,11 @@ class StageSender:
                 self._discarding = self.node.send_ahead(staging_command(DISCARD, stage_id))
 
 
-def slices_of(command: bytes) -> Iterator[bytes]:
-    """Yield the parts of a long command. The empty first part says that they have no rows to decode."""
-    yield b""
-    for start in range(0, len(command), PART_BYTES):
-        yield command[start : start + PART_BYTES]
+def parts_of(command: bytes) -> Iterator[bytes]:
+    """Return the parts of a long command. The empty first part says that they have no rows to decode."""
+    return chain([b""], slices_of(command))
+
+
+def slices_of(data: bytes, start: int = 0) -> Iterator[bytes]:
+    """Return the bytes from `start` on, in slices of the size of a part."""
+    return (data[at : at + PART_BYTES] for at in range(start, len(data), PART_BYTES))

@@ -6,12 +6,15 @@ commands are the byte "S" followed by a msgpack list:
 - ``["part", id, number, bytes]``: part 0 opens the stage. Other parts may come in any order, and need an open stage.
 - ``["discard", id]``: any node may propose it at any time. A commit that lacks its stage aborts.
 - ``["join", id, count]``: the parts after the first are one long command, which is applied now.
+- ``["splice", id, pieces]``: the same for a command whose pieces are bytes or the numbers of parts. It needs feature
+  level 6, and only those parts (:mod:`.early_rows`).
 
 :mod:`.staged_rows` describes the stages that have rows, and :mod:`.stage_sender` their origin.
 """
 
+import secrets
 from collections.abc import Iterator
-from typing import Final
+from typing import Any, Final
 
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.disk.key_space import KeySpace
@@ -23,10 +26,12 @@ STAGING: Final = b"S"
 PART: Final = "part"
 DISCARD: Final = "discard"
 JOIN: Final = "join"
+SPLICE: Final = "splice"
 
 FEW_BYTES: Final = 1 << 20
 """A smaller stage opens no files, whose buffers would take more memory."""
 
+_ID_BYTES: Final = 16
 _SENT: Final = "staged part"
 _SAVED: Final = "saved stage"
 _NUMBER_BYTES: Final = 4
@@ -39,6 +44,16 @@ _REPLAY_PART_S: Final = 0.02
 def staging_command(*fields: object) -> bytes:
     """Encode one of the commands."""
     return STAGING + pack(fields)
+
+
+def new_stage_id(*, is_early: bool = False) -> bytes:
+    """Return a random ID, whose length tells whether the stage `is_early`."""
+    return secrets.token_bytes(_ID_BYTES + is_early)
+
+
+def is_early(stage_id: bytes) -> bool:
+    """Whether a stage was opened before its commit began. It can stay open for as long as a client is idle."""
+    return len(stage_id) > _ID_BYTES
 
 
 def part_has_verifier(part: bytes) -> bool:
@@ -127,6 +142,17 @@ class Stages:
         if stage is not None and stage.space is not None:
             self._engine.disk.work_s += len(stage.parts) * _REPLAY_PART_S
         return stage if stage is not None and len(stage.parts) == count == max(stage.parts) + 1 else None
+
+    def splice(self, stage_id: bytes, pieces: list[Any]) -> bytes | None:
+        """Close a stage, and return the command that has these pieces, or None if a part is missing."""
+        stage = self.by_id.pop(stage_id, None)
+        if stage is None or not all(type(one) is bytes or (type(one) is int and one in stage.parts) for one in pieces):
+            return None
+        return b"".join(stage.part(one) if type(one) is int else one for one in pieces)
+
+    def committing(self) -> list[Stage]:
+        """Return the stages that are not early. Any thread may call."""
+        return [stage for stage_id, stage in self.by_id.copy().items() if not is_early(stage_id)] if self.by_id else []
 
     def chunks(self, *, is_local: bool) -> Iterator[bytes]:
         """Return the chunks of a snapshot of this moment. Those of a local checkpoint refer to key spaces."""

@@ -17,7 +17,7 @@ from exdbsql.engine.ddl.discarded import report_discarded
 from exdbsql.engine.txn.altering.catalogs import PrivateCatalog
 from exdbsql.engine.txn.session_sequences import SessionValues
 from exdbsql.engine.txn.transaction import Savepoint, StartTimes, Transaction, initial_savepoint, with_deferral_of
-from exdbsql.replication.large.early_data import EarlyData
+from exdbsql.replication.large.early_rows import EarlyRows
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import OperationalError, ProgrammingError
 from exdbsql.schema.isolation.isolation_levels import SERIALIZABLE
@@ -107,7 +107,7 @@ class TransactionBlock:
         self._savepoints: list[NamedSavepoint] = []
         self.transaction: Transaction | None = None
         self.autocommitting = False
-        self.early: EarlyData | None = None
+        self.early: EarlyRows | None = None
         self.failed = False
         self.has_outer_statement: Callable[[], bool] = bool
         self.is_replaying = False
@@ -317,7 +317,7 @@ class TransactionBlock:
         """Roll back a transaction unless it has committed, and discard the rows that it has sent early."""
         transaction.rollback()
         if self.early is not None:
-            self.early.drop(self.early.take(transaction))
+            self.early.end(transaction)
         if transaction.catalog is not None or self.temporary.changed_by(transaction):
             report_discarded(self._engine, (transaction.catalog, transaction.temporary), (self.temporary.catalog,))
 

@@ -8,7 +8,7 @@ from exdbsql.engine.query.prepare import Planner
 from exdbsql.engine.txn.certifying.moved_rows import moved_keys
 from exdbsql.engine.txn.certifying.write_set import WriteSet, write_set_of
 from exdbsql.engine.txn.row_locks import changed_rows, follow_moves
-from exdbsql.replication.large.early_data import put_together
+from exdbsql.engine.upgrade.early_commits import put_together
 from exdbsql.schema.isolation.lock_modes import UPDATED
 from exdbsql.schema.types import codec
 

@@ -8,7 +8,8 @@ import pytest
 from exdbsql.cluster.state_machine import Origin, Part
 from exdbsql.database.database import Database
 from exdbsql.engine.txn.certifying.write_set import WriteSet
-from exdbsql.replication.large.early_data import COMMIT, PART
+from exdbsql.engine.upgrade.early_commits import COMMIT
+from exdbsql.replication.large.value_parts import PART
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.types import codec
 

@@ -181,7 +181,7 @@ def test_a_site_that_returns_is_asked_again(monkeypatch):
 @pytest.mark.parametrize(("others_commit", "waits"), [(False, 2), (True, 2 * LAG_PARTS)])
 def test_a_stage_waits_after_each_part_only_beside_other_commits(others_commit, waits):
     sender, sites = stage_sender.StageSender(log := MagicMock(position=0)), Mock()
-    sender.node, sender._wait = MagicMock(), Mock()
+    sender.node, sender._wait = MagicMock(), Mock(return_value=None)
     sender._send(b"token", [b"part"] * 2 * LAG_PARTS, lambda: setattr(log, "position", int(others_commit)), sites)
     assert sites.wait.call_count == waits
 

@@ -16,7 +16,7 @@ from exdbsql.engine.ddl.resolution import resolve
 from exdbsql.engine.mvcc.moves import is_settled
 from exdbsql.engine.txn.commits import changes_of
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.replication.large import early_data, preparations
+from exdbsql.replication.large import preparations, value_parts
 from exdbsql.replication.state_machine import transaction_command
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error
@@ -123,7 +123,7 @@ class BuildMachine(DefinitionMachine):
         return transaction_command(token, prepared, transaction.builds)
 
     def apply(self, index, origin, command):
-        if command[:1] != b"T" and codec.unpack(command)[0] in (early_data.PART, early_data.DROP):
+        if command[:1] != b"T" and codec.unpack(command)[0] in (value_parts.PART, value_parts.DROP):
             self.effective -= 1  # these are no transactions
         result = super().apply(index, origin, command)
         self._move(Random(-index * 8 - self.node_id))
