@@ -19,17 +19,6 @@ COMMIT: Final = "commit of parts"
 
 def put_together(parts: list[bytes], withdrawn: list[Any], rest: WriteSet) -> WriteSet:
     """Return the whole write set of a commit. Raises ProtocolError."""
-    tables = _read_parts(parts, withdrawn)
-    whole = []
-    for writes in rest.tables:
-        rows = tables.pop(writes.table_id, {})
-        rows.update(writes.rows)
-        whole.append(TableWrites(writes.table_id, writes.shape, with_origins_of(writes.rows, rows), writes.keys))
-    return WriteSet(rest.snapshot_position, tuple(whole), rest.read_set, rest.waivers, rest.stamp)
-
-
-def _read_parts(parts: list[bytes], withdrawn: list[Any]) -> dict[int, dict[Key, Row | None]]:
-    """Return the rows of the parts by table, without the withdrawn ones. Raises ProtocolError."""
     tables: dict[int, dict[Key, Row | None]] = {}
     try:
         for data in parts:
@@ -40,4 +29,9 @@ def _read_parts(parts: list[bytes], withdrawn: list[Any]) -> dict[int, dict[Key,
                 tables.get(table_id, {}).pop(key, None)
     except (TypeError, ValueError) as problem:
         raise ProtocolError(f"invalid row data: {problem}") from problem
-    return tables
+    whole = []
+    for writes in rest.tables:
+        rows = tables.pop(writes.table_id, {})
+        rows.update(writes.rows)
+        whole.append(TableWrites(writes.table_id, writes.shape, with_origins_of(writes.rows, rows), writes.keys))
+    return WriteSet(rest.snapshot_position, tuple(whole), rest.read_set, rest.waivers, rest.stamp)

@@ -10,14 +10,14 @@ import logging
 from collections import deque
 from collections.abc import Callable
 from time import monotonic
-from typing import Final
+from typing import Any, Final
 
 from exdbsql.cluster.threads import fibers
+from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.common.notifications import LOST, QUEUE_SIZE, Sent, size_of
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.txn.certifying.write_set import WriteSet
 from exdbsql.engine.txn.commits import PreparedCommit
-from exdbsql.replication.large.sending import Sender, Sending
 from exdbsql.replication.state_machine import ReplicatedStateMachine, transaction_command, with_notifications
 from exdbsql.schema.errors import Error
 from exdbsql.schema.threads.locks import new_lock
@@ -41,12 +41,12 @@ class NotificationRelay:
         sender: returns the node, or None while it cannot commit.
     """
 
-    def __init__(self, machine: ReplicatedStateMachine, sender: Callable[[], Sender | None], engine: Engine) -> None:
+    def __init__(self, machine: ReplicatedStateMachine, sender: Callable[[], Any], engine: Engine) -> None:
         self._machine, self._sender, self._features = machine, sender, engine.features
         self._numbers = itertools.count()
-        self._pending: deque[tuple[Sending, Sent, int]] = deque()
+        self._pending: deque[tuple[Call, Sent, int]] = deque()
         self._size = 0
-        self._last: Sending | None = None
+        self._last: Call | None = None
         self._lost: dict[str, set[str]] = {}
         """By database, the channels whose listeners must still learn of a loss."""
         self._lock = new_lock()

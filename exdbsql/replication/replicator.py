@@ -62,7 +62,6 @@ from exdbsql.replication.large import large_rows, value_parts
 from exdbsql.replication.large.early_rows import EarlyRows
 from exdbsql.replication.large.peer_builds import BuildService
 from exdbsql.replication.large.preparations import Peers, prepare_on_all_nodes
-from exdbsql.replication.large.sending import Sender
 from exdbsql.replication.large.site_lag import LagService
 from exdbsql.replication.large.stage_sender import ENTRY_BYTES, StageSender
 from exdbsql.replication.large.staged_rows import OutgoingRows
@@ -495,7 +494,7 @@ class Replication:
         if self._detachment is None and not self.confined:
             self._relay.send(sent)
 
-    def _relaying_node(self) -> Sender | None:
+    def _relaying_node(self) -> Any:
         """The node, if it may send notifications. Before the first activation, they would make a new log look old."""
         is_member = self._detachment is None and self.node.feature_level >= LOWEST_LEVEL
         return self.node if is_member and self.node.can_commit() else None

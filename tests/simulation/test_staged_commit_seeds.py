@@ -24,7 +24,7 @@ from exdbsql.engine.txn.certifying import history_summary
 from exdbsql.engine.txn.large.spilling import spill_table
 from exdbsql.replication.large import early_rows, large_rows, staged_rows
 from exdbsql.replication.large.preparations import staged_plan_of
-from exdbsql.replication.large.stage_sender import OutgoingStage, parts_of
+from exdbsql.replication.large.stage_sender import OutgoingStage, slices_of
 from exdbsql.replication.large.stages import DISCARD, JOIN, PART, SPLICE, STAGING, Stages, staging_command
 from exdbsql.replication.state_machine import staged_command, transaction_command
 from exdbsql.schema.errors import Error
@@ -122,7 +122,7 @@ class StagingMachine(SummaryMachine):
         elif (last := super()._commit(transaction)) is None or self._rng.random() < 0.85:
             return last
         else:
-            parts = list(parts_of(last))
+            parts = [b"", *slices_of(last)]
             last = staging_command(JOIN, stage_id, len(parts))
         first, *rest = [staging_command(PART, stage_id, *part) for part in enumerate(parts)]
         self._rng.shuffle(rest)

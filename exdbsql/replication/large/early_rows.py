@@ -11,7 +11,7 @@ restores exactly this command. A part whose rows have changed since, or that the
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from itertools import batched, islice
-from typing import Any, Final
+from typing import Final
 
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.txn.certifying.write_set import WriteSet
@@ -43,13 +43,6 @@ class _SentTable:
     rows: list[int] = field(default_factory=list)
 
 
-@dataclass(slots=True)
-class _Sent:
-    stage: OutgoingStage
-    tables: dict[int, _SentTable] = field(default_factory=dict)
-    has_failed: bool = False
-
-
 class EarlyRows:
     """The early stages of this node's open transactions. One thread at a time may call for each transaction.
 
@@ -59,23 +52,22 @@ class EarlyRows:
 
     def __init__(self, sender: StageSender, log: AppliedLog, may_send: Callable[[], bool]) -> None:
         self._sender, self._log, self._may_send = sender, log, may_send
-        self._sent: dict[Transaction, _Sent] = {}
+        self._sent: dict[Transaction, tuple[OutgoingStage, dict[int, _SentTable]]] = {}
 
     def after_statement(self, transaction: Transaction) -> None:
-        """Send the new rows if there are enough. A cancellation is raised, and a failure only ends the sending."""
-        sent = self._sent.get(transaction)
+        """Send the new rows if there are enough. After a failure, the next call begins a new stage."""
+        stage, tables = self._sent.get(transaction, (None, {}))
         for store, overlay in transaction.by_table.items():
             if store.kind is not REPLICATED or not isinstance(writes := overlay.writes, dict):
                 continue  # The commit stages spilled rows in another form.
-            table = (sent and sent.tables.get(store.definition.id)) or _SentTable()
-            if (count := len(writes) - table.count) < FROM_ROWS + table.count // _SHARE:
-                continue
-            if (sent is not None and sent.has_failed) or not (self._has_room() and self._may_send()):
-                return
-            sent = self._sent[transaction] = sent or _Sent(self._sender.open_early())
-            sent.tables[store.definition.id], table.count = table, len(writes)
-            parts = self._parts(sent.stage, table, writes, count)
-            sent.has_failed = self._sender.append(sent.stage, parts, give_way) is not None
+            table = tables.get(store.definition.id) or _SentTable()
+            count = len(writes) - table.count
+            if count >= FROM_ROWS + table.count // _SHARE and self._has_room() and self._may_send():
+                stage = stage or self._sender.open_early()
+                self._sent[transaction], tables[store.definition.id], table.count = (stage, tables), table, len(writes)
+                if self._sender.append(stage, self._parts(stage, table, writes, count), give_way) is not None:
+                    self.end(transaction)
+                    return
 
     def _has_room(self) -> bool:
         return sum(stage.size for stage in self._log.stages.by_id.copy().values()) < MOST_BYTES
@@ -84,11 +76,7 @@ class EarlyRows:
         self, stage: OutgoingStage, table: _SentTable, writes: dict[Key, Row | None], count: int
     ) -> Iterator[bytes]:
         """Yield the parts for the last `count` writes, and record their numbers."""
-        columns: list[tuple[list[int], Iterator[Any]]] = [
-            (table.keys, reversed(writes)),
-            (table.rows, reversed(writes.values())),
-        ]
-        for numbers, backwards in columns:
+        for numbers, backwards in (table.keys, reversed(writes)), (table.rows, reversed(writes.values())):
             for batch in batched(reversed([*islice(backwards, count)]), _ENCODED_ROWS, strict=False):
                 header_bytes = len(pack([None] * len(batch))) - len(batch)
                 for part in slices_of(pack(batch), header_bytes):
@@ -99,14 +87,14 @@ class EarlyRows:
 
     def abridge(self, transaction: Transaction, token: bytes, write_set: WriteSet, command: bytes) -> bytes:
         """Return a command that closes the transaction's stage and applies `command`, or `command` if no part fits."""
-        sent = self._sent.pop(transaction, None)
-        if sent is None:
+        outgoing, sent = self._sent.pop(transaction, (None, {}))
+        if outgoing is None:
             return command
-        self._log.own_stages[sent.stage.id] = token  # The stage now stays until the outcome of the commit.
-        self._sender.finish(sent.stage)
-        if (stage := self._log.stages.by_id.get(sent.stage.id)) is None:
+        self._log.own_stages[outgoing.id] = token  # The stage now stays until the outcome of the commit.
+        self._sender.finish(outgoing)
+        if (stage := self._log.stages.by_id.get(outgoing.id)) is None:
             return command
-        tables = filter(None, (sent.tables.get(table.table_id) for table in write_set.tables))
+        tables = filter(None, (sent.get(table.table_id) for table in write_set.tables))
         pieces: list[bytes | int] = []
         done = misses = 0
         for number in (one for table in tables for one in (*table.keys, *table.rows) if one in stage.parts):
@@ -115,12 +103,12 @@ class EarlyRows:
                 done = start + len(part)
             elif (misses := misses + 1) == MOST_MISSES:
                 break
-        return staging_command(SPLICE, sent.stage.id, [*pieces, command[done:]]) if pieces else command
+        return staging_command(SPLICE, outgoing.id, [*pieces, command[done:]]) if pieces else command
 
     def end(self, transaction: Transaction) -> None:
         """Let the stage of an ended transaction be discarded, unless its commit has taken it."""
         if (sent := self._sent.pop(transaction, None)) is not None:
-            self._sender.release(sent.stage.id)
+            self._sender.release(sent[0].id)
 
     def close(self) -> None:
         """Let all stages be discarded. Their transactions can still commit."""

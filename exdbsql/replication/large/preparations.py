@@ -19,6 +19,7 @@ from itertools import chain
 from time import monotonic, sleep
 from typing import Any, Final, NamedTuple
 
+from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.engine.builds.builder import Builds, OnlineBuilder
 from exdbsql.engine.bulk.preparation import prepare_bulk, written_by
 from exdbsql.engine.database import Database as Engine
@@ -41,7 +42,6 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.waivers import waivers_of
 from exdbsql.replication.large import large_rows, value_parts
 from exdbsql.replication.large.peer_builds import FAILURES, POLL_S, Announcement, AppliedLog, log
-from exdbsql.replication.large.sending import Sender, Sending
 from exdbsql.replication.large.staged_rows import without_spilled_rows
 from exdbsql.schema.errors import ConflictError, Error, ProtocolError
 from exdbsql.schema.model.objects.table import REPLICATED
@@ -156,10 +156,10 @@ def _write_values(engine: Engine, redo: Redo, builds: Builds, resolved: Resolved
             return
 
 
-def send_values(sender: Sender, builds: Builds, resolved: ResolvedDdl) -> Ahead:
+def send_values(node: Any, builds: Builds, resolved: ResolvedDdl) -> Ahead:
     """Append the computed values to the log, and wait until they are applied. The entry carries the others."""
     ahead: dict[int, list[bytes]] = {}
-    sendings: list[Sending] = []
+    sendings: list[Call] = []
     size = 0
     if not _has_many_values(resolved):
         return ahead
@@ -169,10 +169,10 @@ def send_values(sender: Sender, builds: Builds, resolved: ResolvedDdl) -> Ahead:
             if (size := size + len(chunk)) > value_parts.SENT_BYTES or len(chunk) > large_rows.LONG_BYTES:
                 break
             if not sendings:
-                builds.on_close.append(partial(sender.send_ahead, pack([value_parts.DROP, builds.key])))
+                builds.on_close.append(partial(node.send_ahead, pack([value_parts.DROP, builds.key])))
             elif len(sendings) >= WAITING_PARTS and not _has_arrived(sendings[-WAITING_PARTS]):
                 return {}
-            sendings.append(sender.send_ahead(pack([value_parts.PART, builds.key, chunk])))
+            sendings.append(node.send_ahead(pack([value_parts.PART, builds.key, chunk])))
             ahead.setdefault(change.table_id, []).append(chunk)
             builds.job.report("sending new values", *_in_rows(change, number, len(chunks)))
     return ahead if all(map(_has_arrived, sendings)) else {}
@@ -183,7 +183,7 @@ def _in_rows(change: TableChange, done: int, total: int) -> tuple[int, int]:
     return rows * done // total, rows
 
 
-def _has_arrived(sending: Sending) -> bool:
+def _has_arrived(sending: Call) -> bool:
     while not sending.wait(POLL_S):
         give_way()
     return not isinstance(sending.result, Exception)

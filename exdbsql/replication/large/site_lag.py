@@ -9,7 +9,7 @@ from time import monotonic, sleep
 from typing import Any, Final, NamedTuple
 
 from exdbsql.cluster.host.peer_calls import PeerService
-from exdbsql.replication.large.sending import Sending
+from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.schema.threads.preemption import blocking
 
 LAG_S: Final = 2.0
@@ -26,7 +26,7 @@ _LAGGING: Final = "lagging sites"
 class _Question(NamedTuple):
     position: int
     asked_at: float
-    answer: Sending
+    answer: Call
 
 
 class LagService:

@@ -4,6 +4,7 @@ The origin waits for the healthy members after every `LAG_PARTS` parts, and afte
 committed. It waits for sites at the same points, but only for a limited time (:mod:`.site_lag`).
 """
 
+import secrets
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
@@ -12,20 +13,12 @@ from itertools import chain
 from time import monotonic
 from typing import Any, Final, Protocol
 
+from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.replication.large.large_rows import check_rows, in_pieces, row_limit
-from exdbsql.replication.large.sending import Sending
 from exdbsql.replication.large.site_lag import LAG_S, SiteLag
 from exdbsql.replication.large.staged_rows import OutgoingRows
-from exdbsql.replication.large.stages import (
-    DISCARD,
-    JOIN,
-    PART,
-    Stages,
-    discarded_conflict,
-    new_stage_id,
-    staging_command,
-)
+from exdbsql.replication.large.stages import DISCARD, ID_BYTES, JOIN, PART, Stages, discarded_conflict, staging_command
 from exdbsql.schema.errors import ClusterError, CommitOutcomeUnknownError, Error, NoQuorumError
 from exdbsql.schema.threads.preemption import blocking, give_way
 
@@ -34,7 +27,7 @@ ENTRY_BYTES: Final = 4 << 20
 PART_BYTES: Final = 256 << 10
 
 WAITING_PARTS: Final = 2
-"""Other commits queue behind at most this many parts of one stage."""
+"""Other commits queue behind at most this many parts of one stage, or one more of an early stage."""
 
 LAG_PARTS: Final = 16
 """After so many parts, the origin waits for the slowest member, which could otherwise need a snapshot."""
@@ -58,20 +51,13 @@ class AppliedLog(Protocol):
 
 @dataclass(slots=True)
 class OutgoingStage:
-    """A stage on its origin.
-
-    Attributes:
-        sites: limits and records the waits for sites.
-        window: the origin waits when so many parts are under way.
-        count: the number of parts that it has proposed.
-        waiting: the parts that it has yet to wait for.
-    """
+    """A stage on its origin, which has proposed `count` parts. It waits when `window` of them are `waiting`."""
 
     id: bytes
     sites: SiteLag
     window: int
     count: int = 0
-    waiting: deque[Sending] = field(default_factory=deque)
+    waiting: deque[Call] = field(default_factory=deque)
 
 
 class StageSender:
@@ -82,7 +68,7 @@ class StageSender:
         self._log = log
         self._seen: dict[bytes, float] = {}
         """By stage, when its origin was last known to be connected."""
-        self._discarding: Sending | None = None
+        self._discarding: Call | None = None
 
     def send_rows(self, token: bytes, transaction: Transaction, rows: OutgoingRows) -> None:
         """Stage the rows of a transaction, and show the progress. See `_send`."""
@@ -103,15 +89,13 @@ class StageSender:
     def _send(
         self, token: bytes, parts: Iterable[bytes], check: Callable[[], None], sites: SiteLag
     ) -> tuple[bytes, int]:
-        """Fill a new stage for the commit `token`, and return its id and its number of parts. See `append`.
-
-        The stage stays open until `release`.
+        """Fill a new stage for the commit `token`, and return its id and number of parts. It stays until `release`.
 
         Raises:
             ConflictError: the stage was discarded.
             NoQuorumError, ClusterStoppedError: a part was not committed.
         """
-        stage = OutgoingStage(new_stage_id(), sites, WAITING_PARTS)
+        stage = OutgoingStage(secrets.token_bytes(ID_BYTES), sites, WAITING_PARTS)
         self._log.own_stages[stage.id] = token
         if (error := self.append(stage, parts, check) or self.finish(stage, check)) is not None:
             raise error
@@ -120,7 +104,7 @@ class StageSender:
     def open_early(self) -> OutgoingStage:
         """Return an empty stage for a running transaction. Its id is also its token for `release`."""
         # The keys and the rows of a statement are two parts, which travel during the next statement.
-        stage = OutgoingStage(new_stage_id(is_early=True), SiteLag(self.node), WAITING_PARTS + 1)
+        stage = OutgoingStage(secrets.token_bytes(ID_BYTES + 1), SiteLag(self.node), WAITING_PARTS + 1)
         self._log.own_stages[stage.id] = stage.id
         return stage
 
@@ -150,7 +134,7 @@ class StageSender:
         """Wait until this node has applied all parts. See `append`."""
         return next(filter(None, (self._wait(stage.id, sending, check) for sending in stage.waiting)), None)
 
-    def _wait(self, stage_id: bytes, sending: Sending, check: Callable[[], object]) -> Error | None:
+    def _wait(self, stage_id: bytes, sending: Call, check: Callable[[], object]) -> Error | None:
         with blocking():
             while not sending.wait(POLL_S):
                 check()
@@ -162,7 +146,8 @@ class StageSender:
 
     def shorten(self, token: bytes, command: bytes) -> bytes:
         """Stage a long command, and return the short one that applies it. See `_send`."""
-        return staging_command(JOIN, *self._send(token, parts_of(command), lambda: None, SiteLag(self.node)))
+        parts = chain([b""], slices_of(command))  # The empty first part says that there are no rows to decode.
+        return staging_command(JOIN, *self._send(token, parts, lambda: None, SiteLag(self.node)))
 
     def release(self, token: bytes) -> None:
         """Leave the stages of a finished commit to `discard_abandoned`, unless its entry has closed them."""
@@ -187,11 +172,6 @@ class StageSender:
                 self._seen[stage_id] = now
             if now > self._seen[stage_id] + ABANDONED_S or (is_own and stage_id not in self._log.own_stages):
                 self._discarding = self.node.send_ahead(staging_command(DISCARD, stage_id))
-
-
-def parts_of(command: bytes) -> Iterator[bytes]:
-    """Return the parts of a long command. The empty first part says that they have no rows to decode."""
-    return chain([b""], slices_of(command))
 
 
 def slices_of(data: bytes, start: int = 0) -> Iterator[bytes]:

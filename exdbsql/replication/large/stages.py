@@ -12,7 +12,6 @@ commands are the byte "S" followed by a msgpack list:
 :mod:`.staged_rows` describes the stages that have rows, and :mod:`.stage_sender` their origin.
 """
 
-import secrets
 from collections.abc import Iterator
 from typing import Any, Final
 
@@ -28,10 +27,12 @@ DISCARD: Final = "discard"
 JOIN: Final = "join"
 SPLICE: Final = "splice"
 
+ID_BYTES: Final = 16
+"""The ID of an early stage is longer."""
+
 FEW_BYTES: Final = 1 << 20
 """A smaller stage opens no files, whose buffers would take more memory."""
 
-_ID_BYTES: Final = 16
 _SENT: Final = "staged part"
 _SAVED: Final = "saved stage"
 _NUMBER_BYTES: Final = 4
@@ -46,14 +47,9 @@ def staging_command(*fields: object) -> bytes:
     return STAGING + pack(fields)
 
 
-def new_stage_id(*, is_early: bool = False) -> bytes:
-    """Return a random ID, whose length tells whether the stage `is_early`."""
-    return secrets.token_bytes(_ID_BYTES + is_early)
-
-
 def is_early(stage_id: bytes) -> bool:
     """Whether a stage was opened before its commit began. It can stay open for as long as a client is idle."""
-    return len(stage_id) > _ID_BYTES
+    return len(stage_id) > ID_BYTES
 
 
 def part_has_verifier(part: bytes) -> bool:
