@@ -1,7 +1,6 @@
 """Commits and rolls back a session's transactions."""
 
 from collections.abc import Callable, Sequence
-from contextlib import ExitStack
 from functools import partial
 from time import perf_counter
 
@@ -17,18 +16,17 @@ from exdbsql.engine.ddl.table_locks import implied_locks, indexed_tables, is_con
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.txn.certifying.certification import WINDOW
 from exdbsql.engine.txn.integrity.constraints import unique_conflict, was_looked_for
-from exdbsql.engine.txn.large.spilling import BULK_BYTES, largest_piece, widest_row
+from exdbsql.engine.txn.large.spilling import largest_piece
 from exdbsql.engine.txn.system.transaction_ids import FIRST_SITE_ID, lost_id, write_outcome
 from exdbsql.engine.txn.transaction import Transaction, goes_through_log
 from exdbsql.engine.txn.triggers.deferred import fire_deferred
 from exdbsql.replication import commit_ids
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.errors import STORED_PREFIX, ConflictError, Error, IntegrityError, OperationalError
+from exdbsql.schema.errors import ConflictError, Error, IntegrityError, OperationalError
 from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED, REPEATABLE_READ
 from exdbsql.schema.model.objects.system_tables import COUNTED_TABLES, LARGE_OBJECTS
 from exdbsql.schema.model.objects.table import REPLICATED
 from exdbsql.schema.model.statements.ddl_statements import DdlStatement
-from exdbsql.schema.sqlstate import OUT_OF_MEMORY
 from exdbsql.schema.threads.cancellation import BUSY
 from exdbsql.schema.threads.preemption import blocking, give_way
 from exdbsql.session.limits.reservations import Reservation
@@ -225,14 +223,7 @@ class Committer:
     def commit_transaction(self, transaction: Transaction) -> None:
         """Every transaction of a session commits through this method. If it raises, the caller must roll back."""
         if (transaction.bytes_bound > LARGE_BYTES or transaction.has_spilled) and self._reservation.is_limited:
-            with ExitStack() as stack:
-                size = largest_piece(transaction)
-                try:
-                    stack.enter_context(self._reservation.holding(COPIES * size, "the commit"))
-                except OperationalError as error:
-                    if error.sqlstate == OUT_OF_MEMORY and size > BULK_BYTES and (row := widest_row(transaction)):
-                        error.message = f"{error.message} (its widest row: {STORED_PREFIX.sub('', row)})"
-                    raise
+            with self._reservation.holding(COPIES * largest_piece(transaction), "the commit"):
                 self._commit_transaction(transaction)
         else:
             self._commit_transaction(transaction)

@@ -12,7 +12,6 @@ A load into a partitioned table has one write buffer for each leaf.
 from collections.abc import Callable, Iterable
 from contextlib import AbstractContextManager, nullcontext
 from itertools import batched, islice
-from operator import itemgetter
 from typing import TYPE_CHECKING, Final
 from weakref import WeakKeyDictionary
 
@@ -24,7 +23,6 @@ from exdbsql.engine.mvcc.tables.overlay import Overlay
 from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.placement.sizes import added_bytes, bytes_in_memory
-from exdbsql.engine.txn.integrity.constraints import key_text
 from exdbsql.schema.model.objects.table import Table
 from exdbsql.schema.threads.preemption import yielding
 
@@ -45,7 +43,6 @@ _EARLY_BYTES: Final = 8 << 20
 """More memory gains nothing for rows that go to disk anyway."""
 _COPIES: Final = 3
 _SAMPLE_STEP: Final = 13
-_SHOWN_CHARACTERS: Final = 200
 
 Measure = Callable[[Iterable[Row]], int]
 _measures: Final[WeakKeyDictionary[StoredTable, Measure]] = WeakKeyDictionary()
@@ -168,20 +165,6 @@ def largest_piece(txn: Transaction) -> int:
                 size, encoded_size(max(filter(None, yielding(overlay.writes.values())), key=size_of, default=()))
             )
     return max(size, min(txn.bytes_bound, BULK_BYTES))
-
-
-def widest_row(txn: Transaction) -> str:
-    """Name the table and the key of the widest row for an error, or return "". This reads all written rows."""
-    rows = (
-        (measure_of(store)([row]), store, key)
-        for store, overlay in txn.by_table.items()
-        for key, row in yielding(overlay.writes.items())
-        if row is not None
-    )
-    if (widest := max(rows, key=itemgetter(0), default=None)) is None:
-        return ""
-    _, store, key = widest
-    return f"table {store.name}, {'key ' * (store.primary is not None)}{key_text(store, key)[:_SHOWN_CHARACTERS]}"
 
 
 def must_move(database: EngineState, store: StoredTable, writes: SpilledWrites, freed: int = 0) -> bool:

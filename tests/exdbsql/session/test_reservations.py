@@ -161,9 +161,6 @@ def test_the_commit_of_a_computed_row_needs_room(monkeypatch):
         assert connection.execute("SHOW max_row_size").fetchall() == [(str(MB),)]
         with pytest.raises(exdb.OperationalError, match="the commit needs about 17 MB"):
             connection.execute(f"INSERT INTO notes SELECT repeat('x', {2 * MB})")
-        connection.execute("CREATE TABLE keyed (k int PRIMARY KEY, body text)")
-        with pytest.raises(exdb.OperationalError, match=r"its widest row: table keyed, key \(k\)=\(2\)"):
-            connection.execute(f"INSERT INTO keyed VALUES (1, 'x'), (2, repeat('x', {2 * MB})), (3, 'x')")
         connection.execute(f"INSERT INTO notes SELECT repeat('x', {MB // 2}) FROM generate_series(1, 8)")
         assert lengths(connection) == [MB // 2] * 8
         assert not database.watch.reservations._held
