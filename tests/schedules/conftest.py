@@ -14,6 +14,12 @@ def postgresql():
 
 
 @pytest.fixture(scope="module")
+def embedded():
+    with targets.embedded() as target:
+        yield target
+
+
+@pytest.fixture(scope="module")
 def standalone():
     with targets.standalone() as target:
         yield target
