@@ -60,7 +60,9 @@ class _Generator:
             steps = [step for encounter in encounters for step in encounter(*self.random.sample([1, 2, 3], 3))]
         inserts = [f"INSERT INTO {table} VALUES {rows}" for table, rows in self.rows.items() if rows]
         setup = ["BEGIN", *self.definitions, *inserts, "COMMIT"]
-        return Case(f"seed-{self.seed}", setup, steps, [f"SELECT * FROM {table}" for table in self.rows])
+        return Case(
+            f"seed-{self.seed}", setup, steps, [f"SELECT * FROM {table}" for table in self.rows if table != "kind"]
+        )
 
     def chance(self, probability: float) -> bool:
         return self.random.random() < probability

@@ -7,6 +7,7 @@
 4. When no step can be sent, the runner resets the connections and runs the checks on every node.
 """
 
+import re
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import FIRST_COMPLETED, Future, wait
@@ -94,9 +95,16 @@ class _Run:
                 self.trace.messages[step] = message
             if step in self.trace.waits:
                 self.trace.waits[step] = latest
-            self.target.flush(number)
+            if self._may_have_released(number, step):
+                self.target.flush(number)
         for step, _ in self.running.values():
             self.trace.waits[step] = 0
+
+    def _may_have_released(self, number: int, step: int) -> bool:
+        """Whether a finished step may have released locks. A transaction otherwise keeps them."""
+        if self.sessions[number].is_idle or step in self.trace.waits or step in self.trace.messages:
+            return True
+        return bool(re.search("rollback|commit|unlock|fetch|vacuum|analyze", self.case.steps[step - 1][1].lower()))
 
     def _busy(self) -> list[int]:
         """The busy connections, first those whose step is due, then the most recent."""

@@ -87,12 +87,15 @@ class Target:
         self._schema = "public"
         self._sessions: dict[int, Session] = {}
         self._monitors = [self.connect(node) for node in range(len(addresses))]
-        if len(addresses) > 1:
-            for monitor in self._monitors:
+        self._readers = [self.session_class(self.connect(node)) for node in range(len(addresses))]
+        for reader, monitor in zip(self._readers, self._monitors, strict=True):
+            reader.execute("SET lock_timeout = '10s'")
+            monitor.execute("SET lock_timeout = '5s'")
+            if len(addresses) > 1:
                 monitor.execute("SET activity_scope = cluster")
 
     def close(self) -> None:
-        for connection in (*self._sessions.values(), *self._monitors):
+        for connection in (*self._sessions.values(), *self._readers, *self._monitors):
             connection.close()
 
     def connect(self, number: int):
@@ -136,15 +139,13 @@ class Target:
         finally:
             # A session that a failed schedule leaves behind must not stop the following ones.
             with suppress(psycopg.OperationalError, exdbsql.OperationalError):
-                self._monitors[0].execute("SET lock_timeout = '5s'")
                 self._monitors[0].execute(f"DROP SCHEMA {self._schema} CASCADE")
 
     def check(self, queries: Sequence[str]) -> list[str]:
         """The result of each query. If the nodes disagree, it lists all their answers."""
-        with self.sessions(range(len(self.addresses))) as sessions:
-            for session in sessions.values():
-                session.execute("SET lock_timeout = '10s'")
-            answers = [[session.execute(sql)[0] for session in sessions.values()] for sql in queries]
+        for reader in self._readers:
+            reader.execute(f"SET search_path = {self._schema}")
+        answers = [[reader.execute(sql)[0] for reader in self._readers] for sql in queries]
         return [" / ".join(dict.fromkeys(results)) for results in answers]
 
     def flush(self, number: int) -> None:
@@ -154,7 +155,7 @@ class Target:
 
     def blockers(self, number: int, pid: int) -> list[int]:
         """The sessions for which a session waits, according to the lock table."""
-        return list(self._monitor(number).execute(f"SELECT pg_blocking_pids({pid})").fetchone()[0])
+        return self._monitor(number).execute(f"SELECT pg_blocking_pids({pid})").fetchone()[0]
 
     def wait_of(self, number: int, pid: int) -> list[int]:
         """The blockers of a session, unless the server is about to end its wait."""
