@@ -95,7 +95,7 @@ class _Generator:
         steps = _by(holder, ["BEGIN", *["SAVEPOINT h"] * under_savepoint, *first])
         if self.chance(0.6):
             after = self.some(lambda: self.work(table, key), 0, 1)
-            steps += _by(waiter, [self.begin(), *self.maybe_undone([request]), *after])
+            steps += _by(waiter, [*self.begin(), *self.maybe_undone([request]), *after])
             ending = _by(third, self.some(lambda: [self.row_lock(table, key) + " NOWAIT"], 0, 1))
             ending += _by(waiter, [self.end()])
         else:
@@ -122,7 +122,7 @@ class _Generator:
         # Without a locking clause, PostgreSQL's plan decides whether an ordered cursor is updatable.
         is_updatable = locks or "ORDER" not in rows
         declare = f"DECLARE {name} CURSOR FOR SELECT {COLUMNS[table]} FROM {table} {rows}{clause}"
-        steps = _by(reader, [self.begin(), declare, *[f"FETCH 1 FROM {name}"] * self.chance(0.4)])
+        steps = _by(reader, [*self.begin(), declare, *[f"FETCH 1 FROM {name}"] * self.chance(0.4)])
         for _ in range(self.random.randint(1, 2)):
             ending = []
             for _ in range(self.random.randint(1, 2)):
@@ -151,10 +151,10 @@ class _Generator:
         after = self.some(lambda: self.work(table, key), 0, 2)
         request = self.random.choice([self.request(table, key, key % 3 + 1), self.statement()])
         if self.chance(0.3):  # The DDL waits.
-            steps = _by(waiter, [self.begin(), request]) + _by(holder, ["BEGIN", *ddl])
+            steps = _by(waiter, [*self.begin(), request]) + _by(holder, ["BEGIN", *ddl])
             return steps + _by(waiter, [*before, self.end()]) + _by(holder, [*after, self.end()])
         steps = _by(holder, ["BEGIN", *before, *ddl])
-        steps += _by(waiter, [request] if self.chance(0.5) else [self.begin(), request, self.end()])
+        steps += _by(waiter, [request] if self.chance(0.5) else [*self.begin(), request, self.end()])
         return steps + _by(holder, [*after, self.end()]) + _by(third, self.write(table, key))
 
     def interleaving(self) -> Steps:
@@ -172,8 +172,9 @@ class _Generator:
     def some(self, make, least: int, most: int) -> list[str]:
         return [sql for _ in range(self.random.randint(least, most)) for sql in make()]
 
-    def begin(self) -> str:
-        return REPEATABLE_READ if self.has_snapshots and self.chance(0.7) else "BEGIN"
+    def begin(self) -> list[str]:
+        # If a first statement waits for a table, PostgreSQL takes the snapshot before the wait, and exdbsql after it.
+        return [REPEATABLE_READ, "SELECT 1"] if self.has_snapshots and self.chance(0.7) else ["BEGIN"]
 
     def end(self) -> str:
         return "COMMIT" if self.chance(0.88) else "ROLLBACK"
