@@ -138,7 +138,7 @@ def commit_with_ddl(database: EngineState, transaction: Transaction, catalog: Pr
         redo, version = database.redo, -1
         is_written, builds = redo is None, transaction.builds
         role = transaction.given_values.session_user
-        stack.enter_context(database.history.defining(partial(recorded_ddl, resolved, schema_change), role))
+        stack.enter_context(database.history.defining(partial(recorded_ddl, resolved, schema_change), role, placed))
         if redo is not None and builds is not None and builds.segment == redo.segment:
             resolved = without_parts(resolved, builds.ahead)
         try:

@@ -1,10 +1,12 @@
 """Carries a transaction's writes over to the private table that its DDL makes. Spilled writes stay on disk."""
 
 from collections.abc import Container, Iterator
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from exdbsql.engine.mvcc.base.batches import batches_of
 from exdbsql.engine.mvcc.base.derived_rows import without_keys
+from exdbsql.engine.mvcc.base.keys import same
+from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.overlay import Overlay
 from exdbsql.engine.mvcc.tables.storage import Writes
@@ -19,6 +21,7 @@ from exdbsql.engine.txn.altering.rebuilds import (
     moved_writes,
     rekeyed,
 )
+from exdbsql.engine.txn.certifying.moved_rows import committed_key
 from exdbsql.engine.txn.commits import changes_of
 from exdbsql.engine.txn.integrity import constraints
 from exdbsql.engine.txn.large.spilling import spill_table
@@ -45,9 +48,7 @@ def move_writes(
         for batch in batches_of(own):
             moved.put_many(dict(moved_writes(old, private, batch, change)))
             give_way()
-    if old in transaction.origins and key_change(old, private) is None:
-        # They are copied, because a savepoint may return to `old`.
-        transaction.origins = {**transaction.origins, private: dict(transaction.origins[old])}
+    _copy_origins(transaction, old, private)
     check_indexes(moved, transaction.snapshot, unchecked)
 
 
@@ -70,19 +71,38 @@ def rewrite_rows(
     """
     moved = _new_overlay(transaction, private, is_large or isinstance(own, SpilledWrites))
     done, total, job = 0, len(previous.rows()) + len(own), transaction.own_builds().job
+    old_keys: dict[Key, Key] = {}
     for seen in _seen_batches(previous, own):
         job.report(f"rewriting table {private.name}", done, total)
-        rows = rekeyed(previous.store, private, {key: row for key, row in seen.items() if row is not None}, change)
-        writes = (
-            {**moved_writes(previous.store, private, dict.fromkeys(seen), None), **rows} if keeps_deletions else rows
-        )
+        present = {key: row for key, row in seen.items() if row is not None}
+        rows = rekeyed(previous.store, private, present, change)
+        writes: dict[Key, Any] = rows
+        if keeps_deletions:
+            writes = {**moved_writes(previous.store, private, dict.fromkeys(seen), None), **rows}
+            if not (moved.is_spilled or key_change(previous.store, private)):  # USING may compute other keys.
+                old_keys.update({new: old for new, old in zip(rows, present, strict=True) if not same(new, old)})
         for key, earlier in moved.previous(writes).items():
             if earlier is not None and writes.pop(key) is not None:
                 raise duplicate_key(private, key)
         moved.put_many(writes)
         done += len(seen)
         job.pause()
+    if keeps_deletions:
+        _copy_origins(transaction, previous.store, private)
+        if old_keys:
+            origins = transaction.origins.get(private, {})
+            transaction.replace_origins(private, {new: origins.get(old, old) for new, old in old_keys.items()})
     check_indexes(moved, transaction.snapshot, deferred)
+
+
+def _copy_origins(transaction: Transaction, old: StoredTable, private: StoredTable) -> None:
+    """`old` keeps its origins, because a savepoint may return to it."""
+    if (origins := transaction.origins.get(old)) and private.key_of is not None:
+        if (convert := key_change(old, private)) is not None:
+            origins = {
+                convert(key): one if committed_key(one) is None else convert(one) for key, one in origins.items()
+            }
+        transaction.origins = {**transaction.origins, private: dict(origins)}
 
 
 def check_indexes(overlay: Overlay, snapshot: int, unchecked: Container[str]) -> None:

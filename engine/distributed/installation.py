@@ -22,6 +22,7 @@ from exdbsql.engine.log.redo import take_in
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.staged_batch import apply_spilled
 from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.engine.txn.certifying.moved_rows import record_deletions
 from exdbsql.engine.txn.shared.faults import halting
 from exdbsql.schema.distribution.dot_set import Dot
 from exdbsql.schema.distribution.knowledge import Knowledge
@@ -151,6 +152,8 @@ class Installation:
             if database.is_debug:
                 one.store.check()
         database.advance(self._version, database.head[1], [one.store for one in self._tables if one.writes])
+        for one in self._tables:
+            record_deletions(one.store, self._version, one.writes, database.snapshots.holders)
         database.installing, database.advance_installation = frozenset(), lambda: None
         self.is_done = True
         self._reader.end()

@@ -21,6 +21,7 @@ from exdbsql.engine.mvcc.tables.commit_dots import TableDots, dot_run
 from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.altering.resolved_ddl import ResolvedDdl, with_parts
+from exdbsql.engine.txn.certifying.moved_rows import Origins, with_origins
 from exdbsql.engine.txn.certifying.write_set import WriteSet, key_from_wire, rows_by_key
 from exdbsql.engine.txn.commits import Changes, PreparedCommit, reserve
 from exdbsql.engine.txn.integrity.foreign_key_checks import Written
@@ -44,6 +45,7 @@ class Replay:
         self._database = database
         self._gathering = Gathering(database)
         self._parts: dict[tuple[bytes, int], bytes] = {}
+        self._origins: dict[int, Origins] = {}  # The history needs them for the commit after a stamp.
         self._kinds: Mapping[str, Callable[..., None]] = {
             "row": self._row,
             "rows": self._rows,
@@ -134,7 +136,11 @@ class Replay:
         else:
             self._rows(0, [(table_id, (key,), (row,))], ())
 
-    def _stamp(self, _: int, serial: int, time_us: int, role: str) -> None:
+    def _stamp(self, _: int, serial: int, time_us: int, role: str, *origins: Sequence[Any]) -> None:
+        self._origins = {
+            table_id: dict(zip(map(key_from_wire, keys), map(key_from_wire, former), strict=True))
+            for table_id, keys, former in origins
+        }
         self._database.history.replay_stamp(serial, time_us, role, self.publish_gathered)
 
     def _rows(self, _: int, changes: Sequence[Any], dots: Sequence[Any], merges: Sequence[Any] = ()) -> None:
@@ -227,6 +233,9 @@ class Replay:
 
     def _publish(self, changes: Changes, dots: Sequence[Any], merges: Sequence[Merge] = ()) -> None:
         database = self._database
+        if self._origins:
+            changes = [(one, with_origins(rows, self._origins.get(one.definition.id, {}))) for one, rows in changes]
+            self._origins = {}
         with database.commit_lock:
             database.publish(changes, database.head[1], self._dots(dots, changes), merges)
             database.pruner.prune_locked()

@@ -74,7 +74,7 @@ def _batches(writes: Writes) -> Iterator[Batch]:
             yield some, list(islice(rows, SMALL_ROWS)), ()
 
 
-def small_commit(head: list[Any], changes: LoggedChanges) -> bytes | None:
+def small_commit(head: list[Any], changes: LoggedChanges, lists_replaced: bool) -> bytes | None:
     """Encode a commit without DDL before it is applied, or return None if it is large."""
     tables, parts, room = [], [], SMALL_ROWS
     for store, writes in changes:
@@ -83,12 +83,14 @@ def small_commit(head: list[Any], changes: LoggedChanges) -> bytes | None:
             return None
         table_id, keys, rows = store.definition.id, list(writes), list(writes.values())
         old = [store.newest(keys[0])] if count == 1 else store.get_many(keys, NEWEST)
-        tables.append(_counted([table_id, store.name, 0, 0, 0], rows, old))
-        parts.append((table_id, keys, rows, old, _origins(getattr(writes, "origins", None), keys), ()))
+        tables.append(counts := [table_id, store.name, 0, 0, 0])
+        parts.append(_part(counts, (keys, rows, ()), old, getattr(writes, "origins", None), lists_replaced))
     return framed(COMMIT, pack([*head, *NO_DDL.encode(), tables, pack(parts)]))
 
 
-def large_commit(head: list[Any], ddl: Ddl, changes: Iterable[TableChanges], snapshot: int) -> Iterator[bytes]:
+def large_commit(
+    head: list[Any], ddl: Ddl, changes: Iterable[TableChanges], snapshot: int, lists_replaced: bool
+) -> Iterator[bytes]:
     """Yield the frames of the commit that follows `snapshot`."""
     tables = []
     for store, name, batches, origins, _ in changes:
@@ -98,21 +100,27 @@ def large_commit(head: list[Any], ddl: Ddl, changes: Iterable[TableChanges], sna
             at = 0
             while at < len(batch[0]):
                 keys, rows, dots = (one[at : at + step] for one in batch)
-                _counted(counts, rows, old := old_rows(keys, snapshot))
-                yield (frame := framed(PART, pack((table_id, keys, rows, old, _origins(origins, keys), dots))))
+                part = _part(counts, (keys, rows, dots), old_rows(keys, snapshot), origins, lists_replaced)
+                yield (frame := framed(PART, pack(part)))
                 at, step = at + step, min(8 * step, SMALL_ROWS, 1 + len(keys) * _PART_BYTES // len(frame))
     yield framed(COMMIT, pack([*head, *ddl.encode(), tables, b""]))
 
 
-def _counted(counts: list[Any], rows: Iterable[Row | None], old: Iterable[Row | None]) -> list[Any]:
-    """Add changes to an item of `Commit.tables`."""
-    for row, former in zip(rows, old, strict=True):
-        if former is not None:
-            counts[4 if row is None else 3] += 1
-        elif row is not None:
-            counts[2] += 1
-    return counts
-
-
-def _origins(origins: Mapping[Key, Any] | None, keys: Iterable[Key]) -> Sequence[tuple[Key, Key]]:
-    return [(key, origins[key]) for key in keys if origins.get(key) is not None] if origins else ()
+def _part(
+    counts: list[Any], batch: Batch, old: Sequence[Row | None], origins: Mapping[Key, Any] | None, lists_replaced: bool
+) -> tuple[Any, ...]:
+    """Return the stored form of a `Part`, and add its changes to `counts`, which is an item of `Commit.tables`."""
+    (keys, rows, dots), replaced = batch, []
+    for key, row, former in zip(keys, rows, old, strict=True):
+        if former is None:
+            counts[2] += row is not None
+        elif row is None:
+            counts[4] += 1
+        elif origins and lists_replaced and key in origins:
+            replaced.append(key)
+            counts[2], counts[4] = counts[2] + 1, counts[4] + 1
+        else:
+            counts[3] += 1
+    moved = [(key, origins[key]) for key in keys if origins.get(key) is not None] if origins else ()
+    part = counts[0], keys, rows, old, moved, dots
+    return (*part, replaced) if replaced else part

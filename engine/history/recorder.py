@@ -271,8 +271,8 @@ class History:
     # Commits
 
     @contextmanager
-    def defining(self, ddl: Callable[[], Ddl], role: str | None = None) -> Iterator[None]:
-        """Add DDL to the commit that the block publishes. With a `role`, announce it as a node-local commit."""
+    def defining(self, ddl: Callable[[], Ddl], role: str | None = None, changes: LoggedChanges = ()) -> Iterator[None]:
+        """Add DDL to the commit that the block publishes. With a `role`, announce it and its `changes` as node-local."""
         try:
             if self.is_recording:
                 self._replace_ended_run()
@@ -282,7 +282,7 @@ class History:
                     self._ddl = Ddl(list, {})
                     self.writer.fail(self.place.run, problem)
                 if role is not None:
-                    self.announce_local(role)
+                    self.announce_local(role, changes)
             yield
         finally:
             self._ddl = NO_DDL
@@ -312,7 +312,7 @@ class History:
                 # Recovery has given new dots to the node-local rows of the entry. This record restores the first ones.
                 self._replayed_head[-1] = pack([dots_to_wire(self._database, dots), ()])
             self._replayed_head = []
-            return kept if self.announce_local(role) else None
+            return kept if self.announce_local(role, kept) else None
         run, cluster, (entry, serial), time_us, weights = self.place
         if index <= entry:  # It was recorded before a restart.
             return None
@@ -326,7 +326,7 @@ class History:
         )
         return kept
 
-    def announce_local(self, role: str = "") -> bool:
+    def announce_local(self, role: str = "", changes: LoggedChanges = ()) -> bool:
         """Like `announce`, for a commit outside the replicated log. Errors are those of the write-ahead log."""
         stamp = self.logged_stamp if self._is_recovering else (self._database.clock_us(), role)
         self.announced = self.logged_stamp = None
@@ -335,7 +335,7 @@ class History:
         run, cluster, (entry, serial), time_us, weights = self.place
         if (redo := self._database.redo) is not None:
             self._has_unused_stamp = True
-            redo.stamp(serial + 1, *stamp)
+            redo.stamp(serial + 1, *stamp, changes if self._database.features.rules.lists_replaced else ())
         self.announced = Mark(run, cluster, Position(entry, serial + 1), max(time_us, stamp[0]), weights), False, stamp
         return True
 
@@ -370,10 +370,12 @@ class History:
         size = 0 if self._ddl is NO_DDL else len(database.dictionary.tables)  # DDL may truncate each table.
         size += sum(one.size for one in incoming) if incoming else sum(starmap(size_of, changes))
         mark = self._weighed(mark, head, size)
-        if self._ddl is NO_DDL and not (incoming or self._replayed_head) and (frame := small_commit(head, changes)):
+        is_plain = self._ddl is NO_DDL and not (incoming or self._replayed_head)
+        lists_replaced = database.features.rules.lists_replaced
+        if is_plain and (frame := small_commit(head, changes, lists_replaced)):
             return Item(mark, database.dictionary, (frame,), len(frame))
         tables, reader = incoming or [frozen(*one) for one in changes], database.begin(read_only=True)
-        frames = large_commit(head, self._ddl, tables, reader.snapshot)
+        frames = large_commit(head, self._ddl, tables, reader.snapshot, lists_replaced)
         size = min(_LEAST_BYTES + _ROW_BYTES * sum(len(writes) for _, writes in changes), _MOST_BYTES)
         return Item(mark, database.dictionary, frames, size, reader.end)
 

@@ -49,6 +49,7 @@ class Part(NamedTuple):
         rows, old: for each key, the row after and before the commit, or None.
         origins: the former keys of rows whose primary key has changed, as far as they are known.
         dots: in a large exchange, the dot of each key or None. Otherwise it is empty.
+        replaced: the keys whose old and new rows are different rows. It is empty below feature level 6.
     """
 
     table_id: int
@@ -57,6 +58,15 @@ class Part(NamedTuple):
     old: Sequence[Row | None]
     origins: Mapping[Key, Key]
     dots: Sequence[Dot | None]
+    replaced: frozenset[Key]
+
+    def changes(self) -> Iterator[tuple[Key, Row | None, Row | None]]:
+        """Yield each key with its old and new row. A replaced key comes twice, first without its new row."""
+        for key, old, new in zip(self.keys, self.old, self.rows, strict=True):
+            if self.replaced and key in self.replaced:
+                yield from ((key, old, None), (key, None, new))
+            else:
+                yield key, old, new
 
 
 class Commit(NamedTuple):
@@ -105,8 +115,8 @@ class Commit(NamedTuple):
 
 
 def _part(wire: Sequence[Any]) -> Part:
-    table_id, keys, rows, old, origins, dots = wire
-    return Part(table_id, keys, rows, old, dict(origins), dots)
+    table_id, keys, rows, old, origins, dots, *replaced = wire
+    return Part(table_id, keys, rows, old, dict(origins), dots, frozenset(*replaced))
 
 
 def framed(kind: bytes, data: bytes) -> bytes:

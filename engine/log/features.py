@@ -18,6 +18,8 @@ class EntryRules(NamedTuple):
         casts_references: a foreign key converts its values to the referenced types.
         marks_redefinitions: the certification history may have the key `REDEFINED`.
         weighs_commits: each change of an entry has its own LSN, and the entry has the time of this node's clock.
+        lists_replaced: the history tells which keys a commit has given to another row. The order of the change stream
+            depends on that.
     """
 
     stores_columns: bool = True
@@ -27,6 +29,7 @@ class EntryRules(NamedTuple):
     casts_references: bool = True
     marks_redefinitions: bool = True
     weighs_commits: bool = True
+    lists_replaced: bool = True
 
 
 class Features:

@@ -17,6 +17,7 @@ logged as its result (:mod:`exdbsql.engine.txn.altering.resolved_ddl`). Each rec
     ["settled", position, operation]                            the end of a prepared exchange
     ["history", position, run, log index, serial]               a place in the history of commits (level 4)
     ["stamp", position, serial, time, role]                     what the history needs of the next commit (level 4)
+    ["stamp", ..., [table id, keys, origins], ...]              the same with the origins of its rows (level 6)
 
 `position` is the replicated log position that precedes the change. A change is ``[table id, keys, rows]``, with None
 for a deleted row. In the "rows" record of a standalone database without dots, a large change without deletions is
@@ -189,9 +190,13 @@ class Redo:
         """Log a place in the history of commits (:mod:`exdbsql.engine.history.recorder`)."""
         self._write(["history", self._database.head[1], run, entry, serial])
 
-    def stamp(self, serial: int, time_us: int, role: str) -> None:
+    def stamp(self, serial: int, time_us: int, role: str, changes: LoggedChanges = ()) -> None:
         """Log what recovery needs to add the next commit to that history."""
-        self._write(["stamp", self._database.head[1], serial, time_us, role])
+        record = ["stamp", self._database.head[1], serial, time_us, role]
+        for store, writes in changes:
+            if origins := getattr(writes, "origins", None):
+                record.append([store.definition.id, [*origins], [*origins.values()]])
+        self._write(record)
 
     def empty(self) -> None:
         """Log a commit without changes."""

@@ -15,10 +15,10 @@ from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.overlay import changed_among
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn.altering.rebuilds import RowChange, moved_writes
+from exdbsql.engine.txn.altering.rebuilds import RowChange, key_change, moved_writes
 from exdbsql.engine.txn.altering.resolved_ddl import ResolvedDdl
 from exdbsql.engine.txn.certifying.index_keys import CostlyKeys
-from exdbsql.engine.txn.certifying.moved_rows import MovingWrites
+from exdbsql.engine.txn.certifying.moved_rows import committed_key, with_origins
 from exdbsql.engine.txn.certifying.serialized_read_set import SerializedReads, serialize_reads
 from exdbsql.engine.txn.certifying.write_set import WriteSet
 from exdbsql.engine.txn.integrity import constraints
@@ -99,9 +99,13 @@ class PreparedCommit:
 
     def move(self, old: StoredTable, anew: StoredTable, change: RowChange | None) -> None:
         """Move the pending writes from an altered table to its replacement, converting the rows."""
+
+        def moved(writes: Mapping[Key, Row | None]) -> Mapping[Key, Row | None]:
+            origins = {} if key_change(old, anew) else getattr(writes, "origins", None) or {}
+            return with_origins(moved_writes(old, anew, writes, change), origins)
+
         self.local_changes = [
-            (anew, moved_writes(old, anew, writes, change)) if store is old else (store, writes)
-            for store, writes in self.local_changes
+            (anew, moved(writes)) if store is old else (store, writes) for store, writes in self.local_changes
         ]
         old.reserved.follow(self, dict(self.local_changes).get(anew, ()))
 
@@ -273,13 +277,10 @@ def changes_of(transaction: Transaction) -> Changes:
 def _with_origins(
     transaction: Transaction, store: StoredTable, writes: Mapping[Key, Row | None]
 ) -> Mapping[Key, Row | None]:
-    origins = {key: origin for key, origin in transaction.origins.get(store, {}).items() if key != origin}
+    origins = {key: committed_key(one) for key, one in transaction.origins.get(store, {}).items() if key != one}
     if departed := transaction.departures.get(store.definition.id):
         origins[None] = tuple(departed)
-    if isinstance(writes, SpilledWrites):
-        writes.origins = origins
-        return writes
-    return MovingWrites(writes, origins) if origins else writes
+    return with_origins(writes, origins)
 
 
 def _in_remaining_tables(written: Changes, transaction: Transaction) -> Changes:

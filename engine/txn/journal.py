@@ -1,8 +1,4 @@
-"""The undo journal of a transaction. A statement's start, a savepoint and an exception block are positions in it.
-
-`Reinsertions` records the keys that a transaction deletes and inserts again, so that WHERE CURRENT OF ignores the new
-rows.
-"""
+"""The undo journal of a transaction. A statement's start, a savepoint and an exception block are positions in it."""
 
 from collections.abc import Callable, Iterator, Mapping
 from types import MappingProxyType
@@ -86,24 +82,3 @@ class Journal(list[Entry]):
         file = RecordFile(disk) if self._last is None else self._last.file
         segment = _Segment(self._last, self.spilled, file, file.append(pack(writes)), [*numbers], kept)
         self._last, self.spilled, self[:] = segment, self.position, ()
-
-
-class Reinsertions:
-    """`clock` counts the writes that have reused keys."""
-
-    def __init__(self) -> None:
-        self.clock = 0
-        self._times: dict[tuple[int, Key], int] = {}
-
-    def note(self, overlay: Overlay, rows: dict[Key, Row | None], journal: Journal | None) -> None:
-        """Examine rows before they enter the overlay."""
-        deleted = (key for key, row in overlay.previous(rows).items() if row is None)
-        if keys := [(overlay.store.definition.id, key) for key in deleted if rows[key] is not None]:
-            if journal is not None:
-                journal.append((self._times.update, {key: self._times.get(key, 0) for key in keys}))
-            self.clock += 1
-            self._times.update(dict.fromkeys(keys, self.clock))
-
-    def has(self, table_id: int, key: Key, since: int) -> bool:
-        """Whether a key was reused after `clock` had the value `since`."""
-        return self._times.get((table_id, key), 0) > since

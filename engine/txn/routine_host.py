@@ -274,7 +274,7 @@ class RoutineHost(Protocol):
     def move(self, txn: Transaction, name: str, direction: str, count: int | None) -> int:
         """Like `fetch`, but only count the rows."""
 
-    def current_key(self, txn: Transaction, name: str, table: str, changes_key: bool) -> tuple[Any, ...]:
+    def current_key(self, txn: Transaction, name: str, table: str) -> tuple[Any, ...]:
         """The primary key or the ``ctid`` of the row of a table that a cursor is on."""
 
     def close_cursor(self, name: str) -> None:

@@ -71,8 +71,7 @@ def lock_selected(
 
     The table lock of a query lets DDL replace the store, so the rows are followed into the replacement too.
     """
-    changed = lock_rows(txn, store, keys, mode, snapshot)
-    newest = follow_moves(txn, store, keys, changed, mode, snapshot) if changed or store.moves else {}
+    newest = lock_and_follow(txn, store, keys, mode, snapshot)
     if (current := replacement(txn, store)) is store:
         return newest
     last = {old: newest.get(old) or (old, store.get(old, snapshot)) for old in yielding(keys)}
@@ -147,9 +146,8 @@ def lock_found[T](
         keys: that of each target row, or None if MERGE has found no row.
     """
     found = [key for key in keys if key is not None] if None in keys else keys
-    if not ((changed := lock_rows(txn, store, found, mode, snapshot)) or store.moves):
-        return items
-    return rechecked(items, keys, follow_moves(txn, store, found, changed, mode, snapshot), recheck)
+    newest = lock_and_follow(txn, store, found, mode, snapshot)
+    return rechecked(items, keys, newest, recheck) if newest else items
 
 
 def rechecked[T](
@@ -160,6 +158,20 @@ def rechecked[T](
     return [new for item, key in pairs if (new := recheck(item, *newest[key]) if key in newest else item) is not None]
 
 
+def lock_and_follow(
+    txn: Transaction, store: StoredTable, keys: Collection[Key], mode: int, snapshot: int
+) -> dict[Key, tuple[Key, Row | None]]:
+    """Call `lock_rows` and `follow_moves`. Other rows that have taken some of the keys do not stay locked."""
+    position = txn.locker.position
+    if not ((changed := lock_rows(txn, store, keys, mode, snapshot)) or store.moves):
+        return {}
+    newest = follow_moves(txn, store, keys, changed, mode, snapshot)
+    own = txn.by_table[store].writes if store in txn.by_table else ()
+    if left := {key for key in newest.keys() - {new for new, _ in newest.values()} if key not in own}:
+        txn.locker.unlock([(rows_of(store), left, mode)], position)
+    return newest
+
+
 def follow_moves(
     txn: Transaction,
     store: StoredTable,
@@ -168,17 +180,26 @@ def follow_moves(
     mode: int,
     snapshot: int,
 ) -> dict[Key, tuple[Key, Row | None]]:
-    """After `lock_rows`, lock the rows that have new primary keys. Return the key and version of each changed row."""
-    if snapshot < txn._database.ddl_versions.state_replaced_at and None in changed.values():
+    """After `lock_rows`, lock the rows that have new primary keys. Return the key and version of each changed row.
+
+    A deleted row has no version, even if another row has taken its key.
+    """
+    if snapshot < txn._database.ddl_versions.state_replaced_at and changed:
         raise constraints.replaced_state_conflict()  # The node has skipped the commits that tell where the row is.
     newest = {key: (key, row) for key, row in changed.items()}
     locked: dict[Key, Key | None] = {}
     while store.moves and (moved := moved_keys(store, keys, snapshot)) != locked:  # A row can move again during a wait.
         if txn.isolation != READ_COMMITTED:
             raise constraints.write_conflict(store, next(iter(moved)), None)
-        _await_publication(txn)
-        rows = lock_rows(txn, store, [key for key in moved.values() if key is not None], mode, snapshot)
-        newest |= {old: (key, None if key is None else rows.get(key, store.newest(key))) for old, key in moved.items()}
+        own = (
+            txn.by_table[store].writes if store in txn.by_table else ()
+        )  # A cursor omits the rows of later own writes.
+        targets = {old: key for old, key in moved.items() if key is not None and key not in own}
+        newest |= dict.fromkeys(moved, (None, None))
+        if targets:
+            _await_publication(txn)
+            rows = lock_rows(txn, store, [*targets.values()], mode, snapshot)
+            newest |= {old: (key, rows.get(key, store.newest(key))) for old, key in targets.items()}
         locked = moved
     return newest
 

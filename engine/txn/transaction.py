@@ -28,7 +28,7 @@ from exdbsql.engine.txn.deferral import AS_DEFINED, Deferral
 from exdbsql.engine.txn.event_state import EventState
 from exdbsql.engine.txn.integrity import constraints
 from exdbsql.engine.txn.integrity.foreign_keys import ForeignKeyGraph
-from exdbsql.engine.txn.journal import Journal, Reinsertions
+from exdbsql.engine.txn.journal import Journal
 from exdbsql.engine.txn.large import spilling
 from exdbsql.engine.txn.large.backlog import most_keys
 from exdbsql.engine.txn.reading.read_set import ReadSet
@@ -128,7 +128,7 @@ class Transaction(Reads):
         journal: undoes its changes. It is None until a savepoint or a statement needs a position in it.
         newer_rows: the versions of locked rows that it has read although they are newer than the snapshot, or None.
         newer_tables: for the tables with too many `newer_rows`, the version up to which its writes are checked.
-        origins: by table, where the rows with changed primary keys come from.
+        origins: by table, where the rows under changed or reused primary keys come from.
         departures: by table id, the committed keys of the rows that it has moved to other partitions.
         log: under optimistic READ COMMITTED, the statements that a conflict would run again.
         emptied: the tables that TRUNCATE has emptied, or whose rows have all got new keys.
@@ -151,7 +151,7 @@ class Transaction(Reads):
         statement_start: what a routine that is not volatile must read, or None if no running statement writes.
         deferred_events: the events of deferred triggers, or None.
         descriptors: the open large objects by number, or None. They may read earlier snapshots.
-        reinsertions: None until it opens an updatable cursor.
+        has_updatable_cursors: whether it has opened one. `origins` then has no limit.
         stream_events: None until it has an event for the change stream.
         trigger_depth: the number of triggers that are running.
         changing: the tables whose triggers are firing.
@@ -185,11 +185,10 @@ class Transaction(Reads):
     needed_tables: set[int] | None = None
     statement_start: StatementStart | None = None
     descriptors: dict[int, Any] | None = None
-    reinsertions: Reinsertions | None = None
     stream_events: EventState | None = None
     trigger_depth = 0
     changing: tuple[str, ...] = ()
-    defers_key_change = has_spare_locks = is_bulk = False
+    defers_key_change = has_spare_locks = is_bulk = has_updatable_cursors = False
 
     def __init__(
         self,
@@ -249,8 +248,6 @@ class Transaction(Reads):
             overlay = self.by_table[store]
             if self._database.history.followed and not (moves_rows or all(rows.values())):
                 self._database.note_deletions(self, overlay, rows)
-            if self.reinsertions is not None:
-                self.reinsertions.note(overlay, rows, self.journal)
             if self.journal is not None:
                 self.journal.append((Overlay.restore, overlay, rows, overlay.previous(rows)))
             overlay.put_many(rows)
@@ -290,7 +287,7 @@ class Transaction(Reads):
         if store not in self.origins:
             self.origins = {**self.origins, store: {}}
         origins, database = self.origins[store], self._database
-        if self.is_bulk and len(origins) > most_keys(database) and not self.reinsertions:
+        if self.is_bulk and len(origins) > most_keys(database) and not self.has_updatable_cursors:
             if self.departures.get(store.definition.id, [])[-1:] != [UNRECORDED]:
                 self.note_departure(store, UNRECORDED)
             return [None] * len(new)
@@ -599,7 +596,8 @@ class Transaction(Reads):
             return
         if self.takes_locks:
             self.locker.settle()  # The checks of queued locks compare with the present snapshot.
-        if not (self.has_writes or self.emptied or self.isolation == SERIALIZABLE):
+        # A commit must not miss the registration of a transaction whose cursors need `StoredTable.moves`.
+        if not (self.has_writes or self.emptied or self.has_updatable_cursors or self.isolation == SERIALIZABLE):
             self.move_snapshot()
             return
         with database.commit_lock:  # no commit may slip in between the check and the new snapshot

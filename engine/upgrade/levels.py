@@ -26,6 +26,7 @@ def use_level(database: Database, level: int) -> None:
         casts_references=level >= 4,
         marks_redefinitions=level >= 5,
         weighs_commits=level >= 5,
+        lists_replaced=level >= 6,
     )
     if 0 < level < 6:  # A new cluster goes from level 0 to its first one.
         database.add_alias("postgres")

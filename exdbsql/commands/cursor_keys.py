@@ -10,12 +10,13 @@ from typing import Any, NamedTuple
 from weakref import ref
 
 from exdbsql.common.result import Shape
+from exdbsql.engine.mvcc.base.keys import same
 from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.query.binder.system.system_columns import CURSOR_KEY
 from exdbsql.engine.query.semantics.scope import alias_of
 from exdbsql.engine.txn.certifying.moved_rows import moved_keys
-from exdbsql.engine.txn.journal import Reinsertions
 from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
 from exdbsql.schema.lexer.identifiers import quote_name
 from exdbsql.schema.memory.caches import text_cache
@@ -53,7 +54,7 @@ class KeyedQuery(NamedTuple):
 
 
 class KeyChanges:
-    """Detects the changes of primary keys after a cursor was opened.
+    """Detects the rows that have left their primary keys after a cursor was opened.
 
     Other transactions can change a key unless the cursor locks its rows. The tables keep the record of those changes
     while this object exists and `is_open`.
@@ -64,8 +65,7 @@ class KeyChanges:
         self.locker = getattr(txn, "locker", None)  # It identifies the session that keeps the snapshot.
         current = (store for store in txn.origins if txn.definitions.tables.get(store.name) is store)
         self._origins = {store.definition.id: dict(txn.origins[store]) for store in current}
-        self._reinsertions = txn.reinsertions = txn.reinsertions or Reinsertions()
-        self._opened_at = self._reinsertions.clock
+        txn.has_updatable_cursors = True
         self._sees_others = not locks_rows and txn.isolation == READ_COMMITTED
         if self._sees_others:
             txn._database.snapshots.keep(self, txn.snapshot)
@@ -75,27 +75,23 @@ class KeyChanges:
         """Whether the cursor's transaction is open."""
         return (txn := self._txn()) is not None and txn.is_open
 
-    def has_changed(self, txn: Transaction, table: str, key: Key) -> bool:
-        """Whether the row that had a key has got another one. A different row may have this key now."""
-        for one in subtree_of(txn.dictionary, txn.dictionary.tables[table]):
+    def is_deleted(self, txn: Transaction, table: Table, key: Key) -> bool:
+        """Whether the row that had a key is deleted or in another partition, so that a row with this key is another one.
+
+        Raises:
+            NotSupportedError: the row has got another key.
+        """
+        for one in subtree_of(txn.dictionary, table):
             store = txn.table(one.name)
-            if store in txn.origins and txn.origins[store].get(key, key) != self._origins.get(one.id, {}).get(key, key):
+            present = moved_keys(store, (key,), self._snapshot).get(key, key) if self._sees_others else key
+            origin, origins = self._origins.get(one.id, {}).get(key, key), txn.origins.get(store, {})
+            if same(present, key) and not same(origins.get(key, key), origin):
+                present = next((new for new, old in origins.items() if same(old, origin)), None)
+            if present is None or (not same(present, key) and txn.get(store, present) is None):
                 return True
-            if key in txn.origins.get(store, ()) and self._reinsertions.has(one.id, key, self._opened_at):
-                return True  # The row may have left its key and returned.
-            if self._sees_others and store.moves and moved_keys(store, (key,), self._snapshot):
-                return True
+            if not same(present, key):
+                raise NotSupportedError("WHERE CURRENT OF is not supported after a change of the row's primary key")
         return False
-
-    def has_departed(self, txn: Transaction, table: str, key: Key) -> bool:
-        """Whether the transaction has moved the row to another partition, where a cursor does not follow it."""
-        tables = subtree_of(txn.dictionary, txn.dictionary.tables[table])
-        return any(self._origins.get(one.id, {}).get(key, key) in txn.departures.get(one.id, ()) for one in tables)
-
-    def is_replaced(self, txn: Transaction, table: str, key: Key) -> bool:
-        """Whether the transaction has deleted the row, and inserted another with its key."""
-        tables = subtree_of(txn.dictionary, txn.dictionary.tables[table])
-        return any(self._reinsertions.has(one.id, key, self._opened_at) for one in tables)
 
 
 def keyed_query(sql: str, shape: Shape, names: Names, plan: Callable[[str], Any], *, in_routine: bool) -> KeyedQuery:

@@ -128,20 +128,7 @@ def _known(cursors: dict[str, OpenCursor], name: str) -> OpenCursor:
     return found
 
 
-def _has_row(txn: Transaction, table: str, key: Any) -> bool:
-    return any(txn.get(txn.table(one.name), key) for one in leaves_of(txn.dictionary, txn.dictionary.tables[table]))
-
-
-def _has_left(cursor: OpenCursor, txn: Transaction, table: str, key: Any) -> bool:
-    """Whether the cursor's row has got another key."""
-    if cursor.key_changed_at == cursor.position and not _has_row(txn, table, key):
-        return True  # Origins do not tell apart the rows that the transaction has inserted.
-    return cursor.key_changes is not None and cursor.key_changes.has_changed(txn, table, key)
-
-
-def current_key(
-    cursors: dict[str, OpenCursor], name: str, txn: Transaction, table: str, changes_key: bool
-) -> tuple[Any, ...]:
+def current_key(cursors: dict[str, OpenCursor], name: str, txn: Transaction, table: str) -> tuple[Any, ...]:
     """The key for WHERE CURRENT OF. Raises 24000 unless the cursor is on a row of the table."""
     cursor, definition, problem = _known(cursors, name), txn.dictionary.tables[table], None
     if cursor.keys is None:
@@ -167,11 +154,9 @@ def current_key(
             return (None,) * len(key)
         holder = found[0]
         stored = _key_in(row, cursor.keys[holder.id], holder)
-    row_key = stored if stored[1:] else stored[0]
-    if _is_gone(cursor, txn, holder, row_key):
+    changes = cursor.key_changes
+    if holder.key_positions and changes and changes.is_deleted(txn, holder, stored if stored[1:] else stored[0]):
         return (None,) * len(key)
-    if changes_key and holder.key_positions and _has_row(txn, holder.name, row_key):  # It may be in another partition.
-        cursor.key_changed_at = cursor.position
     return key
 
 
@@ -182,16 +167,6 @@ def _key_in(row: Any, positions: KeyPositions, table: Table) -> tuple[Any, ...]:
     for at, kind in enumerate(table.columns[position].type for position in table.key_positions):
         key[at] = kind.coerce(key[at]) if has_output_form(kind) else key[at]
     return tuple(key)
-
-
-def _is_gone(cursor: OpenCursor, txn: Transaction, table: Table, key: Any) -> bool:
-    """Whether a row with this key would be another row than the cursor's."""
-    changes = cursor.key_changes
-    if table.key_positions and _has_left(cursor, txn, table.name, key):
-        if changes is not None and changes.has_departed(txn, table.name, key):
-            return True
-        raise NotSupportedError("WHERE CURRENT OF is not supported after a change of the row's primary key")
-    return changes is not None and changes.is_replaced(txn, table.name, key)
 
 
 def _fetch(session: CommandSession, cursor: OpenCursor, statement: Fetch) -> Answer:

@@ -29,7 +29,6 @@ class OpenCursor:
         parameter_bytes: the size of the values of a Bind message.
         keys: see `KeyedQuery`. The rows may have more columns than `shape`. None for a portal of Bind.
         key_changes: set if it has `keys`.
-        key_changed_at: the last position at which WHERE CURRENT OF has assigned a key column.
         dictionary: the definitions for which its query was planned.
     """
 
@@ -45,7 +44,6 @@ class OpenCursor:
     parameter_bytes: int = 0
     keys: Mapping[int, KeyPositions] | None = None
     key_changes: KeyChanges | None = None
-    key_changed_at: int = 0
     dictionary: Dictionary | None = None
 
     def shown(self, rows: list[Row]) -> list[Row]:

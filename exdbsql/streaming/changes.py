@@ -1,7 +1,7 @@
 """Orders the changes of a commit, so that a subscriber can apply them one by one under the same constraints.
 
-1. Deletes come first and inserts last.
-2. An update that takes a unique value follows the update that frees it.
+1. Deletes come first and inserts last. A row that was deleted and inserted again has both.
+2. An update that takes a primary key or a unique value follows the update that frees it.
 3. In a cycle of such updates, one row is deleted first and inserted last.
 4. So are the rows with new values in an EXCLUDE constraint, if there are several.
 5. Events (`CommitEvents` in :mod:`.decoding`) keep their order, and each comes at its place among the other changes.
@@ -77,9 +77,13 @@ class Constraints:
                 values.append((self.table.id, number, value))
         return values
 
+    def key_value(self, key: Key) -> Any:
+        """A primary key in the form of `values`."""
+        return self.table.id, -1, key
+
     def claims(self, key: Key, row: Row) -> list[Any]:
         """Two rows can collide only if they share one of these."""
-        return [(self.table.id, -1, key), *self.values(row), *(value[:2] for value in self.values(row, excluding=True))]
+        return [self.key_value(key), *self.values(row), *(value[:2] for value in self.values(row, excluding=True))]
 
     def differ(self, old: Row, new: Row, *, excluding: bool = False) -> bool:
         """Whether an update changes the `values`."""
@@ -200,13 +204,12 @@ class _Ordering:
 
     def _find_moves(self, table: Constraints, part: Part) -> tuple[()]:
         if part.origins:
-            rows = zip(part.keys, part.old, part.rows, strict=True)
-            keys = (key for key, old, new in rows if old is None and new is not None and key in part.origins)
+            keys = (key for key, old, new in part.changes() if old is None and new is not None and key in part.origins)
             self._moved.update(((part.table_id, part.origins[key]), ()) for key in keys)
         return ()
 
     def _deletes(self, table: Constraints, part: Part) -> Iterator[Change]:
-        for key, old, new in zip(part.keys, part.old, part.rows, strict=True):
+        for key, old, new in part.changes():
             if new is None and old is not None:
                 if (part.table_id, key) in self._moved:
                     self._moved.update([((part.table_id, key), old)])
@@ -214,7 +217,7 @@ class _Ordering:
                     yield table, "delete", old, None
 
     def _written(self, part: Part) -> Iterator[tuple[Key, Row | None, Row]]:
-        for key, old, new in zip(part.keys, part.old, part.rows, strict=True):
+        for key, old, new in part.changes():
             if new is not None:
                 is_moved = old is None and key in part.origins
                 yield key, (self._moved.get((part.table_id, part.origins[key]), ()) or None) if is_moved else old, new
@@ -228,9 +231,11 @@ class _Ordering:
                 self._may_collide = True
             if old is None:
                 continue
-            if (excludes := table.differ(old, new, excluding=True)) or collides or table.differ(old, new):
-                self._updates.update([(self._count, (part.table_id, old, new, excludes))])
-                self._holders.update((value, self._count) for value in table.values(old))
+            taken = [table.key_value(key)] if key in part.replaced else []
+            if (excludes := table.differ(old, new, excluding=True)) or collides or taken or table.differ(old, new):
+                freed = [table.key_value(part.origins[key])] if key in part.origins else []
+                self._updates.update([(self._count, (part.table_id, old, new, taken, excludes))])
+                self._holders.update((value, self._count) for value in (*freed, *table.values(old)))
                 if collides:
                     yield self._delete(self._count)
                 self._count += 1
@@ -245,12 +250,12 @@ class _Ordering:
                 yield from self._with_predecessors(number)
 
     def _reinserts(self) -> Iterator[Change | None]:
-        for number, (table_id, _, new, _) in enumerate(self._updates.values()):
+        for number, (table_id, _, new, *_) in enumerate(self._updates.values()):
             is_deleted = self._states.get(number, _ABSENT)[0] == _DELETED
             yield (self._tables[table_id], "update", None, new) if is_deleted else None
 
     def _delete(self, number: int) -> Change:
-        table_id, old, _, _ = self._updates.get(number, _ABSENT)
+        table_id, old, *_ = self._updates.get(number, _ABSENT)
         self._states.update([(number, (_DELETED, None))])
         return self._tables[table_id], "update", old, None
 
@@ -258,11 +263,11 @@ class _Ordering:
         """A depth-first search whose stack is in `_states`."""
         self._states.update([(number, (_WAITING, None))])
         while number is not None:
-            (table_id, old, new, _), following = (
+            (table_id, old, new, taken, _), following = (
                 self._updates.get(number, _ABSENT),
                 self._states.get(number, _ABSENT)[1],
             )
-            for value in self._tables[table_id].values(new):
+            for value in (*taken, *self._tables[table_id].values(new)):
                 if (holder := self._holders.get(value, number)) == number:
                     continue
                 if holder not in self._states:

@@ -9,7 +9,6 @@ from typing import Any
 STORED = Path(__file__).with_name("cases.jsonl")
 UNFINISHED = "unfinished"
 KINDS = {
-    "identity": "exdbsql cannot tell an update from a deletion and an insert, so a waiter may take a new row.",
     "order": "exdbsql locks before it computes values or looks up a name. PostgreSQL does that first.",
     "victim": "Another transaction of a deadlock fails.",
     "waiting": "Other steps wait, and all results are equal.",

@@ -55,7 +55,7 @@ def test_the_runner_reports_an_unexpected_wait_and_an_unfinished_step(standalone
 
 def test_a_difference_survives_the_file(tmp_path):
     case, other = replace(WAIT), Trace([*WAIT.postgresql.results[:3], "SELECT 0", "COMMIT"], {}, ["SELECT 0"])
-    case.accept(other, "identity", "An example.")
+    case.accept(other, "order", "An example.")
     cases.write([case], tmp_path / "cases.jsonl")
     (stored,) = cases.read(tmp_path / "cases.jsonl")
     assert (stored.expected("cluster"), stored.expected("postgresql")) == (other, WAIT.postgresql)
@@ -65,10 +65,10 @@ def test_a_difference_survives_the_file(tmp_path):
     ("difference", "message"),
     [
         ({"kind": "other", "waits": {}}, "one of the kinds"),
-        ({"kind": "identity"}, "changes nothing"),
+        ({"kind": "order"}, "changes nothing"),
         ({"kind": "waiting", "results": {"3": "UPDATE 0"}}, "must not change a result"),
         ({"kind": "victim", "results": {"3": "ERROR 40P01"}}, "on both servers"),
-        ({"kind": "identity", "results": {"3": "ERROR 40001"}}, "never accepted"),
+        ({"kind": "order", "results": {"3": "ERROR 40001"}}, "never accepted"),
     ],
 )
 def test_other_differences_are_refused(difference, message):

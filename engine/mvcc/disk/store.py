@@ -127,7 +127,7 @@ class DiskStore(DiskRows):
             contents.past = [one for one in contents.past if floor is not None and one.end > floor]
             contents.changes = [one for one in contents.changes if floor is not None and one.latest > floor]
             self._forget_predecessors(NEWEST if floor is None else floor)
-        if self.table.moves:
+        if self.table.moves and (floor is None or self.table.moves[0][0] <= floor):
             self.table.moves = [one for one in self.table.moves if floor is not None and one[0] > floor]
         if self._moved_at is not None and (floor is None or floor > self._moved_at):
             self._release_memory()

@@ -16,7 +16,7 @@ from collections.abc import (
     Sequence,
 )
 from copy import copy
-from itertools import accumulate, compress, islice
+from itertools import accumulate, batched, compress, islice
 from operator import add, itemgetter
 from typing import Any, Final, Protocol, cast
 from weakref import WeakKeyDictionary
@@ -185,6 +185,16 @@ class SpilledWrites(LargeWrites):
         """Tell for each key in its stored form whether it has a row or a deletion."""
         pairs = zip(self.rows.get_many(stored_keys), self.deleted.get_many(stored_keys), strict=True)
         return list(map(any, pairs))
+
+    def deleted_keys(self) -> Callable[[Collection[Key]], Iterator[Key]]:
+        """Return a function that selects the deleted keys among some. It keeps only their key space alive."""
+        space, encode = self.deleted, self._encode
+
+        def among(keys: Collection[Key]) -> Iterator[Key]:
+            for some in batched(keys, BATCH_KEYS, strict=False):
+                yield from compress(some, space.get_many(list(map(encode, some))))
+
+        return among
 
     def prefetched(self, keys: Collection[Key]) -> Writes:
         size = len(keys) * (ROW_BYTES + self.size // (self.row_count or 1))

@@ -152,6 +152,12 @@ class Overlay:
             return writes.held(keys)
         return {} if writes.keys().isdisjoint(keys) else {key: writes[key] for key in keys if key in writes}
 
+    def deleted_among(self, free: dict[Key, Any]) -> Collection[Key]:
+        """Return the keys that the buffer deletes, among some that have no row."""
+        if isinstance(writes := self.writes, dict):
+            return () if writes.keys().isdisjoint(free.keys()) else [key for key in free if key in writes]
+        return writes.held(free) if writes.deletions else ()
+
     def restore(self, keys: Collection[Key], previous: Mapping[Key, Row | None]) -> None:
         """Undo `put_many`. `previous` is what the buffer held for the keys."""
         if self.indexed:

@@ -80,7 +80,8 @@ class StoredTable:
         _journals: record the changes for builds (:mod:`exdbsql.engine.mvcc.builds.journal`).
         reserved: what prepared commits have reserved.
         touched: replicated tables: (log position, origin node) of each key's last change, within certification history.
-        moves: the recent commits that have changed primary keys, each with its version and the new key of each old one.
+        moves: the recent commits that have changed or deleted primary keys. Each has its version, and the new key or None
+            for each old one. Spilled deletions have `SpilledWrites.deleted_keys` instead.
         distributed: DISTRIBUTED tables: dots and vector (:mod:`exdbsql.engine.distributed.exchange`); else None.
     """
 
@@ -150,7 +151,7 @@ class StoredTable:
         self.former: Any = None
         self.row_functions: Any = None
         self.retired: list[weakref.ref[Index]] = []
-        self.moves: list[tuple[int, dict[Key, Key | None]]] = []
+        self.moves: list[tuple[int, dict[Key, Key | None] | Callable[[Collection[Key]], Iterable[Key]]]] = []
         self.touched: dict[Key, tuple[int, int]] = {}
         self.reserved = Reservations()
         self.exclusions: tuple[ExclusionIndex, ...] = ()

@@ -286,12 +286,18 @@ class SkippingLocks(QueryLocks):
     def _without_obsolete(self, table: LockedTable, rows: list[Row], mode: int) -> list[Row]:
         """Omit the rows that would fail their recheck, such as the jobs that others have finished since the snapshot."""
         changed = changed_rows(self._txn, table.store, list(map(table.key, rows)), mode, self._snapshot)
-        if not changed or table.store.moves or self._snapshot < self._txn._database.ddl_versions.state_replaced_at:
+        if not changed or self._snapshot < self._txn._database.ddl_versions.state_replaced_at:
+            return rows
+        try:
+            moved = moved_keys(table.store, changed, self._snapshot)
+        except ConflictError:  # The lock step raises it again if the query reaches the row.
             return rows
 
         def may_qualify(row: Row) -> bool:
             if (key := table.key(row)) not in changed:
                 return True
+            if key in moved:
+                return moved[key] is not None
             if (version := changed[key]) is None:
                 return False
             try:  # The row of another locked table may have changed too.

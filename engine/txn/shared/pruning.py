@@ -119,7 +119,8 @@ class Pruner:
         replaced = {earlier for table in tables for earlier in table.replaced_tables()}
         size = sum(one.size for one in replaced)
         for table in {*tables, *replaced}:
-            size += table.storage.old_bytes() + _MOVE_BYTES * sum(len(keys) + 2 for _, keys in table.moves[:])
+            moves = sum(len(keys) + 2 for _, keys in table.moves[:] if isinstance(keys, dict))
+            size += table.storage.old_bytes() + _MOVE_BYTES * moves
         return size
 
     def convert_some(self, store: StoredTable, least: int = 0) -> None:

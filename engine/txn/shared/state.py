@@ -40,7 +40,7 @@ from exdbsql.engine.placement.sizes import Demand
 from exdbsql.engine.txn import commits
 from exdbsql.engine.txn.altering.doubtful_rows import DoubtfulRows
 from exdbsql.engine.txn.certifying.certification import CertificationHistory
-from exdbsql.engine.txn.certifying.moved_rows import record_moves
+from exdbsql.engine.txn.certifying.moved_rows import record_deletions, record_moves
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
 from exdbsql.engine.txn.integrity.foreign_keys import NO_LINKS, ForeignKeyGraph
 from exdbsql.engine.txn.integrity.table_code import SchemaCode
@@ -334,6 +334,7 @@ class EngineState:
                 self.snapshots.moving.pop(committer, None)
         for store, writes in changes:
             if holders:
+                record_deletions(store, version, writes, holders)
                 self.pruner.unpruned[store] = None
                 self.pruner.idle_snapshots.written_rows += len(writes)
                 if store.storage.keep_versions(len(writes)):

@@ -21,6 +21,7 @@ from typing import Any, Final
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.overlay import Overlay
 from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.engine.txn.certifying.moved_rows import committed_key
 from exdbsql.engine.txn.certifying.serialized_read_set import MAX_GUARDED, SerializedReads, serialize_reads
 from exdbsql.engine.txn.event_state import EventState
 from exdbsql.engine.txn.reading.read_set import TableReads
@@ -97,12 +98,11 @@ def note_deletions(txn: Transaction, overlay: Overlay, writes: Mapping[Key, Row 
     if not is_streamed(txn, split_name(table.name)[0], of_node=_is_of_node(txn, table)):
         return
     committed, transient = _committed_rows(txn, store), {}
-    origins = txn.origins.get(store) or txn.origins.get(committed, {})
+    origins = txn.origins.get(store, {})
     for key, row in own.items():
-        if row is not None and ((origin := origins.get(key, key)) is None or committed.newest(origin) is None):
+        origin = committed_key(origins.get(key, key))
+        if row is not None and (origin is None or committed.newest(origin) is None):
             transient[key] = row
-    if moved := [key for key in own if origins.get(key) is not None]:  # A later row with such a key is new.
-        txn.replace_origins(store, dict.fromkeys(moved))
     if transient:
         counts, added = _events_of(txn).transient_counts, {_is_of_node(txn, table): len(transient)}
         counts.update(added)

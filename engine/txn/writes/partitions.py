@@ -15,8 +15,9 @@ from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.catalog import Catalog
 from exdbsql.engine.partitions.bounds import admits
 from exdbsql.engine.partitions.tree import Leaf, PartitionTree, tree_of
+from exdbsql.engine.txn.certifying.moved_rows import committed_key
 from exdbsql.engine.txn.integrity.constraints import partition_violation
-from exdbsql.engine.txn.row_locks import Recheck, follow_moves, lock_rows, rechecked
+from exdbsql.engine.txn.row_locks import Recheck, lock_and_follow, rechecked
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.triggers.relations import NO_TRIGGERS, EventTriggers
 from exdbsql.engine.txn.writes.conflicts import find_conflict, lock_proposed
@@ -133,7 +134,7 @@ class PartitionWriter:
         if self.before_delete(key, old) is None:
             return None
         self._change(triggers, "DELETE", key[1], old, None)
-        if (origin := self._txn.replace_origins(source.store, {key[1]: None})[0]) is not None:
+        if (origin := committed_key(self._txn.replace_origins(source.store, {key[1]: None})[0])) is not None:
             self._txn.note_departure(source.store, origin)
         self._moved_from = source
         return self.before_insert(new)
@@ -289,9 +290,8 @@ def lock_in_leaves[T](
     newest: dict[LeafKey | None, tuple[LeafKey, Row | None]] = {}
     for number, found in by_leaf.items():
         leaf = tree.leaves[number]
-        if (changed := lock_rows(txn, leaf.store, found, mode, snapshot)) or leaf.store.moves:
-            for old, (key, row) in follow_moves(txn, leaf.store, found, changed, mode, snapshot).items():
-                newest[number, old] = (number, key), row and in_root(leaf, row)
+        for old, (key, row) in lock_and_follow(txn, leaf.store, found, mode, snapshot).items():
+            newest[number, old] = (number, key), row and in_root(leaf, row)
     return rechecked(items, keys, newest, recheck) if newest else items
 
 

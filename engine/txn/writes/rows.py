@@ -18,6 +18,7 @@ from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.storage import NEWEST
 from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.engine.txn.certifying.moved_rows import new_origin
 from exdbsql.engine.txn.integrity import constraints
 from exdbsql.engine.txn.lock_needs import (
     holders,
@@ -40,8 +41,10 @@ Changed = dict[Key, Row | None]
 """The keys that a statement has written, each with the row that it has replaced, or None."""
 
 
-def insert_rows(txn: Transaction, store: StoredTable, rows: Sequence[Row]) -> Changed:
-    """Write new rows. `check_keys` must follow. Raises 23505 if a primary key is taken."""
+def insert_rows(
+    txn: Transaction, store: StoredTable, rows: Sequence[Row], origins: Sequence[Key | None] = ()
+) -> Changed:
+    """Write new rows, or moved ones with their `origins`. `check_keys` must follow. A taken primary key raises 23505."""
     if txn.newer_rows:
         catch_up(txn)
     key_of, is_taken = store.key_of, False
@@ -66,6 +69,10 @@ def insert_rows(txn: Transaction, store: StoredTable, rows: Sequence[Row]) -> Ch
             writes[key], keys[key] = row, None
     if is_taken and key_of is not None:
         _await_free_keys(txn, store, [*map(key_of, rows)])
+    if origins:
+        txn.replace_origins(store, dict(zip(keys, origins, strict=True)))
+    elif store in txn.by_table and (reused := txn.by_table[store].deleted_among(keys)):
+        txn.replace_origins(store, {key: new_origin() for key in reused})
     txn.write(store, writes)
     if txn.takes_locks and key_of is not None and keys and txn.is_shared(store):
         txn.locker.lock_soon([(rows_of(store), keys, NEW_KEY)], partial(_verify_keys, txn, store, keys))

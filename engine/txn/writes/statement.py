@@ -255,9 +255,7 @@ class Statement:
     def _place(self, store: StoredTable, moved: Sequence[tuple[Row, Key | None]]) -> None:
         """Write updated rows, which come with their origins, under their new primary keys."""
         rows, origins = zip(*moved, strict=True)
-        keys = insert_rows(self.txn, store, rows)
-        self.txn.replace_origins(store, dict(zip(keys, origins, strict=True)))
-        self._unchecked.setdefault(store, {}).update(keys)
+        self._unchecked.setdefault(store, {}).update(insert_rows(self.txn, store, rows, origins))
 
     def _queue_rows(self, triggers: EventTriggers, store: StoredTable, events: Iterable[RowEvent]) -> None:
         transition, last = self._transitions.get(triggers.key, _NO_TRANSITION), self._open

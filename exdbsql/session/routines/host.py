@@ -435,9 +435,9 @@ class SessionHost:
         )
         return answer
 
-    def current_key(self, txn: Transaction, name: str, table: str, changes_key: bool) -> tuple[Any, ...]:
+    def current_key(self, txn: Transaction, name: str, table: str) -> tuple[Any, ...]:
         """The primary key or the ``ctid`` of the row of a table that a cursor is on."""
-        return current_key(self._block.cursors, name, txn, table, changes_key)
+        return current_key(self._block.cursors, name, txn, table)
 
     def close_cursor(self, name: str) -> None:
         """Close a cursor of the session."""

@@ -1,4 +1,4 @@
-"""A table remembers the new primary keys of its rows for older snapshots."""
+"""A table remembers the changed and deleted primary keys of its rows for older snapshots."""
 
 import pytest
 
@@ -7,15 +7,19 @@ from exdbsql.engine.database import Database
 from exdbsql.engine.query.prepare import Planner
 from exdbsql.engine.txn.certifying.moved_rows import moved_keys
 from exdbsql.engine.txn.certifying.write_set import WriteSet, write_set_of
+from exdbsql.engine.txn.large.spilling import spill_table
 from exdbsql.engine.txn.row_locks import changed_rows, follow_moves
 from exdbsql.replication.large.early_data import put_together
 from exdbsql.schema.isolation.lock_modes import UPDATED
 from exdbsql.schema.types import codec
 
 
-def changed(database, text):
-    transaction, bound = database.begin(), Planner(database).prepare(text)
-    bound.statement.run(transaction, bound.bind(()))
+def changed(database, *texts, spills=False):
+    transaction = database.begin()
+    if spills:
+        spill_table(transaction, database.table("t"))
+    for bound in map(Planner(database).prepare, texts):
+        bound.statement.run(transaction, bound.bind(()))
     return transaction
 
 
@@ -33,6 +37,41 @@ def test_moves_are_kept_until_the_last_older_snapshot_ends(database):
     assert moved_keys(store, [1, 2, 3], waiter.snapshot) == {1: 9, 2: 3, 3: 4}
     waiter.rollback()
     assert store.moves == []
+
+
+@pytest.mark.parametrize("spills", [False, True])
+@pytest.mark.parametrize("place", ["memory", "disk"])
+def test_a_deleted_row_stays_deleted_when_its_key_is_reused(place, spills):
+    database = Database(exdbsql.load_dictionary(f"CREATE TABLE t (id integer PRIMARY KEY) WITH (storage = '{place}')"))
+    changed(database, "INSERT INTO t VALUES (1), (2), (3), (4)").commit()
+    store, waiter = database.table("t"), database.begin(isolation="read committed")
+    assert store.is_on_disk == (place == "disk")
+    for texts in (
+        ["DELETE FROM t WHERE id = 1", "INSERT INTO t VALUES (1)"],
+        ["UPDATE t SET id = 9 WHERE id = 3", "DELETE FROM t WHERE id IN (2, 9)"],
+        ["INSERT INTO t VALUES (2), (3), (9)", "UPDATE t SET id = id"],
+    ):
+        changed(database, *texts, spills=spills).commit()
+    assert moved_keys(store, [1, 2, 3, 4], waiter.snapshot) == {1: None, 2: None, 3: None}
+    waiter.rollback()
+    assert store.moves == []
+
+
+def test_deletions_are_kept_only_beside_read_committed(database):
+    reader = database.begin(isolation="repeatable read")
+    changed(database, "DELETE FROM t").commit()
+    assert (reader.count(database.table("t")), database.table("t").moves) == (3, [])
+
+
+def test_a_long_snapshot_does_not_keep_the_deletions_of_a_queue(database):
+    store, backup = database.table("t"), database.begin(isolation="repeatable read")
+    for key in range(10, 210):
+        changed(database, f"INSERT INTO t VALUES ({key})").commit()
+        waiter = database.begin(isolation="read committed")
+        changed(database, f"DELETE FROM t WHERE id = {key}").commit()
+        assert moved_keys(store, [key], waiter.snapshot) == {key: None}
+        waiter.rollback()
+    assert len(store.moves) <= 64 and backup.count(store) == 3
 
 
 def test_the_moves_of_an_entry_below_level_3_are_guessed(database):

@@ -9,6 +9,7 @@ import pytest
 import exdbsql
 from exdbsql.engine.history.weights import LogWeights
 from exdbsql.engine.txn.system import stream_events
+from exdbsql.engine.upgrade.levels import use_level
 from exdbsql.schema.model.objects.system_tables import EVENT_TABLES
 from exdbsql.streaming import changes
 
@@ -49,7 +50,21 @@ def outbox(database):
 
 
 BRIEF = "INSERT INTO o VALUES (1, 1); DELETE FROM o WHERE k = 1"
+AGAIN = "DELETE FROM o; INSERT INTO o VALUES (9, 9)"
+REWRITE = "ALTER TABLE o ADD r float DEFAULT random()"
 TRANSACTIONS = {
+    AGAIN: "D9 I9",
+    f"{AGAIN}; {AGAIN}": "D9 I9 D9 I9",
+    f"{AGAIN}; UPDATE o SET k = 1": "D9 I1",
+    f"UPDATE o SET u = 1; SAVEPOINT a; {AGAIN}; ROLLBACK TO a": "U9",
+    f"{AGAIN}; ALTER TABLE o ADD z int": "D9 I9",
+    f"{AGAIN}; {REWRITE}": "D9 I9",
+    "UPDATE o SET k = 1; INSERT INTO o VALUES (9)": "U1 I9",
+    "DELETE FROM o; INSERT INTO o VALUES (1); UPDATE o SET k = 9": "D9 I9",
+    f"UPDATE o SET k = 1; {REWRITE}": "U1",
+    f"UPDATE o SET k = 1; {REWRITE}; UPDATE o SET k = 2; DELETE FROM o": "D9",
+    "UPDATE o SET k = 1; ALTER TABLE o ALTER k TYPE int USING k + 1; DELETE FROM o": "D9",
+    "ALTER TABLE o ALTER k TYPE int USING k + 1": "U10",
     BRIEF: "I1 D1",
     f"{BRIEF}; {BRIEF}; INSERT INTO o VALUES (1)": "I1 D1 I1 D1 I1",
     "INSERT INTO o VALUES (3), (2), (1); DELETE FROM o WHERE k IN (1, 3)": "I2 I3 D3 I1 D1",
@@ -87,6 +102,28 @@ TRANSACTIONS = {
 def test_a_transaction(outbox, script):
     run(outbox, f"BEGIN; {script}; COMMIT")
     assert brief(outbox) == f"B {TRANSACTIONS[script]} C"
+
+
+@pytest.mark.parametrize(
+    ("script", "sent"),
+    [
+        ("UPDATE o SET k = k + 1", [(9, 10), (8, 9), (7, 8)]),
+        ("DELETE FROM o WHERE k = 9; UPDATE o SET k = 9 WHERE k = 7", [(9,), (7, 9)]),
+        ("UPDATE o SET k = 15 - k WHERE k < 9", [(7,), (8, 7), (8,)]),
+    ],
+)
+def test_an_update_waits_for_its_new_key(outbox, script, sent):
+    run(outbox, "INSERT INTO o VALUES (7), (8)")
+    numbered(outbox)
+    run(outbox, f"BEGIN; {script}; COMMIT")
+    assert [values(one, "identity") + values(one, "columns")[:1] for _, one in numbered(outbox)[1:-1]] == sent
+
+
+def test_a_reinserted_row_is_an_update_below_level_6(database, outbox):
+    """A node of 0.5.0 must give the changes the same LSNs."""
+    use_level(database.engine, 5)
+    run(outbox, f"BEGIN; {AGAIN}; COMMIT")
+    assert brief(outbox) == "B U9 C"
 
 
 def test_a_transient_row_has_the_columns_of_its_time(outbox):
@@ -191,12 +228,13 @@ def test_events_and_lsns_survive_a_crash(tmp_path):
         with database.engine.history.writer.lock:  # Only the log has these commits.
             run(con, f"BEGIN; {BRIEF}; COMMIT; {EMIT}(true, 'p', 'a'); {EMIT}(false, 'p', 'b')")
             run(con, "UPDATE o SET k = -k WHERE k > 200")
+            for ddl in "", "ALTER TABLE o ADD z int;":
+                run(con, f"BEGIN; DELETE FROM o WHERE k = 11; INSERT INTO o VALUES (11); {ddl} COMMIT")
             copy = crashed(tmp_path / "data")
         before = numbered(con, "peek")
     with opened(copy) as database:
         run(con := database.connect(), "DELETE FROM o WHERE k = 10")
-        after = numbered(con)  # Recovery records a new primary key as a delete and an insert.
-        assert (after[:502], after[-4]) == (before[:502], before[-1]) and len(before) == 493 + 4 + 3 + 1 + 302
+        assert numbered(con)[:-3] == before and len(before) == 493 + 4 + 3 + 1 + 302 + 4 + 4
 
 
 def test_old_sums_of_weights_are_lower_bounds():
@@ -220,13 +258,14 @@ def test_all_voters_send_the_same(tmp_path, mode):
         for script in (
             f"INSERT INTO p VALUES (0); UPDATE o SET u = 8; {local}",
             f"{BRIEF}; {local}; ALTER TABLE o ADD x text; NOTIFY c; {EMIT}(true, 'p', 'a'); {EMIT}(false, 'p', 'b')",
+            "DELETE FROM p; INSERT INTO p VALUES (0)",
             f"SAVEPOINT a; {load}(1, 200); ROLLBACK TO a; {load}(300, 1, -1)",
             "INSERT INTO o SELECT g, g, repeat('x', 500) FROM generate_series(2009, 10, -1) g; DELETE FROM o WHERE k > 9",
         ):
             run(con, f"BEGIN; {script}; COMMIT")
         run(own, f"{EMIT}(true, 'p', 'n')")
         sent = numbered(con, "peek")
-        assert len(sent) == 4 + 6 + 302 + 4002
+        assert len(sent) == 4 + 6 + 4 + 302 + 4002
         for node in range(3):
             cluster.crash(node)
             cluster.start(node)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any, Final
 
@@ -293,8 +293,7 @@ class ChangeBinder:
         if isinstance(where, syntax.CurrentOf):
             if self.views.layers or self.row.is_view:
                 raise self.context.unsupported(where, "WHERE CURRENT OF on a view")
-            assigned = self.assigned(node.assignments) if isinstance(node, syntax.Update) else ()
-            return Filter(source, tuple(_current_of(self.context, where, replace(self.target, on_read=None), assigned)))
+            return Filter(source, tuple(_current_of(self.context, where, replace(self.target, on_read=None))))
         conditions = self.views.guarded(
             conjuncts(self.queries.expressions(scope, "WHERE").condition(where)), self.target.rel
         )
@@ -349,13 +348,8 @@ def _checked_row(context: StatementContext, table: Table) -> CheckedRow:
     return CheckedRow(table, rel, tuple(checks), generated_columns(table, context.dictionary, rel), required)
 
 
-def _current_of(
-    context: StatementContext, node: syntax.CurrentOf, target: Source, assigned: Collection[str]
-) -> list[Expr]:
-    """Bind WHERE CURRENT OF as a comparison of the target's key with the key that the session's cursor is on.
-
-    `assigned` has the columns that SET names.
-    """
+def _current_of(context: StatementContext, node: syntax.CurrentOf, target: Source) -> list[Expr]:
+    """Bind WHERE CURRENT OF as a comparison of the target's key with the key that the session's cursor is on."""
     table = target.table
     assert table is not None
     if table.primary_key is None:
@@ -364,10 +358,8 @@ def _current_of(
             key += (leaf_oid(context, target, syntax.ColumnRef(node.start, ("tableoid",), node.start)),)
     else:
         key = tuple(map(target.implicit_column, table.key_positions))
-    columns = (one.columns[at] for one in subtree_of(context.dictionary, table) for at in one.key_positions)
-    changes_key = any(column.name in assigned or column.generated for column in columns)
     args, names = (_cursor_name(context, node), Const(TEXT, False, table.name)), (("current_key", _current_key),)
-    template = f"current_key(txn, txn.given_values.host, {{0}}, {{1}}, {changes_key})"
+    template = "current_key(txn, txn.given_values.host, {0}, {1})"
     values = (
         Call(one.type, True, "current_of", f"{template}[{at}]", args, strict=False, names=names, volatility="stable")
         for at, one in enumerate(key)
@@ -383,9 +375,9 @@ def _cursor_name(context: StatementContext, node: syntax.CurrentOf) -> Expr:
     return Const(TEXT, False, node.cursor)
 
 
-def _current_key(txn: Transaction, host: RoutineHost | None, cursor: str | None, table: str, changes_key: bool) -> Any:
+def _current_key(txn: Transaction, host: RoutineHost | None, cursor: str | None, table: str) -> Any:
     if host is None:
         raise NotSupportedError("WHERE CURRENT OF is not supported without a session")
     if cursor is None:
         raise ProgrammingError("the cursor variable of WHERE CURRENT OF is null", sqlstate=sqlstate.UNDEFINED_OBJECT)
-    return host.current_key(txn, cursor, table, changes_key)
+    return host.current_key(txn, cursor, table)
