@@ -85,13 +85,20 @@ class KeyChanges:
             store = txn.table(one.name)
             present = moved_keys(store, (key,), self._snapshot).get(key, key) if self._sees_others else key
             origin, origins = self._origins.get(one.id, {}).get(key, key), txn.origins.get(store, {})
-            if same(present, key) and not same(origins.get(key, key), origin):
+            if origin is None:  # The row came while a bulk change recorded no origins, so its fate is unknown.
+                if origins.get(key) is not None or txn.get(store, key) is None:
+                    raise _changed_key()
+            elif same(present, key) and not same(origins.get(key, key), origin):
                 present = next((new for new, old in origins.items() if same(old, origin)), None)
-            if present is None or (not same(present, key) and txn.get(store, present) is None):
-                return True
             if not same(present, key):
-                raise NotSupportedError("WHERE CURRENT OF is not supported after a change of the row's primary key")
+                if present is None or txn.get(store, present) is None:
+                    return True
+                raise _changed_key()
         return False
+
+
+def _changed_key() -> NotSupportedError:
+    return NotSupportedError("WHERE CURRENT OF is not supported after a change of the row's primary key")
 
 
 def keyed_query(sql: str, shape: Shape, names: Names, plan: Callable[[str], Any], *, in_routine: bool) -> KeyedQuery:

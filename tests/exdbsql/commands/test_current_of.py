@@ -9,6 +9,8 @@ import exdbsql
 from exdbsql.session.routines.statements import NestedPlan
 from waiting import eventually
 
+from ..streaming.test_slots import run
+
 
 def test_a_row_that_took_the_key_is_left_alone():
     with closing(exdbsql.connect()) as con:
@@ -39,6 +41,29 @@ def test_a_key_that_another_session_has_reused_is_left_alone(tmp_path, rest):
         assert con.execute("DELETE FROM t WHERE CURRENT OF c RETURNING n").fetchall() == [(1,)]
         other.execute("UPDATE t SET n = 7 WHERE id = 3")  # This commit prunes old versions.
         con.execute("FETCH c")
+        with pytest.raises(exdbsql.NotSupportedError, match="primary key"):
+            con.execute("DELETE FROM t WHERE CURRENT OF c")
+
+
+@pytest.mark.parametrize("kind", ["", "LOCAL", "DISTRIBUTED"])
+@pytest.mark.parametrize("between", ["", "COMMIT; BEGIN;"], ids=["one commit", "two commits"])
+def test_cursors_skip_a_row_that_was_inserted_again(tmp_path, kind, between):
+    with closing(exdbsql.connect(str(tmp_path))) as con, closing(exdbsql.connect(str(tmp_path))) as other:
+        con.autocommit = other.autocommit = True
+        run(con, f"CREATE {kind} TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1), (2); SET row_locks = wait")
+        run(con, "BEGIN ISOLATION LEVEL READ COMMITTED; DECLARE c CURSOR FOR SELECT * FROM t WHERE id = 2; FETCH c")
+        run(con, "DECLARE locking CURSOR FOR SELECT * FROM t ORDER BY id FOR UPDATE; FETCH locking")
+        run(other, f"BEGIN; DELETE FROM t WHERE id = 2; {between} INSERT INTO t VALUES (2); COMMIT")
+        assert run(con, "FETCH locking") == run(con, "DELETE FROM t WHERE CURRENT OF c RETURNING id") == []
+
+
+def test_a_row_without_a_recorded_origin_is_not_taken_for_deleted(monkeypatch):
+    monkeypatch.setattr("exdbsql.engine.txn.transaction.most_keys", lambda database: 0)
+    monkeypatch.setattr("exdbsql.engine.txn.transaction.Transaction.is_bulk", True)
+    with closing(exdbsql.connect()) as con:
+        run(con, "BEGIN; CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1); UPDATE t SET id = 2")
+        run(con, "INSERT INTO t VALUES (1); DECLARE c CURSOR FOR SELECT * FROM t WHERE id = 1; FETCH c")
+        assert run(con, "UPDATE t SET id = 3 WHERE CURRENT OF c RETURNING id") == [(3,)]
         with pytest.raises(exdbsql.NotSupportedError, match="primary key"):
             con.execute("DELETE FROM t WHERE CURRENT OF c")
 

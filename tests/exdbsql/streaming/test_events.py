@@ -119,6 +119,20 @@ def test_an_update_waits_for_its_new_key(outbox, script, sent):
     assert [values(one, "identity") + values(one, "columns")[:1] for _, one in numbered(outbox)[1:-1]] == sent
 
 
+def test_spilled_rows_that_are_inserted_again_survive_a_crash(tmp_path):
+    load = "INSERT INTO o SELECT generate_series(1, 1500)"
+    with opened(tmp_path / "data") as database:
+        run(con := database.connect(), f"{OUTBOX} WITH (storage = 'disk'); {load}; {CREATE}; CHECKPOINT")
+        database.engine.placement.spill_bytes = 10_000
+        with database.engine.history.writer.lock:  # Only the log has this commit.
+            run(con, f"BEGIN; DELETE FROM o; {load}; COMMIT")
+            copy = crashed(tmp_path / "data")
+        before = numbered(con, "peek")
+    assert "".join(one["action"] for _, one in before) == f"B{'D' * 1500}{'I' * 1500}C"
+    with opened(copy) as database:
+        assert numbered(database.connect()) == before
+
+
 def test_a_reinserted_row_is_an_update_below_level_6(database, outbox):
     """A node of 0.5.0 must give the changes the same LSNs."""
     use_level(database.engine, 5)
