@@ -4,7 +4,7 @@ A grant brings this node up to date with the previous holder. If that holder has
 goes on with the newest version. The higher isolation levels fail with 40001.
 """
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping, Sequence
 from itertools import islice
 from typing import Any, Final
 
@@ -62,14 +62,6 @@ def lock_rows(
     return changed
 
 
-def lock_and_follow(
-    txn: Transaction, store: StoredTable, keys: Collection[Key], mode: int, snapshot: int
-) -> dict[Key, tuple[Key, Row | None]]:
-    """Call `lock_rows`, and return what `follow_moves` returns."""
-    changed = lock_rows(txn, store, keys, mode, snapshot)
-    return follow_moves(txn, store, keys, changed, mode, snapshot) if changed or store.identity.moves else {}
-
-
 def current_version(store: StoredTable) -> StoredTable:
     """The version in which a locked row now is. DDL that keeps the rows, such as ADD FOREIGN KEY, does not wait for it.
 
@@ -92,13 +84,19 @@ def changed_rows(
         written = [
             key for key in yielding(keys) if key in listed or not is_identical(store.newest(key), current.newest(key))
         ]
-    own, changed = txn.by_table[current].writes if current in txn.by_table else (), {}
+    own, changed = _own_writes(txn, store), {}
     for key in written:
         if key not in own:
             row = current.newest(key)
             if not mode & (KEY_SHARE | PROBE) or _concerns(current, mode, store.get(key, snapshot), row):
                 changed[key] = row
     return changed
+
+
+def _own_writes(txn: Transaction, store: StoredTable) -> Container[Key]:
+    """The keys that a transaction has written. It writes only to the current version of a table."""
+    buffer = txn.by_table.get(store.identity.current)
+    return () if buffer is None else buffer.writes
 
 
 def _concerns(store: StoredTable, mode: int, old: Row | None, new: Row | None) -> bool:
@@ -125,9 +123,8 @@ def lock_found[T](
         keys: that of each target row, or None if MERGE has found no row.
     """
     found = [key for key in keys if key is not None] if None in keys else keys
-    if not ((changed := lock_rows(txn, store, found, mode, snapshot)) or store.identity.moves):
-        return items
-    return rechecked(items, keys, follow_moves(txn, store, found, changed, mode, snapshot), recheck)
+    newest = lock_and_follow(txn, store, found, mode, snapshot)
+    return rechecked(items, keys, newest, recheck) if newest else items
 
 
 def rechecked[T](
@@ -138,6 +135,20 @@ def rechecked[T](
     return [new for item, key in pairs if (new := recheck(item, *newest[key]) if key in newest else item) is not None]
 
 
+def lock_and_follow(
+    txn: Transaction, store: StoredTable, keys: Collection[Key], mode: int, snapshot: int
+) -> dict[Key, tuple[Key, Row | None]]:
+    """Call `lock_rows` and `follow_moves`. Other rows that have taken some of the keys do not stay locked."""
+    position = txn.locker.position
+    if not ((changed := lock_rows(txn, store, keys, mode, snapshot)) or store.identity.moves):
+        return {}
+    newest = follow_moves(txn, store, keys, changed, mode, snapshot)
+    own = _own_writes(txn, store)
+    if left := {key for key in newest.keys() - {new for new, _ in newest.values()} if key not in own}:
+        txn.locker.unlock([(rows_of(store), left, mode)], position)
+    return newest
+
+
 def follow_moves(
     txn: Transaction,
     store: StoredTable,
@@ -146,22 +157,24 @@ def follow_moves(
     mode: int,
     snapshot: int,
 ) -> dict[Key, tuple[Key, Row | None]]:
-    """After `lock_rows`, lock the rows that have new primary keys. Return the key and version of each changed row."""
-    if snapshot < txn._database.ddl_versions.state_replaced_at and None in changed.values():
+    """After `lock_rows`, lock the rows that have new primary keys. Return the key and version of each changed row.
+
+    A deleted row has no version, even if another row has taken its key.
+    """
+    if snapshot < txn._database.ddl_versions.state_replaced_at and changed:
         raise constraints.replaced_state_conflict()  # The node has skipped the commits that tell where the row is.
     newest = {key: (key, row) for key, row in changed.items()}
     locked: dict[Key, Key | None] = {}
-    while (
-        store.identity.moves and (moved := moved_keys(store, keys, snapshot)) != locked
-    ):  # A row can move again during a wait.
+    while (moved := moved_keys(store, keys, snapshot)) != locked:  # A row can move again during a wait.
         if txn.isolation != READ_COMMITTED:
             raise constraints.write_conflict(store, next(iter(moved)), None)
-        _await_publication(txn)
-        rows = lock_rows(txn, store, [key for key in moved.values() if key is not None], mode, snapshot)
-        newest |= {
-            old: (key, None if key is None else rows.get(key, store.identity.current.newest(key)))
-            for old, key in moved.items()
-        }
+        own = _own_writes(txn, store)  # A cursor omits the rows of later own writes.
+        targets = {old: key for old, key in moved.items() if key is not None and key not in own}
+        newest |= dict.fromkeys(moved, (None, None))
+        if targets:
+            _await_publication(txn)
+            rows = lock_rows(txn, store, [*targets.values()], mode, snapshot)
+            newest |= {old: (key, rows.get(key, store.identity.current.newest(key))) for old, key in targets.items()}
         locked = moved
     return newest
 

@@ -204,7 +204,7 @@ class Embedded(Target):
     session_class = _EmbeddedSession
 
     def __init__(self, database) -> None:
-        settings = ["default_transaction_isolation = 'read committed'", "row_locks = wait"]
+        settings = ["default_transaction_isolation = 'read committed'"]
         super().__init__("embedded", [database], settings)
 
     def _open(self, address):

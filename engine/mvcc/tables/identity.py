@@ -14,7 +14,7 @@ no more commits, and goes on answering reads.
 A new statement of an old snapshot finds its rows in `past` (:mod:`exdbsql.engine.ddl.snapshot_catalog`).
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Iterable
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from exdbsql.engine.mvcc.base.versions import Key, Row
@@ -22,6 +22,9 @@ from exdbsql.schema.model.dictionary import Dictionary
 
 if TYPE_CHECKING:
     from exdbsql.engine.mvcc.tables.table import StoredTable
+
+type KeyMoves = dict[Key, Key | None] | Callable[[Collection[Key]], Iterable[Key]]
+"""The new key for each old one, or None if the row was deleted. A spilled commit has `SpilledWrites.deleted_keys`."""
 
 
 class Replacement(NamedTuple):
@@ -48,7 +51,7 @@ class TableIdentity:
     Attributes:
         current: the newest version. It is obsolete too once the table has been dropped.
         past: the replacements that an open snapshot may precede, the oldest first.
-        moves: the recent commits that have changed primary keys, each with its version and the new key of each old one.
+        moves: the recent commits that have changed or deleted primary keys, each with its version.
     """
 
     __slots__ = ("current", "moves", "past")
@@ -56,7 +59,7 @@ class TableIdentity:
     def __init__(self, first: StoredTable) -> None:
         self.current = first
         self.past: tuple[Replacement, ...] = ()
-        self.moves: list[tuple[int, dict[Key, Key | None]]] = []
+        self.moves: list[tuple[int, KeyMoves]] = []
 
     def add(self, step: Replacement) -> None:
         """Make `step.new` the current version. The call may be repeated after an interrupt."""
@@ -76,3 +79,8 @@ class TableIdentity:
         """Forget the replacements that no snapshot from `floor` on precedes. Return whether none are left."""
         self.past = tuple(step for step in self.past if floor is not None and step.until > floor)
         return not self.past
+
+    def prune_moves(self, floor: int | None) -> None:
+        """Forget the moves that no snapshot from `floor` on precedes."""
+        if self.moves and (floor is None or self.moves[0][0] <= floor):
+            self.moves = [one for one in self.moves if floor is not None and one[0] > floor]

@@ -117,7 +117,8 @@ class Pruner:
         tables = list(self.unpruned)
         replaced = {step.old for table in tables for step in table.identity.past}
         size = sum(one.size for one in replaced) + sum(one.storage.old_bytes() for one in {*tables, *replaced})
-        size += _MOVE_BYTES * sum(len(keys) + 2 for table in tables for _, keys in table.identity.moves[:])
+        moves = [keys for table in tables for _, keys in table.identity.moves[:] if isinstance(keys, dict)]
+        size += _MOVE_BYTES * sum(len(keys) + 2 for keys in moves)
         return size
 
     def convert_some(self, store: StoredTable, least: int = 0) -> None:
