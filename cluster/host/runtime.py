@@ -479,7 +479,7 @@ class Runtime:
         self.locks.follow()
         self.ready_loop.reads.look()
         if self._transport is not None:
-            self.silences = self._transport.silences()
+            self.silences = self._transport.silences(self.replica.core.leader is not None)
             self.replica.contact = Contact(frozenset(self.silences), self._transport.half_connected())
         status = self.replica.status()
         if status.phase == RECOVERING and not self._machine.holds_its_log:

@@ -82,7 +82,8 @@ def _recovery_advice(core: Core, contact: Contact) -> str:
     else:
         place = "this node" if core.id in holders else named(holders)
     reason = (
-        f"start {named(missing)}, or repair the network; only if no other member can return with its data,"
+        f"start {named(missing)}, restart a process that hangs, or repair the network; "
+        "only if no other member can return with its data,"
         if missing
         else "all voters answer, and too few of them have their data:"
     )

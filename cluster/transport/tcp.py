@@ -326,12 +326,13 @@ class TcpTransport:
         """Ids of the nodes that are up, in order. From any thread."""
         return sorted(peer.node_id for peer in list(self._peers.values()) if peer.up)
 
-    def silences(self) -> dict[int, float]:
+    def silences(self, has_leader: bool) -> dict[int, float]:
         """The seconds of silence of each connected node whose pong is overdue."""
         now = min(self._loop.time(), self._watch_due)  # This process has lost any later time, which `_watch` credits.
         links = {peer: self._control_link(peer) for peer in self._peers.values() if peer.up}
         silences = {peer: now - link.last_heard for peer, link in links.items() if link is not None}
-        return {peer.node_id: silent for peer, silent in silences.items() if silent > self._detector.overdue_s(peer)}
+        overdue_s = self._detector.overdue_s
+        return {peer.node_id: silent for peer, silent in silences.items() if silent > overdue_s(peer, has_leader)}
 
     def half_connected(self) -> dict[int, str | None]:
         """The nodes with a control connection in one direction only, for longer than a start or a failure explains.

@@ -2,8 +2,8 @@
 
 The status page, ``exdbsql status``, SHOW CLUSTER and the warnings all show the results of this module.
 
-A node cannot tell a dead peer from a broken network. Without a quorum, the remedy therefore begins with a look at the
-other nodes. cluster/replica/advice.py decides when the evidence supports a forced recovery.
+A node cannot tell a dead peer from a hung one or a broken network. Without a quorum, the remedy therefore begins with a
+look at the other nodes. cluster/replica/advice.py decides when the evidence supports a forced recovery.
 """
 
 from collections import defaultdict
@@ -37,7 +37,7 @@ _EMPTY: Final = "without memory"
 _UNREACHED: Final = (_OFFLINE, _SILENT, _HALF_CONNECTED)
 
 _REMEDIES: Final = {
-    _OFFLINE: "Start {nodes}, or repair the network.",
+    _OFFLINE: "Start {nodes}, restart a process that hangs, or repair the network.",
     _SILENT: "Check the process and the network of {nodes}, and restart a process that hangs.",
     _HALF_CONNECTED: "Check the firewalls and the advertised addresses of this node and of {nodes}.",
     FULL: "Free disk space on {nodes}.",

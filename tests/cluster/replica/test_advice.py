@@ -41,7 +41,11 @@ def test_two_survivors_do_not_both_name_themselves():
 
 def test_a_missing_voter_comes_first_and_may_be_running_with_the_survivor():
     nodes = emptied((1, 1, 1), empty=(1,), down=(2,)).nodes
-    assert nodes[0].status().advice.startswith("start node 2, or repair the network; only if")
+    assert (
+        nodes[0]
+        .status()
+        .advice.startswith("start node 2, restart a process that hangs, or repair the network; only if")
+    )
     assert nodes[1].status().waiting_for.endswith("not heard of: node 2")
 
 

@@ -49,16 +49,27 @@ def test_a_silent_site_is_disconnected():
     assert [link.closed_at for link in after_a_minute()] == [10, 10]
 
 
-def test_a_pause_of_this_process_is_no_silence_of_its_peers():
+def transport_at(now, watch_due):
+    """It has last heard node 1 at time 0."""
     peer, link = Peer(1), FakeLink(CONTROL)
     peer.up = True
-    transport = SimpleNamespace(
-        _loop=SimpleNamespace(time=lambda: 3.0),
+    return SimpleNamespace(
+        _loop=SimpleNamespace(time=lambda: now),
         _peers={1: peer},
         _control_link=lambda _: link,
         _detector=FailureDetector(TcpParameters()),
-        _watch_due=0.5,
+        _watch_due=watch_due,
     )
-    assert TcpTransport.silences(transport) == {}
+
+
+def test_a_node_without_a_leader_counts_no_peer_that_was_silent_for_an_election_timeout():
+    transport = transport_at(1.1, 1.5)
+    assert TcpTransport.silences(transport, True) == {}
+    assert TcpTransport.silences(transport, False) == {1: 1.1}
+
+
+def test_a_pause_of_this_process_is_no_silence_of_its_peers():
+    transport = transport_at(3.0, 0.5)
+    assert TcpTransport.silences(transport, True) == {}
     transport._watch_due = 3.5
-    assert TcpTransport.silences(transport) == {1: 3.0}
+    assert TcpTransport.silences(transport, True) == {1: 3.0}

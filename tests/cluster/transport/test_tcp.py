@@ -122,11 +122,11 @@ def test_both_ends_know_which_address_cannot_be_dialled(monkeypatch: pytest.Monk
     async def scenario(start: Callable[..., Awaitable[Owner]], ports: list[int]) -> None:
         a, b = await start(0), await start(1)
         b.addr = f"127.0.0.1:{ports[2]}"  # It advertises a port on which nothing listens.
-        monkeypatch.setattr(FailureDetector, "overdue_s", lambda self, peer: 3600)
+        monkeypatch.setattr(FailureDetector, "overdue_s", lambda *_: 3600)
         b.transport.connect_to(0, a.addr)
         await until(lambda: ("admitted", 0) in b.told)
         assert a.transport.half_connected() == b.transport.half_connected() == {}, "an ordinary start looks the same"
-        monkeypatch.setattr(FailureDetector, "overdue_s", lambda self, peer: -1)
+        monkeypatch.setattr(FailureDetector, "overdue_s", lambda *_: -1)
         assert (a.transport.half_connected(), b.transport.half_connected()) == ({1: b.addr}, {0: None})
         a.transport.connect_to(1, f"127.0.0.1:{ports[1]}")
         await until(lambda: ("up", 1) in a.told and ("up", 0) in b.told)

@@ -26,7 +26,14 @@ def judge(*changes, **facts):
     [
         (({}, {}, {}), {}, "healthy", "accepted", "", ""),
         (({}, {}, OFFLINE | {"rank": 0}), {}, "healthy", "accepted", "Node 2 is offline.", ""),
-        (({}, {}, OFFLINE), {}, "degraded", "accepted", "Node 2 is offline.", "Start node 2"),
+        (
+            ({}, {}, OFFLINE),
+            {},
+            "degraded",
+            "accepted",
+            "Node 2 is offline.",
+            "Start node 2, restart a process that hangs",
+        ),
         (({}, {}, SILENT | STALLED), {}, "degraded", "accepted", "Node 2 is not answering.", "Check the process"),
         (({}, {}, STALLED), {}, "degraded", "accepted", "Node 2 is stalled.", "Check the disk"),
         (({}, {}, FULL), {}, "degraded", "accepted", "Node 2 is full.", "Free disk space on node 2."),

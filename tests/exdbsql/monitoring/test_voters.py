@@ -86,7 +86,7 @@ def test_silent_voters_leave_the_reported_quorum_but_end_no_wait(tmp_path, monke
         database = made.databases[0]
         node = database.replication.node
         own = node._runtime._transport
-        monkeypatch.setattr(TcpTransport, "silences", lambda one: {1: 3.0, 2: 3.0} if one is own else {})
+        monkeypatch.setattr(TcpTransport, "silences", lambda one, _: {1: 3.0, 2: 3.0} if one is own else {})
         eventually(lambda: not node.quorum_report().has_quorum)
         assert database_status(database).cluster.verdict.writes == "delayed"
         assert turns._may_be_needed(node) and not turns._has_quorum_without(node)

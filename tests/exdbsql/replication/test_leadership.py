@@ -160,7 +160,7 @@ def test_a_preferred_node_does_not_lead_while_it_would_be_deposed(tmp_path, monk
                 contention = preferred.contention_transfer.contention
                 patch.setattr(contention, "sample", lambda: any(contention.count(1.0) for _ in range(100)))
             else:
-                patch.setattr(preferred._transport, "silences", lambda: {1: 5.0})
+                patch.setattr(preferred._transport, "silences", lambda _: {1: 5.0})
             eventually(lambda: 2 not in eligible(leader), "the leader knows of the trouble")
             made.connect(0).execute("ALTER CLUSTER PREFER LEADER 2")
             await_decisions(made, 0)

@@ -143,7 +143,7 @@ def test_blockers_need_one_listing_of_the_keys_and_only_they_need_the_queues(clu
 
 
 def test_the_wait_for_a_node_can_be_cancelled_and_has_a_limit(cluster, asked, monkeypatch):
-    monkeypatch.setattr("exdbsql.cluster.transport.tcp.TcpTransport.silences", lambda _: {})
+    monkeypatch.setattr("exdbsql.cluster.transport.tcp.TcpTransport.silences", lambda *_: {})
     monkeypatch.setitem(vars(cluster.databases[1].replication.peer_sessions), "answer", lambda *_: Call())
     con = connect(cluster, 0)
     with ThreadPoolExecutor() as pool:
