@@ -13,6 +13,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.lexer.stored_names import SEPARATOR, bare_name, schema_of, sibling_name, split_name
 from exdbsql.schema.memory.caches import text_cache
+from exdbsql.schema.memory.size_limits import check_parsing
 from exdbsql.schema.versioning.overrides import has_current_rules, overridable
 
 MAX_NAME_BYTES: Final = 63
@@ -173,5 +174,6 @@ def _fitted_formerly(parts: list[str], room: int) -> list[str]:
 @text_cache(1024)
 def split_identifiers(text: str, separator: str = ".") -> tuple[str, ...]:
     """The identifiers in a string such as ``'app."Order"'``. Unquoted ones are folded, and long ones truncated."""
+    check_parsing(text)
     found = re.findall(rf'\s*(?:"((?:[^"]|"")*)"\s*|([^{separator}]*))[{separator}]', text + separator)
     return tuple(truncate_name(quoted.replace('""', '"') or fold(plain.strip())) for quoted, plain in found)

@@ -5,11 +5,13 @@ arguments therefore computes the size first. The fixed limits are PostgreSQL's a
 memory limit belongs to the running statement.
 """
 
+import re
 from collections.abc import Callable, Iterable
+from itertools import chain, filterfalse
 from typing import Final
 
 from exdbsql.schema.errors import value_too_large
-from exdbsql.schema.threads.preemption import give_way, preempted
+from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 
 MAX_VALUE_BYTES: Final = 2**30 - 1
 MAX_JSONB_BYTES: Final = 2**28 - 1
@@ -18,8 +20,15 @@ POINTER_BYTES: Final = 8
 OBJECT_BYTES: Final = 56
 """The approximate size of an empty string, list or dictionary."""
 
+PARSED_BYTES: Final = 128
+"""The approximate memory for each character of a pattern, a path or a name while it is compiled."""
+
 SMALL: Final = 2**16
 """Values up to this length need no check."""
+
+_WIDE_LENGTH: Final = 2**22
+"""A shorter text takes at most 16 MB, whatever its characters are."""
+_WIDTHS: Final = ((4, "[^\0-\uffff]"), (2, "[^\0-\xff]"))
 
 MEMORY_CHECKS: Final[list[Callable[[int], None]]] = []
 """One function per database with limits. It raises if the calling thread's statement may not allocate so many bytes."""
@@ -48,6 +57,26 @@ def check_elements(count: int, element_bytes: int = 0) -> None:
     check_memory(count * (POINTER_BYTES + element_bytes))
 
 
+def check_width(length: int, parts: Iterable[str]) -> None:
+    """Check the memory of a text of `length` characters from `parts`. All its characters are as wide as the widest."""
+    if length > _WIDE_LENGTH:
+        wide = list(filterfalse(str.isascii, parts))
+        widths = (width for width, pattern in _WIDTHS if any(map(re.compile(pattern).search, yielding(wide))))
+        check_memory(length * next(widths, 1))
+
+
+def check_pieces(text: str, marks: str, piece_bytes: int = OBJECT_BYTES) -> None:
+    """Check the memory for one object at each occurrence of one of the characters `marks`."""
+    if len(text) > SMALL:
+        check_memory(sum(map(text.count, marks)) * (POINTER_BYTES + piece_bytes))
+
+
+def check_parsing(text: str) -> None:
+    """Check the memory for a parser that has no yield points."""
+    if len(text) > SMALL:
+        check_memory(len(text) * PARSED_BYTES)
+
+
 def byte_length(value: str | bytes) -> int:
     """The length in UTF-8, computed without a copy of a long text."""
     if isinstance(value, bytes) or value.isascii():
@@ -71,4 +100,5 @@ def checked_join(separator: str, parts: Iterable[str]) -> str:
             break
     if size > SMALL:
         check_size(size)
+        check_width(sum(map(len, taken)) + len(separator) * len(taken), chain((separator,), taken))
     return separator.join(taken)

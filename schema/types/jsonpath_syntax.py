@@ -16,6 +16,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.lexer.tokens import Token, TokenKind
 from exdbsql.schema.memory.caches import text_cache
+from exdbsql.schema.memory.size_limits import check_parsing
 from exdbsql.schema.syntax.reader import END, NUMBER, PARAMETER, STRING, Reader
 from exdbsql.schema.threads.preemption import give_way, preempted
 from exdbsql.schema.types.number_types import read_numeric
@@ -93,6 +94,7 @@ def _scan(text: str) -> Iterator[Token]:
 
 class _Parser(Reader):
     def __init__(self, text: str) -> None:
+        check_parsing(text)
         super().__init__(text, list(_scan(text)))
         self.filters = self.brackets = 0
 

@@ -45,9 +45,9 @@ NUMERIC_MAX_SCALE = 1000
 _reads_any_digits = ContextVar("reads_any_digits", default=False)
 
 _INTEGER_TEXT = re.compile(
-    r"\s*([+-]?)(?:(\d+(?:_\d+)*)|(0[xX](?:_?[0-9a-fA-F])+|0[oO](?:_?[0-7])+|0[bB](?:_?[01])+))\s*"
+    r"\s*([+-]?)(?:(\d+(?:_\d++)*+)|(0[xX](?:_?[0-9a-fA-F])++|0[oO](?:_?[0-7])++|0[bB](?:_?[01])++))\s*"
 )
-_DECIMAL_TEXT = re.compile(r"\s*[+-]?(?:\d+(?:_\d+)*(?:\.(?:\d+(?:_\d+)*)?)?|\.\d+(?:_\d+)*)(?:[eE][+-]?\d+)?\s*")
+_DECIMAL_TEXT = re.compile(r"\s*[+-]?(?:\d+(?:_\d++)*+(?:\.(?:\d+(?:_\d++)*+)?)?|\.\d+(?:_\d++)*+)(?:[eE][+-]?\d+)?\s*")
 # "<f" raises for what overflows, where "f" gives infinity.
 _single = struct.Struct("<f")
 _SPECIAL_TEXT = re.compile(r"\s*(?:(nan)|([+-]?)inf(?:inity)?)\s*", re.IGNORECASE)

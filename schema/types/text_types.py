@@ -16,6 +16,7 @@ from uuid import UUID
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, Error, invalid_argument
+from exdbsql.schema.memory.long_texts import substituted
 from exdbsql.schema.types.datetime_types import format_date, format_time, format_timestamp, format_timestamptz
 from exdbsql.schema.types.number_types import has_invalid_padding
 from exdbsql.schema.types.registry import TYPES
@@ -37,7 +38,7 @@ MAX_LENGTH = 10_485_760  # PostgreSQL's bound for varchar(n) and char(n)
 _TRUE_WORDS = ("true", "yes", "on", "1")
 _FALSE_WORDS = ("false", "no", "off", "0")
 _UUID_TEXT = re.compile(r"\s*(\{)?((?:[0-9a-fA-F]{4}-?){7}[0-9a-fA-F]{4})(?(1)\})\s*")
-_BYTEA_ESCAPE = re.compile(r"\\(?:([0-3][0-7]{2})|(\\))")
+_BYTEA_ESCAPE = re.compile(rb"\\(?:([0-3][0-7]{2})|(\\))")
 
 
 def value_to_text(value: Any) -> str:
@@ -184,15 +185,15 @@ def utf8(text: str) -> bytes:
 
 def _parse_escaped_bytes(text: str) -> bytes:
     """PostgreSQL's escape format: a backslash before three octal digits or before another backslash."""
-    if "\\" in _BYTEA_ESCAPE.sub("", text):
+    data = utf8(text)
+    if b"\\" in substituted(_BYTEA_ESCAPE, b"", data):
         raise unreadable("bytea", text)
-    parts: list[bytes] = []
-    end = 0
-    for found in _BYTEA_ESCAPE.finditer(text):
-        parts.append(utf8(text[end : found.start()]))
-        parts.append(bytes([int(found[1], 8)]) if found[1] else b"\\")
-        end = found.end()
-    return b"".join([*parts, utf8(text[end:])])
+    return unescaped_bytes(data)
+
+
+def unescaped_bytes(data: bytes) -> bytes:
+    """Decode the escapes of bytea's escape format. Any other backslash stays."""
+    return substituted(_BYTEA_ESCAPE, lambda found: found[2] or bytes([int(found[1], 8)]), data)
 
 
 def boolean_conversions() -> Conversions:

@@ -5,12 +5,14 @@ an unquoted NULL in any letter case is NULL. The bounds (``[0:2]={1,2,3}``) are 
 """
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
+from operator import itemgetter
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, subscript_error
-from exdbsql.schema.memory.size_limits import checked_join
+from exdbsql.schema.memory.long_texts import split_lazily, substituted
+from exdbsql.schema.memory.size_limits import SMALL, checked_join
 from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 from exdbsql.schema.values.array import MAX_DIMENSIONS, Array, too_many_dimensions
 from exdbsql.schema.values.conversion import shortened
@@ -21,8 +23,8 @@ _TOKEN = re.compile(
     r"""
       [\ \t\n\r\v\f]*
       (?: (?P<mark> [{},] )
-        | "(?P<quoted> (?:[^"\\]|\\.)* )"
-        | (?P<plain> (?:[^{},"\\]|\\.)+ )
+        | "(?P<quoted> (?>[^"\\]++|\\.)*+ )"
+        | (?P<plain> (?>[^{},"\\]++|\\.)++ )
       )
     """,
     re.VERBOSE | re.DOTALL,
@@ -32,9 +34,11 @@ _FLAT_ELEMENT = re.compile(r'"((?>[^"\\]++|\\.)*+)"|([^{},"\\\s]++)', re.DOTALL)
 _ELEMENT: Final = r'(?:"(?>[^"\\]++|\\.)*+"|[^{},"\\\s]++)'
 _FLAT = re.compile(rf"\{{{_ELEMENT}(?>,{_ELEMENT})*+\}}", re.DOTALL)
 """One dimension without blanks, as drivers write it."""
-_BOUNDS = re.compile(r"\s*((?:\[\s*(?:[+-]?\d{1,99}\s*:)?\s*[+-]?\d{1,99}\s*\]\s*)+)=", re.ASCII)
+_BOUNDS = re.compile(r"\s*((?:\[\s*(?:[+-]?\d{1,99}\s*:)?\s*[+-]?\d{1,99}\s*\]\s*)++)=", re.ASCII)
 _BOUND = re.compile(r"\[\s*(?:([+-]?\d+)\s*:)?\s*([+-]?\d+)\s*\]")
+_NULL = re.compile("[nN][uU][lL][lL]")
 _ESCAPED = re.compile(r"\\(.)", re.DOTALL)
+_escaped_character: Final = itemgetter(1)
 _MUST_QUOTE = re.compile(r'[{},"\\ \t\n\r\v\f]|\Anull\Z|\A\Z', re.IGNORECASE)
 
 
@@ -42,12 +46,12 @@ def parse_array(text: str, parse_element: Callable[[str], Any], delimiter: str =
     """The array that `text` means. Raises DataError 22P02 for what is none, and what `parse_element` raises."""
     if delimiter != ",":
         return parse_array(_swapped(text, delimiter), lambda one: parse_element(_swapped(one, delimiter)))
-    if _BARE_WORDS.fullmatch(text) and "null" not in text.lower():
-        return Array.of_elements(tuple(map(parse_element, yielding(text[1:-1].split(",")))))
+    if _BARE_WORDS.fullmatch(text) and not _NULL.search(text):
+        return Array.of_elements(tuple(map(parse_element, split_lazily(text[1:-1], ","))))
     if _FLAT.fullmatch(text):
         elements = [
-            None if bare.lower() == "null" else parse_element(bare or _unescaped(quoted))
-            for quoted, bare in _FLAT_ELEMENT.findall(text)
+            None if len(bare) == 4 and _NULL.match(bare) else parse_element(bare or _unescaped(quoted))
+            for quoted, bare in _flat_elements(text)
         ]
         return Array.of_elements(tuple(elements))
     body, spans = split_bounds(text)
@@ -58,13 +62,19 @@ def parse_array(text: str, parse_element: Callable[[str], Any], delimiter: str =
     return made.with_bounds(*(span.start for span in spans)) if spans else made
 
 
+def _flat_elements(text: str) -> Iterable[tuple[str, ...]]:
+    if len(text) <= SMALL:
+        return _FLAT_ELEMENT.findall(text)
+    return yielding(found.groups("") for found in _FLAT_ELEMENT.finditer(text))
+
+
 def _swapped(text: str, delimiter: str) -> str:
     """Exchange commas and another delimiter, so that one syntax serves both."""
     return text.translate(str.maketrans(f",{delimiter}", f"{delimiter},"))
 
 
 def _unescaped(text: str) -> str:
-    return "".join(_ESCAPED.split(text)) if "\\" in text else text
+    return substituted(_ESCAPED, _escaped_character, text) if "\\" in text else text
 
 
 @overridable
@@ -73,9 +83,9 @@ def split_bounds(text: str) -> tuple[str, list[range]]:
     found = _BOUNDS.match(text)
     if found is None:
         return text, []
+    if (dimensions := found[1].count("[")) > MAX_DIMENSIONS:
+        raise too_many_dimensions(dimensions)
     spans = [range(int(low or 1), int(high) + 1) for low, high in _BOUND.findall(found[1])]
-    if len(spans) > MAX_DIMENSIONS:
-        raise too_many_dimensions(len(spans))
     if not all(spans):
         raise subscript_error("upper bound cannot be less than lower bound")
     return text[found.end() :], spans
@@ -144,7 +154,7 @@ class _Reader:
         if token["quoted"] is not None:
             return self._parse_element(_unescaped(token["quoted"]))
         plain = _trimmed(token["plain"])
-        return None if plain.lower() == "null" else self._parse_element(_unescaped(plain))
+        return None if _NULL.fullmatch(plain) else self._parse_element(_unescaped(plain))
 
 
 def _trimmed(plain: str) -> str:

@@ -10,6 +10,7 @@ from datetime import tzinfo
 from typing import Any, Final
 
 from exdbsql.schema.errors import invalid_option
+from exdbsql.schema.memory.long_texts import split_lazily
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 
 
@@ -78,7 +79,7 @@ def parse_date_style(value: str, before: DateStyle = DEFAULT) -> DateStyle:
     Raises:
         ProgrammingError: 22023, an unknown word or two conflicting ones.
     """
-    words = {word.strip().strip('"').lower() for word in value.split(",")}
+    words = {word.strip().strip('"').lower() for word in split_lazily(value, ",")}
     outputs = {_OUTPUTS[word] for word in words if word in _OUTPUTS}
     orders = {_ORDERS[word] for word in words if word in _ORDERS}
     if len(outputs) > 1 or len(orders) > 1 or words - {*_OUTPUTS, *_ORDERS, "default"}:

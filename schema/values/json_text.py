@@ -130,7 +130,7 @@ _SHORT_DECODER: Final = json.JSONDecoder(
 )
 """For a text that is too short for an integer of `_MAX_PLAIN_DIGITS`."""
 # The type json keeps the text: what its numbers and keys mean does not matter.
-_SYNTAX: Final = json.JSONDecoder(parse_float=str, parse_int=str, parse_constant=_refuse_constant)
+_SYNTAX: Final = json.JSONDecoder(parse_float=bool, parse_int=bool, parse_constant=_refuse_constant)
 
 
 def check_syntax(text: str) -> None:

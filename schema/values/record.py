@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, ProgrammingError
+from exdbsql.schema.memory.long_texts import substituted
 from exdbsql.schema.memory.size_limits import checked_join
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.values.array import Array, element_order
@@ -160,7 +161,7 @@ def split_record(text: str, count: int) -> list[str | None]:
         at = found.end()
         if body[at : at + 1] not in (",", ")"):
             raise _malformed(text, "Unexpected end of input.")
-        fields.append(_QUOTED_OR_ESCAPED.sub(_unquoted, found[0]) if found[0] else None)
+        fields.append(substituted(_QUOTED_OR_ESCAPED, _unquoted, found[0]) if found[0] else None)
     if body[at : at + 1] != ")":
         raise _malformed(text, "Too many columns.")
     if body[at + 1 :].strip(_SPACES):
@@ -169,7 +170,7 @@ def split_record(text: str, count: int) -> list[str | None]:
 
 
 def _unquoted(found: re.Match[str]) -> str:
-    return found[2] or _ESCAPED.sub(r"\1", found[1])
+    return found[2] or substituted(_ESCAPED, r"\1", found[1])
 
 
 def _malformed(text: str, detail: str) -> DataError:

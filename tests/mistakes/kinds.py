@@ -109,6 +109,23 @@ def large_arrays(scene):
 
 
 @mistake
+def expanding_values(scene):
+    """A function would make an object for every few characters."""
+    expression, part = scene.choose(
+        ("cardinality(('{' || TEXT || 'a}')::text[])", "ab,"),
+        ("cardinality(('{{' || TEXT || '}}')::text[])", "ab"),
+        ("length(to_tsvector(TEXT))", "hello big world "),
+        ("numnode(plainto_tsquery(TEXT))", "hello big world "),
+        ("nlevel((TEXT || 'a')::ltree)", "ab."),
+        ("'a' LIKE TEXT", "a_"),
+    )
+    sql = "SELECT " + expression.replace("TEXT", f"repeat('{part}', {scene.size(1, 60) // len(part)})")
+    connection = scene.connect()
+    run(connection, "SET statement_timeout = '10s'")
+    run(connection, sql)
+
+
+@mistake
 def many_parameter_rows(scene):
     rows = [("ab",)] * (scene.size(most_mb=10) // 4)
     scene.connect("native").executemany("INSERT INTO blob (body) SELECT ? WHERE false", rows)

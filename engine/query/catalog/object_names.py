@@ -17,6 +17,7 @@ from exdbsql.schema.catalogs.declarations import system_relations
 from exdbsql.schema.errors import DatabaseError, DataError, NotSupportedError, ProgrammingError
 from exdbsql.schema.lexer.identifiers import array_type_name, quote_name, split_identifiers
 from exdbsql.schema.lexer.stored_names import bare_name
+from exdbsql.schema.memory.size_limits import check_parsing
 from exdbsql.schema.model.entries.oids import FIRST_USER_OID
 from exdbsql.schema.model.names.search_path import missing_schema
 from exdbsql.schema.model.objects.object_errors import undefined_relation
@@ -56,6 +57,7 @@ class ObjectNames:
     def oid(self, kind: str, text: str) -> int:
         """Read a value. A number need not be the OID of an object."""
         if (found := self._oids.get((kind, text))) is None:
+            check_parsing(text)
             is_number = is_oid_text(text) and not (text == "-" and kind.startswith("regoper"))
             found = read_number(text) if is_number else self._find(kind, text)
             if len(self._oids) >= _CACHED_NAMES:

@@ -14,6 +14,7 @@ from exdbsql.engine.query.runtime.text import concatenated
 from exdbsql.schema.errors import DataError, invalid_argument, subscript_error
 from exdbsql.schema.memory.size_limits import check_size
 from exdbsql.schema.threads.preemption import yielding
+from exdbsql.schema.types.text_types import unescaped_bytes
 
 _CODECS: Final = {"unicode": "utf-8", "sqlascii": "utf-8", "koi8": "koi8-r", "koi8r": "koi8-r", "koi8u": "koi8-u"}
 
@@ -43,11 +44,7 @@ def decode(text: str, form: str) -> bytes:
             case "base64":
                 return base64.b64decode(text.encode().translate(None, string.whitespace.encode()), validate=True)
             case "escape":
-                return re.sub(
-                    rb"\\(\\|[0-3][0-7]{2})",
-                    lambda m: b"\\" if m[1] == b"\\" else bytes([int(m[1], 8)]),
-                    text.encode(),
-                )
+                return unescaped_bytes(text.encode())
     except ValueError, binascii.Error:
         raise invalid_argument(f"invalid {form.lower()} data") from None
     raise invalid_argument(f'unrecognized encoding: "{form}"', hint="one of base64, escape, hex")

@@ -7,6 +7,7 @@ import re
 from typing import Final
 
 from exdbsql.schema.memory.caches import text_cache
+from exdbsql.schema.memory.size_limits import check_pieces
 from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.versioning.overrides import overridable
 
@@ -44,6 +45,7 @@ def template_pieces(template: str) -> tuple[Piece, ...]:
 
 @text_cache(256)
 def _pieces(template: str) -> tuple[Piece, ...]:
+    check_pieces(template, "\\")
     pieces: list[Piece] = []
     for found in yielding(_PIECE.finditer(template)):
         if field := found["field"]:

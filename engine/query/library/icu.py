@@ -13,6 +13,7 @@ from exdbsql.engine.query.runtime.text import like_matcher
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.files.loads import cached_load, exposing_shortage
 from exdbsql.schema.memory.caches import text_cache
+from exdbsql.schema.memory.size_limits import check_parsing
 from exdbsql.schema.sqlstate import UNDEFINED_OBJECT
 from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.types.collations import ICU_SUFFIX, extensions_of, is_nondeterministic
@@ -147,6 +148,7 @@ def _like_matcher(pattern: str, escape: str, collation: str) -> Callable[[str], 
         character = found[0][-1].translate(table)
         return "\\" * (character in "%_\\") + character
 
+    check_parsing(pattern)
     matches = like_matcher(re.sub(r"(?s)\\.|[^%_\\]", literal, like_escape(pattern, escape)), "\\", False)
     return lambda text: matches(text.translate(table))
 

@@ -9,11 +9,12 @@ from typing import Any, Final
 from exdbsql.engine.query.library.json_paths import index_to_read, steps
 from exdbsql.engine.query.library.json_values import RawJson
 from exdbsql.schema.errors import DataError, ProgrammingError, invalid_argument
+from exdbsql.schema.memory.size_limits import OBJECT_BYTES, check_pieces
 from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 from exdbsql.schema.values.json_text import check_syntax, check_text, write
 from exdbsql.schema.versioning.overrides import overridable
 
-_DECODER: Final = json.JSONDecoder(parse_float=str, parse_int=str)
+_DECODER: Final = json.JSONDecoder(parse_float=bool, parse_int=bool)
 _BLANKS: Final = " \t\n\r"
 _KINDS: Final = {"{": "object", "[": "array", '"': "string", "t": "boolean", "f": "boolean", "n": "null"}
 
@@ -41,8 +42,9 @@ def _unique_keys(text: str) -> bool:
         if len({key for key, _ in pairs}) < len(pairs):
             raise ProgrammingError("duplicate key")
 
+    check_pieces(text, ":", 3 * OBJECT_BYTES)
     try:
-        json.loads(text, object_pairs_hook=check, parse_float=str, parse_int=str)
+        json.loads(text, object_pairs_hook=check, parse_float=bool, parse_int=bool)
     except ProgrammingError:
         return False
     return True
@@ -178,6 +180,7 @@ def json_object_keys(text: str) -> list[tuple[str]]:
 
 def json_strip_nulls(text: str, in_arrays: bool = False) -> str:
     """``json_strip_nulls``."""
+    check_pieces(text, ",:[{", 2 * OBJECT_BYTES)
     return compact(json.loads(text, parse_float=RawJson, parse_int=RawJson, object_pairs_hook=tuple), in_arrays)
 
 

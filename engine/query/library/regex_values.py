@@ -9,7 +9,7 @@ from typing import Final
 
 from exdbsql.engine.query.runtime.regular_expressions import Match, Matcher, regular_expression
 from exdbsql.schema.errors import invalid_argument
-from exdbsql.schema.memory.size_limits import SMALL, check_size, checked_join
+from exdbsql.schema.memory.size_limits import SMALL, check_pieces, check_size, checked_join
 from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.values.array import Array
 
@@ -38,6 +38,7 @@ def _expanded(replacement: str, found: Match) -> str:
     """The replacement with its back references filled in."""
     if "\\" not in replacement:
         return replacement
+    check_pieces(replacement, "\\")
     parts = enumerate(_REPLACED.split(replacement))
     return checked_join("", (_back(found, part) if at % 2 else part for at, part in parts))
 

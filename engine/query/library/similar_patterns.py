@@ -9,6 +9,7 @@ from exdbsql.engine.query.runtime.regular_expressions import regexp_like
 from exdbsql.engine.query.runtime.text import check_escape
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.memory.caches import text_cache
+from exdbsql.schema.memory.size_limits import check_parsing
 from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 
 _TRANSLATED: Final = {"%": ".*", "_": ".", "(": "(?:", **{sign: f"\\{sign}" for sign in "\\.^$"}}
@@ -40,6 +41,7 @@ def _translated(pattern: str, escape: str) -> str:
 def _parts(pattern: str, escape: str) -> list[str]:
     """The regular expressions for the parts that escaped double quotes separate."""
     check_escape(escape)
+    check_parsing(pattern)
     parts: list[list[str]] = [[]]
     at = depth = 0
     while at < len(pattern):

@@ -11,6 +11,7 @@ from typing import Any, Final
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, beyond_range, invalid_argument, value_too_large
 from exdbsql.schema.lexer.identifiers import quote_name, quote_text
+from exdbsql.schema.memory.long_texts import substituted
 from exdbsql.schema.memory.size_limits import SMALL, byte_length, check_size
 from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 from exdbsql.schema.types.sql_types import INTEGER
@@ -162,7 +163,7 @@ def unistr(text: str) -> str:
             raise invalid_argument(f"invalid Unicode code point: {code:04X}")
         return chr(code)
 
-    units = UNICODE_ESCAPE.sub(character, text)
+    units = substituted(UNICODE_ESCAPE, character, text)
     try:
         return units.encode("utf-16", "surrogatepass").decode("utf-16")
     except UnicodeDecodeError:

@@ -25,7 +25,7 @@ from exdbsql.engine.query.runtime.arithmetic import (
 )
 from exdbsql.engine.query.runtime.ordering import sorted_in_runs
 from exdbsql.engine.query.runtime.variances import running_spreads, variance_of_sums
-from exdbsql.schema.memory.size_limits import check_size
+from exdbsql.schema.memory.size_limits import check_size, check_width
 from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.values.interval import Interval
 from exdbsql.schema.values.special_numbers import ordered_float, special
@@ -155,7 +155,9 @@ def string_agg[AnyStr: (bytes, str)](pairs: Sequence[tuple[AnyStr, AnyStr | None
     parts = [empty] * (2 * len(pairs))
     parts[1::2] = [text for text, _ in pairs]
     parts[2::2] = [separator or empty for _, separator in pairs[1:]]
-    check_size(sum(map(len, parts)))
+    check_size(length := sum(map(len, parts)))
+    if isinstance(empty, str):
+        check_width(length, parts)
     return empty.join(parts)
 
 

@@ -7,22 +7,32 @@ In the locale C, only the letters of ASCII have a case.
 from string import ascii_lowercase, ascii_uppercase
 from typing import Any, Final
 
+from exdbsql.schema.memory.size_limits import SMALL, check_memory
+
 C_LOCALE: Final = "***\0"
 """An internal prefix. The pattern after it has the classes and the letter case of the locale C."""
 ICU_LOCALE: Final = "***\1"
 """Likewise, for a regular expression with the classes of ICU."""
 
+_MAPPING_BYTES: Final = 8
+"""The memory for each character while Python maps the case of a text that is not ASCII."""
 _ASCII_LOWER: Final = str.maketrans(ascii_uppercase, ascii_lowercase)
 _ASCII_UPPER: Final = str.maketrans(ascii_lowercase, ascii_uppercase)
 
 
 def lower_case(text: str) -> str:
     """``lower``."""
-    return (text if text.isascii() else text.replace("İ", "i").replace("Σ", "\N{GREEK SMALL LETTER SIGMA}")).lower()
+    if text.isascii():
+        return text.lower()
+    if len(text) > SMALL:
+        check_memory(len(text) * _MAPPING_BYTES)
+    return text.replace("İ", "i").replace("Σ", "\N{GREEK SMALL LETTER SIGMA}").lower()
 
 
 def upper_case(text: str) -> str:
     """``upper``."""
+    if len(text) > SMALL and not text.isascii():
+        check_memory(len(text) * _MAPPING_BYTES)
     upper = text.upper()
     if len(upper) == len(text):
         return upper

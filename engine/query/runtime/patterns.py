@@ -8,6 +8,7 @@ from itertools import accumulate
 from typing import Final
 
 from exdbsql.engine.query.runtime.regular_expressions import regexp_like
+from exdbsql.schema.memory.long_texts import substituted
 
 _LAST: Final = 0x10FFFF
 _SURROGATES: Final = range(0xD800, 0xE000)
@@ -17,14 +18,14 @@ _SIMPLE_ATOM: Final = re.compile(r"\\[^c]|\[\^?[^][\\^]+\]")
 _LITERALS: Final = re.compile(r"(?:(?:[^][\\.^$|?*+(){}]|\\[ -/:-@\[-`{-~])(?![?*{]))*")
 _MAY_HAVE_CASE: Final = re.compile(r"[A-Za-z]|[^ -~]")
 _ESCAPED: Final = re.compile(r"\\(.)", re.DOTALL)
-_LIKE_LITERALS: Final = re.compile(r"(?:[^%_\\]+|\\.)*", re.DOTALL)
+_LIKE_LITERALS: Final = re.compile(r"(?:[^%_\\]+|\\.)*+", re.DOTALL)
 
 
 def literal_start(pattern: str) -> str:
     """The text that every match of a LIKE pattern begins with."""
     found = _LIKE_LITERALS.match(pattern)
     start = found[0] if found else ""
-    return _ESCAPED.sub(r"\1", start) if "\\" in start else start
+    return substituted(_ESCAPED, r"\1", start) if "\\" in start else start
 
 
 def caseless_start(pattern: str) -> str:

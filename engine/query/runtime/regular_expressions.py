@@ -26,6 +26,7 @@ from exdbsql.engine.query.runtime.regexps.syntax import parse, with_options
 from exdbsql.engine.query.runtime.regexps.tree import REFERS
 from exdbsql.schema import sqlstate
 from exdbsql.schema.memory.caches import text_cache
+from exdbsql.schema.memory.size_limits import check_parsing
 from exdbsql.schema.threads.preemption import give_way, preempted
 from exdbsql.schema.versioning.overrides import overridable
 
@@ -87,6 +88,7 @@ class Expression:
     """A compiled pattern. It is a `Matcher`."""
 
     def __init__(self, pattern: str, flags: int) -> None:
+        check_parsing(pattern)
         parsed = parse(pattern, flags)
         self.root, self.groups, self._constraints = parsed
         self._is_unambiguous = backtracking.is_unambiguous(parsed)

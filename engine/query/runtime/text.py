@@ -8,7 +8,16 @@ from typing import Any, AnyStr, Final
 from exdbsql.engine.query.runtime.letter_case import C_LOCALE, ascii_lower, lower_case, upper_case
 from exdbsql.schema.errors import DataError, invalid_argument, value_too_large
 from exdbsql.schema.memory.caches import text_cache
-from exdbsql.schema.memory.size_limits import SMALL, byte_length, check_size, checked_join
+from exdbsql.schema.memory.long_texts import substituted
+from exdbsql.schema.memory.size_limits import (
+    SMALL,
+    byte_length,
+    check_parsing,
+    check_pieces,
+    check_size,
+    check_width,
+    checked_join,
+)
 from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 from exdbsql.schema.types.text_types import utf8
 
@@ -32,20 +41,21 @@ def like_matcher(pattern: str, escape: str, ignore_case: bool) -> Callable[[str]
         lower = ascii_lower if pattern.startswith(C_LOCALE) else lower_case
         pattern = pattern.removeprefix(C_LOCALE)
         if escape:  # the escape character keeps its case
-            pattern = re.sub(
-                rf"{re.escape(escape)}(.?)|\\", lambda m: "\\" + m[m.lastindex or 0], pattern, flags=re.DOTALL
-            )
+            escaped = re.compile(rf"{re.escape(escape)}(.?)|\\", re.DOTALL)
+            pattern = substituted(escaped, lambda m: "\\" + m[m.lastindex or 0], pattern)
         matches = like_matcher(lower(pattern), escape and "\\", False)
 
         if not pattern.isascii():
             return lambda text: matches(lower(text))
         return lambda text: matches(text.lower() if text.isascii() else lower(text))
     if "_" not in pattern and (not escape or escape not in pattern):
+        check_pieces(pattern, "%")
         return _simple_matcher(pattern) or _matcher_of_parts(pattern.split("%"))
     return regex_matcher(pattern, escape, re.DOTALL)
 
 
 def regex_matcher(pattern: str, escape: str, flags: int) -> Callable[[str], bool]:
+    check_parsing(pattern)
     parts = _between_percents(pattern, escape)
     if len(parts) == 1:
         find = re.compile(parts[0], flags).fullmatch
@@ -195,6 +205,8 @@ def pad_left(text: str, length: int, fill: str = " ") -> str:
     missing = length - len(text)
     if missing <= 0 or not fill:
         return text[: max(0, length)]
+    if length > SMALL:
+        check_width(length, (text, fill))
     return repeat(fill, missing // len(fill) + 1)[:missing] + text
 
 
@@ -203,6 +215,8 @@ def pad_right(text: str, length: int, fill: str = " ") -> str:
     missing = length - len(text)
     if missing <= 0 or not fill:
         return text[: max(0, length)]
+    if length > SMALL:
+        check_width(length, (text, fill))
     return text + repeat(fill, missing // len(fill) + 1)[:missing]
 
 
@@ -210,6 +224,7 @@ def repeat(text: str, n: int) -> str:
     """`text` n times."""
     if len(text) * n > SMALL:
         check_size(byte_length(text) * n)
+        check_width(len(text) * n, (text,))
     return text * max(0, n)
 
 
@@ -217,6 +232,8 @@ def concatenated[AnyStr: (bytes, str)](left: AnyStr, right: AnyStr) -> AnyStr:
     """``left || right``."""
     if len(left) + len(right) > SMALL:
         check_size(byte_length(left) + byte_length(right))
+        if isinstance(left, str):
+            check_width(len(left) + len(right), (left, right))
     return left + right
 
 
@@ -242,7 +259,9 @@ def trimmed[AnyStr: (bytes, str)](text: AnyStr, characters: AnyStr, left: bool =
 def replace(text: str, old: str, new: str) -> str:
     """Every occurrence of `old` replaced."""
     if len(text) * len(new) > SMALL and old:
-        check_size(byte_length(text) + text.count(old) * (byte_length(new) - byte_length(old)))
+        count = text.count(old)
+        check_size(byte_length(text) + count * (byte_length(new) - byte_length(old)))
+        check_width(len(text) + count * (len(new) - len(old)), (text, new if count else ""))
     return text.replace(old, new) if old else text
 
 

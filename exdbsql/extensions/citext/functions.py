@@ -12,6 +12,7 @@ from exdbsql.engine.query.runtime.letter_case import upper_case
 from exdbsql.engine.query.runtime.regular_expressions import regexp_ilike
 from exdbsql.engine.query.runtime.text import ilike, translate
 from exdbsql.extensions.citext.types import Citext
+from exdbsql.schema.memory.size_limits import check_parsing
 from exdbsql.schema.types.sql_types import BOOLEAN, INTEGER, TEXT, VARCHAR, SqlType, array_of
 
 CITEXT: Final = SqlType("citext")
@@ -32,6 +33,7 @@ def _with_pattern(name: str, more: tuple[SqlType, ...], result: SqlType, functio
 
 
 def _literally(text: Citext) -> str:
+    check_parsing(text.text)
     return re.sub(r"(?a)(?=[\0-\x7f])\W", r"\\\g<0>", text.text)
 
 

@@ -3,6 +3,7 @@
 from functools import total_ordering
 from typing import Any, Final
 
+from exdbsql.schema.memory.long_texts import substituted
 from exdbsql.schema.memory.size_limits import OBJECT_BYTES
 from exdbsql.schema.types.registry import BinaryForm, TypeDefinition
 from exdbsql.schema.types.text_types import text_conversions
@@ -21,7 +22,7 @@ def folded(text: str) -> str:
     if text.isascii():
         return text.lower()
     text = text.replace("İ", "i").replace("Σ", "\N{GREEK SMALL LETTER SIGMA}")  # `str.lower` has rules for these.
-    return word_pattern().sub(lambda word: word[0].lower(), text)
+    return substituted(word_pattern(), lambda word: word[0].lower(), text)
 
 
 @total_ordering

@@ -83,7 +83,11 @@ def cube(first: Iterable[float], second: Iterable[float] | None = None) -> Cube:
 def parse(text: str) -> Cube:
     """Read the text form."""
     found = _TEXT.fullmatch(text)
-    corners = [one.split(",") if one.strip() else [] for one in found.groups() if one is not None] if found else []
+    corners = (
+        [one.split(",", MAX_DIMENSIONS) if one.strip() else [] for one in found.groups() if one is not None]
+        if found
+        else []
+    )
     if not corners or not len(corners[0]) == len(corners[-1]) <= MAX_DIMENSIONS:
         raise unreadable(NAME, text)
     return cube(*(map(DOUBLE.parse, corner) for corner in corners))

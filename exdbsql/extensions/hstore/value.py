@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, ProgrammingError
+from exdbsql.schema.memory.long_texts import substituted
 from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 from exdbsql.schema.values.conversion import shortened
 from exdbsql.schema.values.json_text import ordered
@@ -125,7 +126,7 @@ def required_key(key: str | None) -> str:
 
 def _unquoted(word: str) -> str:
     word = word[1:-1] if word[0] == '"' else word
-    return _ESCAPED.sub(r"\1", word) if "\\" in word else word
+    return substituted(_ESCAPED, r"\1", word) if "\\" in word else word
 
 
 def _quoted(text: str | None) -> str:

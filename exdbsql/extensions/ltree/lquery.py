@@ -6,6 +6,7 @@ from typing import Final, NamedTuple
 
 from exdbsql.engine.query.runtime.letter_case import lower_case
 from exdbsql.extensions.ltree.value import MOST_LEVELS, Ltree, check_levels, is_label, syntax_error
+from exdbsql.schema.memory.size_limits import check_parsing
 from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.values.typed_value import CanonicalText
 
@@ -80,6 +81,7 @@ def _item(text: str, whole: str) -> Item:
 def parse(text: str) -> tuple[Item, ...]:
     """The items of a pattern."""
     check_levels(text.count(".") + 1)
+    check_parsing(text)
     return tuple(_item(one, text) for one in yielding(text.split(".")))
 
 

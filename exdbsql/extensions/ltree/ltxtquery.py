@@ -6,6 +6,7 @@ from typing import Final
 
 from exdbsql.extensions.ltree.lquery import LabelPattern
 from exdbsql.extensions.ltree.value import Ltree, syntax_error
+from exdbsql.schema.memory.size_limits import check_parsing
 from exdbsql.schema.threads.preemption import yielding
 from exdbsql.schema.values.typed_value import CanonicalText
 
@@ -16,6 +17,7 @@ _PRECEDENCE: Final = {"(": 0, ")": 1, "|": 1, "&": 2, "!": 3}
 @lru_cache(maxsize=64)
 def parse(text: str) -> tuple[LabelPattern | str, ...]:
     """The patterns and operators in postfix order."""
+    check_parsing(text)
     output: list[LabelPattern | str] = []
     waiting, needs_operand = ["("], True
     for token in yielding([*_TOKEN.findall(text), ")"]):

@@ -6,6 +6,7 @@ from typing import Final
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import OperationalError, ProgrammingError
+from exdbsql.schema.memory.size_limits import check_pieces
 from exdbsql.schema.values.conversion import shortened
 from exdbsql.schema.values.typed_value import TypedValue
 from exdbsql.schema.values.word_characters import word_pattern
@@ -49,6 +50,7 @@ class Ltree(TypedValue):
     @staticmethod
     def parse(text: str) -> Ltree:
         """Read labels with dots between them."""
+        check_pieces(text, ".")
         labels = text.split(".") if text else []
         if not all(map(is_label, labels)):
             raise syntax_error("ltree", text)

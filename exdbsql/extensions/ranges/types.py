@@ -9,6 +9,7 @@ from typing import Any, Final
 from exdbsql.extensions.ranges.values import RANGES, Extent, Multirange, Range
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.memory.long_texts import substituted
 from exdbsql.schema.memory.size_limits import OBJECT_BYTES
 from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 from exdbsql.schema.types.binary_numbers import NUMBER_FORMS
@@ -46,13 +47,15 @@ def _malformed(kind: str, text: str, example: str) -> DataError:
 
 
 def _unquoted(found: re.Match[str]) -> str:
-    return found[1] or _ESCAPE.sub(r"\1\2", found[2])
+    return found[1] or substituted(_ESCAPE, r"\1\2", found[2])
 
 
 def _matched(kind: type[Range], found: re.Match[str]) -> Range:
     if found[1] is None:
         return kind()
-    lower, upper = (kind.subtype.parse(_QUOTING.sub(_unquoted, text)) if text else None for text in found.group(2, 3))
+    lower, upper = (
+        kind.subtype.parse(substituted(_QUOTING, _unquoted, text)) if text else None for text in found.group(2, 3)
+    )
     return kind.of(lower, upper, found[1] == "(", found[4] == "]")
 
 

@@ -6,6 +6,7 @@ from exdbsql.extensions.system_functions import UNGRANTED
 from exdbsql.extensions.system_functions.queries import query_value
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ProgrammingError, invalid_argument
+from exdbsql.schema.memory.long_texts import split_lazily
 from exdbsql.schema.model.objects.access import PUBLIC
 from exdbsql.schema.types.sql_types import OID, TEXT
 
@@ -25,7 +26,7 @@ def has_privilege(function: str, transaction: Any, *arguments: Any) -> bool | No
     kind, catalog, column, known = UNGRANTED[function]
     role, target, privileges = (transaction.given_values.current_user, *arguments)[-3:]
     role_id = None if role == PUBLIC else object_oid(transaction, "role", "pg_roles", "rolname", role)
-    for text in map(str.strip, privileges.split(",")):
+    for text in map(str.strip, split_lazily(privileges, ",")):
         if text.upper().removesuffix(" WITH GRANT OPTION") not in known:
             raise invalid_argument(f'unrecognized privilege type: "{text}"')
     if catalog and object_oid(transaction, kind, catalog, column, target) is None:

@@ -11,6 +11,7 @@ from exdbsql.extensions.text_search.query_syntax import parse_query, parse_web_s
 from exdbsql.extensions.text_search.tsquery import AND, Node, Operand, Operator, TsQuery, followed_by
 from exdbsql.extensions.text_search.tsvector import MAX_LEXEME_BYTES, MAX_PLACES, MAX_POSITION, TsVector
 from exdbsql.schema.memory.caches import Evictable, text_cache
+from exdbsql.schema.memory.long_texts import split_lazily
 from exdbsql.schema.threads.preemption import yielding
 
 _MAX_CACHED: Final = 2**17
@@ -72,7 +73,7 @@ def lexemes(configuration: Configuration, text: str) -> list[str]:
     """The lexeme at each position of a text, or "" for a stop word."""
     if "<" in text or "/.." in text or text.startswith((".", "~")):  # White space matters to tags and these paths.
         return list(_parsed(configuration, text))
-    return list(chain.from_iterable(map(_vocabulary(configuration).__getitem__, yielding(text.split()))))
+    return list(chain.from_iterable(map(_vocabulary(configuration).__getitem__, split_lazily(text))))
 
 
 def _vector(words: list[str]) -> TsVector:
@@ -106,7 +107,7 @@ def texts_to_tsvector(configuration: Configuration, texts: Iterable[str], *, sep
 def _joined(configuration: Configuration, operator: Operator, operand: Operand) -> Iterator[Node | None]:
     """The lexemes of an operand, joined by an operator. Stop words at its ends leave no gap."""
     words = lexemes(configuration, operand.lexeme)
-    used = [i for i, word in enumerate(words) if word]
+    used = [i for i, word in enumerate(yielding(words)) if word]
     if not used:
         yield None
     for i in yielding(range(used[0], used[-1] + 1) if used else ()):

@@ -19,6 +19,7 @@ from exdbsql.extensions.text_search.tsvector import MAX_POSITION
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ProgrammingError, invalid_argument
 from exdbsql.schema.memory.caches import text_cache
+from exdbsql.schema.memory.size_limits import check_parsing
 from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 from exdbsql.schema.types.sql_types import INTEGER
 from exdbsql.schema.values.conversion import shortened
@@ -51,6 +52,7 @@ class _Options:
 
 
 def _pairs(text: str) -> Iterator[tuple[str, str]]:
+    check_parsing(text)
     at = 0
     while at < len(text):
         if preempted:

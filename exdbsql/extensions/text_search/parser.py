@@ -9,6 +9,7 @@ from enum import IntEnum
 from typing import Final, Self
 
 from exdbsql.extensions.text_search.characters import LETTER, MARK, classified
+from exdbsql.schema.memory.size_limits import check_pieces
 from exdbsql.schema.threads.preemption import give_way, preempted
 
 
@@ -103,6 +104,7 @@ def _by_content(kinds: tuple[Token, Token, Token], word: str) -> tuple[Token, st
 
 def tokens(text: str) -> Iterator[tuple[Token, str]]:
     """The type and the text of each token."""
+    check_pieces(text, "-._")  # One token can have any number of parts.
     classes, at, in_script, has_at_sign = classified(text), 0, False, "@" in text
     while at < len(text):
         if preempted:

@@ -14,6 +14,7 @@ from typing import Any, Final
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, ProgrammingError, value_too_large
+from exdbsql.schema.memory.long_texts import split_lazily, substituted
 from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 from exdbsql.schema.values.conversion import shortened
 from exdbsql.schema.values.typed_value import OrderedByKey
@@ -60,7 +61,7 @@ def quoted(lexeme: str) -> str:
 
 def unquoted(word: str) -> str:
     """The lexeme that a word of a text form stands for."""
-    return _ESCAPE_OR_QUOTE.sub(r"\1", word[1:-1]) if word[0] == "'" else _ESCAPE.sub(r"\1", word)
+    return substituted(_ESCAPE_OR_QUOTE, r"\1", word[1:-1]) if word[0] == "'" else substituted(_ESCAPE, r"\1", word)
 
 
 def ordered_places(places: Iterable[int]) -> str:
@@ -118,7 +119,7 @@ class TsVector(OrderedByKey):
             if (entry := _ENTRY.match(text, at)) is None:
                 raise syntax_error("tsvector", text)
             places = entries.setdefault(checked_lexeme(unquoted(entry[1])), [])
-            for written in () if entry[2] is None else entry[2].split(","):
+            for written in () if entry[2] is None else split_lazily(entry[2], ","):
                 if (place := _PLACE.fullmatch(written)) is None:
                     raise syntax_error("tsvector", text)
                 weight = WEIGHTS.index((place[2] or "D").upper().replace("*", "A"))

@@ -5,6 +5,7 @@ import struct
 from functools import lru_cache
 from typing import Any, Final
 
+from exdbsql.schema.memory.size_limits import check_parsing
 from exdbsql.schema.types.registry import BinaryForm, TypeDefinition
 from exdbsql.schema.types.value_size import (
     slots_size,
@@ -21,6 +22,7 @@ _HEAD: Final = struct.Struct("!IQQ")
 @lru_cache(maxsize=8)
 def read_snapshot(text: str) -> tuple[int, int, tuple[int, ...]]:
     """The parts of ``xmin:xmax:running,...``."""
+    check_parsing(text)
     if found := _SNAPSHOT_TEXT.fullmatch(text):
         xmin, xmax, running = int(found[1]), int(found[2]), [int(one) for one in found[3].split(",") if one]
         has_bounds = xmin <= xmax < _IDS and xmin % 2**32 and xmax % 2**32  # No ID has 0 as its lower half.

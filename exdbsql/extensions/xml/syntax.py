@@ -11,13 +11,16 @@ from pyexpat import ExpatError, ParserCreate
 from typing import Final, NamedTuple
 
 from exdbsql.schema.errors import DataError, value_too_large
+from exdbsql.schema.memory.long_texts import substituted
+from exdbsql.schema.memory.size_limits import OBJECT_BYTES, SMALL, check_memory
 from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 
 _MAX_ENTITIES: Final = 1000
 """Expat before 2.7 follows nested entities on the C stack."""
 _MAX_EXPANSION_MIB: Final = 4
 _REFERENCE: Final = re.compile("[&\ue000]([^&\ue000;]++);")
-_CHUNK: Final = 2**20
+_CHUNK: Final = 2**15
+"""Expat holds the GIL for a chunk, and an open element takes fifty times its text."""
 _VALUE: Final = r"""\s*+=\s*+("[^"]*+"|'[^']*+')"""
 _DECLARATION: Final = re.compile(
     rf"""<\?xml\s++version{_VALUE}(?:\s++encoding{_VALUE})?(?:\s++standalone\s*+=\s*+("yes"|'yes'|"no"|'no'))?\s*+\?>""",
@@ -73,8 +76,8 @@ def _check_entities(text: str) -> None:
         if len(values) > _MAX_ENTITIES:
             raise value_too_large(f"an XML document cannot declare more than {_MAX_ENTITIES} entities")
 
-    _parse(re.sub("&(?!#)", "\ue000", text), declare)
-    used = {name: _REFERENCE.findall(value) for name, value in values.items()}
+    _parse(substituted(re.compile("&(?!#)"), "\ue000", text), declare)
+    used = {name: [one[1] for one in yielding(_REFERENCE.finditer(value))] for name, value in values.items()}
     sizes: dict[str, int] = {}
     try:
         for name in filter(values.__contains__, TopologicalSorter(used).static_order()):
@@ -88,8 +91,13 @@ def _check_entities(text: str) -> None:
 def _parse(text: str, declare_entity: Callable[..., None] | None = None) -> None:
     parser = ParserCreate()
     parser.EntityDeclHandler = declare_entity
+    attributes = 0
     for at in range(0, len(text), _CHUNK):
         if preempted:
             give_way()
-        parser.Parse(text[at : at + _CHUNK], False)
+        chunk = text[at : at + _CHUNK]
+        if len(text) > SMALL:  # Expat reads all attributes of a tag at once.
+            attributes = chunk.count("=") + (0 if "<" in chunk else attributes)
+            check_memory(attributes * OBJECT_BYTES)
+        parser.Parse(chunk, False)
     parser.Parse("", True)

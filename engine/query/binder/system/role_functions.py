@@ -12,6 +12,7 @@ from exdbsql.schema.catalogs.declarations import (
 from exdbsql.schema.changes.ownership import relation_key
 from exdbsql.schema.errors import ProgrammingError, invalid_argument
 from exdbsql.schema.lexer.identifiers import split_identifiers
+from exdbsql.schema.memory.long_texts import split_lazily
 from exdbsql.schema.model.entries.oids import NAMESPACES
 from exdbsql.schema.model.names.search_path import Names
 from exdbsql.schema.model.objects.access import (
@@ -57,7 +58,7 @@ class PrivilegeInquiry:
     def __call__(self, role: str | int, target: str | int, privileges: str, *columns: str) -> bool | None:
         """Whether the role has any of the comma-separated privileges, or None for an unknown object OID."""
         access, name = self._access, self._role(role)
-        wanted = [self._privilege(text) for text in privileges.split(",")]
+        wanted = [self._privilege(text) for text in split_lazily(privileges, ",")]
         if self._kind == "role":
             of, database = self._role(target), self._names.path.database
             return any(
