@@ -116,7 +116,7 @@ def expanding_values(scene):
         ("cardinality(('{{' || TEXT || '}}')::text[])", "ab"),
         ("length(to_tsvector(TEXT))", "hello big world "),
         ("numnode(plainto_tsquery(TEXT))", "hello big world "),
-        ("nlevel((TEXT || 'a')::ltree)", "ab."),
+        ("('$' || TEXT)::jsonpath IS NULL", ".ab"),
         ("'a' LIKE TEXT", "a_"),
     )
     sql = "SELECT " + expression.replace("TEXT", f"repeat('{part}', {scene.size(1, 60) // len(part)})")
