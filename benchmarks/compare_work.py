@@ -193,7 +193,7 @@ def bulk_changes(stack: ExitStack, source: Path) -> dict[str, Rounds]:
 
     def optimistic_updates() -> Rounds:
         for connection in (bulk, other):
-            connection.execute("SET row_locks = optimistic")
+            connection.execute("SET row_locks = optimistic; SET default_transaction_isolation = 'repeatable read'")
         while True:
             yield change(update, "UPDATE t SET n = n + 1 WHERE id = 1")[0]
 

@@ -253,8 +253,13 @@ def test_no_page_or_hint_installs_the_project_by_name():
     assert [page.name for page in files if by_name.search(page.read_text(encoding="utf-8"))] == []
 
 
-@pytest.mark.parametrize("row_locks", ["wait", "optimistic"])
-@pytest.mark.parametrize(("level", "seen"), [("READ COMMITTED", 2), ("REPEATABLE READ", 1), ("SERIALIZABLE", 1)])
+@pytest.mark.parametrize(
+    ("row_locks", "level", "seen"),
+    [
+        ("wait", "READ COMMITTED", 2),
+        *((locks, level, 1) for locks in ("wait", "optimistic") for level in ("REPEATABLE READ", "SERIALIZABLE")),
+    ],
+)
 def test_a_reader_neither_waits_nor_fails_because_of_changed_rows(tmp_path, row_locks, level, seen):
     with closing(exdbsql.connect(tmp_path / "db")) as reader, closing(exdbsql.connect(tmp_path / "db")) as writer:
         writer.execute("CREATE TABLE t AS SELECT 1 AS n")

@@ -81,15 +81,15 @@ def test_they_fire_once_on_the_origin(cluster, app):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("locks", ["wait", "optimistic"])
-def test_conflicts_repeat_no_effect(cluster, app, locks):
+@pytest.mark.parametrize(("locks", "level"), [("wait", "read committed"), ("optimistic", "repeatable read")])
+def test_conflicts_repeat_no_effect(cluster, app, locks, level):
     app.execute("CREATE TABLE t ()")
 
     def alter(node):
         with connect(cluster, node) as con:
             notices = []
             con.add_notice_handler(notices.append)
-            con.execute(f"SET row_locks = {locks}")
+            con.execute(f"SET row_locks = {locks}; SET default_transaction_isolation = '{level}'")
             for number in range(8):
                 con.execute(f"ALTER TABLE t ADD c{node}_{number} int")
             return len(notices)

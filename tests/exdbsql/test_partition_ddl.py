@@ -38,7 +38,6 @@ def pair(request):
 
 
 @pytest.mark.sampled
-@pytest.mark.parametrize("level", ["READ COMMITTED", "REPEATABLE READ"])
 @pytest.mark.parametrize(
     ("write", "ddl"),
     [
@@ -49,9 +48,9 @@ def pair(request):
         ("INSERT INTO p VALUES (1)", "DROP TABLE p1"),
     ],
 )
-def test_an_earlier_optimistic_writer_aborts(pair, write, ddl, level):
+def test_an_earlier_optimistic_writer_aborts(pair, write, ddl):
     first, second = pair
-    assert run(first, DEFAULT, "COMMIT", f"BEGIN ISOLATION LEVEL {level}", write) is None
+    assert run(first, DEFAULT, "COMMIT", "BEGIN ISOLATION LEVEL REPEATABLE READ", write) is None
     assert run(second, ddl, "COMMIT") is None
     assert run(first, "SELECT 1", "COMMIT") == "40001"
 

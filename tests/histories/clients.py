@@ -75,6 +75,8 @@ class Client(threading.Thread):
         self.target = nodes[node]
         self.level = order["level"]
         self.waits = number < order.get("waiting", 0)
+        if self.level == "READ COMMITTED" and order.get("waiting") and not self.waits:
+            self.level = "REPEATABLE READ"  # the weakest level that can be optimistic
         self.random = random.Random(order["seed"] * 1000 + number)
         self.end = end
         self.fresh = count(number, 1000)

@@ -99,7 +99,7 @@ def wait_for_appends(cluster: LocalCluster, node: int, count: int) -> None:
 def short_run(
     cluster: LocalCluster, faults: Sequence[str], sql_level: str, level: Level, seed: int, waiting: int = 0
 ) -> None:
-    """These faults, one after another. The first `waiting` clients use waiting row locks."""
+    """These faults, one after another. If the first `waiting` clients use waiting locks, the others are optimistic."""
     rng = random.Random(seed)
     luck = Faults(cluster, rng, NODES)
     with clients_at_work(cluster, NODES, sql_level, seed, waiting=waiting) as record:

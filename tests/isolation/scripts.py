@@ -17,12 +17,15 @@ A line ``NAME> SQL`` runs in the session of that name; a name that was not there
 the command tag of a change, ``ROLLBACK`` where a COMMIT ends a failed transaction, or the SQLSTATE of an error. ``at most one
 commits`` is for runs in which nodes lag behind each other, where answers may differ but not what the level promises.
 
-``python shell/commands/scripts.py FILE…`` writes what statements give now into the files, for the author of a new script to check by eye.
+``NAME& SQL`` starts a statement that must wait for a lock. Its result stands below a later line ``NAME< resumes``.
+
+``python -m tests.isolation.scripts FILE…`` writes what statements give now into the files, for the author of a new script to check by eye.
 """
 
 import re
 import sys
 from collections.abc import Callable, Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -31,11 +34,12 @@ from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.query.dictionary import Dictionary
 from exdbsql.schema.errors import Error
+from tests.waiting import DEADLINE_S, eventually
 
 Connect = Callable[[str], Connection]
 """From the name of a session to a new connection for it."""
 
-_LINE = re.compile(r"(\w+)> (.*)")
+_LINE = re.compile(r"(\w+)([>&<]) (.*)")
 _PROMISE = "# at most one commits: "
 
 
@@ -51,6 +55,7 @@ class Run:
         self.committed: set[str] = set()
         self._connect = connect
         self._sessions: dict[str, Connection] = {}
+        self._waiting: dict[str, Future[list[str]]] = {}
         out: list[str] = []
         try:
             for line in script.splitlines():
@@ -61,7 +66,11 @@ class Run:
                     continue
                 out.append(line)
                 before_statement()
-                out += self._give(match[1], match[2])
+                name, kind, sql = match.groups()
+                if kind == "&":
+                    self._start(name, sql)
+                else:
+                    out += self._give(name, sql) if kind == ">" else self._waiting.pop(name).result(DEADLINE_S)
         finally:
             for session in self._sessions.values():
                 session.close()
@@ -72,6 +81,13 @@ class Run:
             session = self._sessions[name] = self._connect(name)
             session.autocommit = True
         return self._sessions[name]
+
+    def _start(self, name: str, sql: str) -> None:
+        locks, pool = self._session(name).session.coordination, ThreadPoolExecutor(1)
+        self._waiting[name] = future = pool.submit(list, self._give(name, sql))
+        pool.shutdown(wait=False)
+        eventually(lambda: future.done() or locks.awaited, f"{name} waits")
+        assert not future.done(), f"{name} has not waited: {future.result()}"
 
     def _give(self, name: str, sql: str) -> Iterator[str]:
         try:
@@ -92,6 +108,11 @@ class Run:
 
 def _row_text(row: tuple[Any, ...]) -> str:
     return " | ".join("null" if value is None else str(value) for value in row)
+
+
+def has_waits(script: str) -> bool:
+    """Whether a statement of the script waits for a lock."""
+    return any(match and match[2] == "&" for match in map(_LINE.fullmatch, script.splitlines()))
 
 
 def at_most_one(script: str) -> set[str]:

@@ -5,6 +5,7 @@ import sys
 import time
 from collections import deque
 from collections.abc import Callable, Iterator
+from functools import partial
 from itertools import cycle
 from pathlib import Path
 from threading import Thread
@@ -39,7 +40,10 @@ def _load(name: str) -> ModuleType:
 
 scripts = _load("scripts")
 FILES = sorted((HERE / "scripts").glob("*/*.txt"))
-every_script = pytest.mark.parametrize("file", FILES, ids=lambda path: f"{path.parent.name}-{path.stem}")
+each_of = partial(pytest.mark.parametrize, "file", ids=lambda path: f"{path.parent.name}-{path.stem}")
+every_script = each_of(FILES)
+without_waits = each_of([file for file in FILES if not scripts.has_waits(file.read_text())])
+"""The nodes of a `ModelLog` share no locks."""
 
 
 class ModelLog:
@@ -130,7 +134,8 @@ class ModelNode:
         pass
 
     def wait_ready(self, timeout: float | None = None, wait: object = None) -> None:
-        pass
+        if not self.replication.is_ready:
+            self.catch_up()
 
     def transaction_status(self, transaction_id: str) -> str:
         return "unknown"
@@ -169,14 +174,14 @@ def log():
         node.database.close()
 
 
-@every_script
+@without_waits
 @pytest.mark.parametrize("lags", [False, True], ids=["at once", "for a read"])
 def test_across_nodes_that_follow(file: Path, log: ModelLog, lags: bool) -> None:
     text, log.lags = file.read_text(), lags
     assert scripts.Run(text, spread([node.database for node in log.nodes])).text == text
 
 
-@every_script
+@without_waits
 def test_across_nodes_that_lag(file: Path, log: ModelLog) -> None:
     """Answers may be older here; the promise holds all the same, and all nodes end alike."""
     text = file.read_text()

@@ -1,8 +1,7 @@
 """An optimistic transaction that gets an advisory or table lock sees its former holder's commits, or fails with 40001.
 
-It may fail only if it has used a table before the lock that the holder has changed, or has exported its snapshot. Under
-READ COMMITTED, it must also have run DDL. The simulator has no SQL sessions, so a seed orders the statements of two
-sessions on real nodes.
+It may fail only if it has used a table before the lock that the holder has changed, or has exported its snapshot. The
+simulator has no SQL sessions, so a seed orders the statements of two sessions on real nodes.
 """
 
 from concurrent.futures import ThreadPoolExecutor
@@ -13,7 +12,6 @@ import pytest
 
 import exdbsql
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
 from exdbsql.session.transactions.consistency import Consistency
 from waiting import DEADLINE_S, eventually
 
@@ -45,8 +43,8 @@ def cluster(tmp_path_factory):
 def run_seed(seed, holder, con, other_thread):
     """Return whether the transaction has got the lock."""
     rng = Random(seed)
-    isolation = rng.choice(("READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"))
-    tables = READS | DDL | ({} if isolation == "READ COMMITTED" else EXPORT)
+    isolation = rng.choice(("REPEATABLE READ", "SERIALIZABLE"))
+    tables = READS | DDL | EXPORT
     earlier, changed = rng.sample([*tables], rng.randrange(3)), ["invoice", "log"][: rng.randint(1, 2)]
     holder.execute("BEGIN ISOLATION LEVEL READ COMMITTED")
     for sql in ("SELECT pg_advisory_xact_lock(1)", *(f"INSERT INTO {name} VALUES (1)" for name in changed)):
@@ -65,13 +63,11 @@ def run_seed(seed, holder, con, other_thread):
     try:
         cursor = locking.result(DEADLINE_S)
     except exdbsql.ConflictError:
-        keeps_snapshot = isolation != "READ COMMITTED" or DDL.keys() & earlier
-        assert keeps_snapshot and any(tables[sql] in changed for sql in earlier), "it has failed without need"
+        assert any(tables[sql] in changed for sql in earlier), "it has failed without need"
         return False
     assert lock != "SELECT number()" or cursor.fetchone() == (count,), "a commit is missing"
     assert con.execute("SELECT count(*) FROM invoice").fetchone() == (count,), "a commit is missing"
-    is_outdated = isolation != "READ COMMITTED" and any(READS.get(sql) in changed for sql in earlier)
-    assert not is_outdated, "an earlier read is not repeatable"
+    assert not any(READS.get(sql) in changed for sql in earlier), "an earlier read is not repeatable"
     return True
 
 
@@ -88,7 +84,7 @@ def test_seeds(seeds, cluster):
 
 
 def ignores_ddl(self, transaction, cluster_wide, follow=Consistency._after_explicit_lock):
-    if transaction.isolation != READ_COMMITTED:
+    if transaction.catalog is None and not transaction.emptied:
         follow(self, transaction, cluster_wide)
 
 

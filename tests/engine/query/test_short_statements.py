@@ -144,14 +144,6 @@ def test_a_session_knows_it_of_texts_that_were_planned(session: Session) -> None
     assert not session.forecast.is_short("CREATE TABLE x (id integer)")
     assert not session.forecast.is_short("COMMIT")
     session.rollback()
-    session.run("BEGIN ISOLATION LEVEL READ COMMITTED")
-    session.run(text)
-    assert session.forecast.is_short(text)
-    session.run("INSERT INTO p (id) VALUES (1)")
-    assert session.forecast.is_short(text)
-    session.run("UPDATE p SET v = 'x'")
-    assert not session.forecast.is_short(text)  # what was run before may run again with it
-    session.rollback()
 
 
 def test_large_values_are_not_packed_in_a_loop(session: Session) -> None:

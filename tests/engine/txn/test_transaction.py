@@ -219,6 +219,19 @@ def test_read_committed_sees_what_was_committed_before_the_statement(db: Databas
         txn.refresh()
 
 
+@pytest.mark.parametrize("rival", [(100, "same key", None), (0, "same value", 1005)])
+def test_a_new_snapshot_finds_a_conflict_among_many_writes(
+    db: Database, write: Callable[..., None], rival: tuple[Any, ...]
+) -> None:
+    txn = db.begin(isolation="read committed")
+    for number in range(100):
+        writing(txn).insert(db.tables["t"], (100 + number, "mine", 1000 + number))
+    writing(txn).end_statement()
+    write(db, "t", rival)
+    with pytest.raises(ConflictError):
+        txn.refresh()
+
+
 def test_an_unknown_isolation_level_is_named(db: Database) -> None:
     with pytest.raises(NotSupportedError, match="chaos"):
         db.begin(isolation="chaos")

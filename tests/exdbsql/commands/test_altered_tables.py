@@ -63,12 +63,9 @@ def test_the_statement_is_planned_again(database: exdb.Database, level: str, aut
         assert con.execute("SELECT * FROM t ORDER BY -id DESC").fetchall() == [(1, 10), (2, 2)]
 
 
-@pytest.mark.parametrize("level", ["READ COMMITTED", "REPEATABLE READ"])
-def test_rows_are_inserted_into_the_new_form(database: exdb.Database, level: str, when_it_begins) -> None:
+def test_rows_are_inserted_into_the_new_form(database: exdb.Database, when_it_begins) -> None:
     with database.connect() as con, database.connect() as other:
         other.autocommit = True
-        con.execute(f"SET default_transaction_isolation = '{level.lower()}'")
-        con.commit()
         when_it_begins(lambda: other.execute("ALTER TABLE t ADD COLUMN w integer DEFAULT 5"))
         con.cursor().executemany("INSERT INTO t (id, v) VALUES (?, ?)", [(3, 3), (4, 4)])
         con.commit()

@@ -88,7 +88,7 @@ def test_ddl_that_moves_the_keys_during_an_open_without_locks_is_a_conflict(tmp_
             return open_plan(*args, **kwargs)
 
         monkeypatch.setattr(NestedPlan, "open", open_after_ddl)
-        con.execute("BEGIN ISOLATION LEVEL READ COMMITTED")
+        con.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
         with pytest.raises(exdbsql.Error, match="while a cursor was being opened") as raised:
             con.execute("DO $$ DECLARE c refcursor := 'c'; BEGIN OPEN c FOR SELECT * FROM t WHERE n = 2; END $$")
         assert raised.value.sqlstate == "40001"

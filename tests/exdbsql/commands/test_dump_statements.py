@@ -94,19 +94,6 @@ def test_repeated_statements_see_the_current_value(auto, connect):
     assert one(connect(), "SELECT current_setting('app.who', true)") is None
 
 
-def test_read_committed_repeats_a_statement_with_its_own_settings(auto, connect):
-    auto.execute("INSERT INTO cup VALUES (1, '')")
-    auto.execute("BEGIN ISOLATION LEVEL READ COMMITTED")
-    for who in "ab":
-        auto.execute(f"SET LOCAL app.who = {who}")
-        auto.execute("UPDATE cup SET owner = owner || current_setting('app.who')")
-    other = connect()
-    other.execute("UPDATE cup SET owner = 'x'")
-    other.commit()
-    auto.execute("COMMIT")
-    assert one(auto, "SELECT owner FROM cup") == "xab"
-
-
 @pytest.mark.parametrize("checks_bodies", ["on", "off"])
 def test_unknown_roles_are_errors(auto, checks_bodies):
     auto.execute(f"SET check_function_bodies = {checks_bodies}")

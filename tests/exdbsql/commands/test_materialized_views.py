@@ -96,15 +96,14 @@ def test_the_query_survives_moves_and_new_columns(con):
 
 
 @pytest.mark.sampled
-@pytest.mark.parametrize("isolation", ["READ COMMITTED", "REPEATABLE READ"])
 @pytest.mark.parametrize("ending", ["", "WITH NO DATA"])
 @pytest.mark.parametrize("limit", [1, 5])
-def test_concurrent_refreshes_do_not_duplicate_rows(con, tmp_path, isolation, ending, limit):
+def test_concurrent_refreshes_do_not_duplicate_rows(con, tmp_path, ending, limit):
     run(
         con, f"CREATE MATERIALIZED VIEW n AS SELECT a FROM t WHERE a > {limit} {ending}; UPDATE t SET a = 9 WHERE a = 2"
     )
     other = connect(tmp_path)
-    run(other, f"BEGIN ISOLATION LEVEL {isolation}; REFRESH MATERIALIZED VIEW n")
+    run(other, "BEGIN ISOLATION LEVEL REPEATABLE READ; REFRESH MATERIALIZED VIEW n")
     run(con, "REFRESH MATERIALIZED VIEW n")
     assert state(other, "COMMIT") == "40001"
     other.close()

@@ -163,15 +163,6 @@ def test_plans_do_not_keep_the_rows_of_a_dropped_table(con, database):
     assert index() is None
 
 
-def test_a_read_committed_transaction_is_replayed_after_unrelated_ddl(con, database):
-    with database.connect() as other:
-        other.autocommit = True
-        run(other, "BEGIN ISOLATION LEVEL READ COMMITTED; UPDATE p SET n = n + 1 WHERE id = 1")
-        run(con, "CREATE TABLE unrelated (); UPDATE p SET n = n + 100 WHERE id = 1")
-        other.execute("COMMIT")
-    assert repeat(con, "SELECT n FROM v") == [(111,)]
-
-
 @pytest.mark.parametrize(
     ("sql", "expected", "most"),
     [

@@ -184,10 +184,9 @@ def test_concurrent_ddl(pair, first, second, expected, reverse):
     assert run(one, "COMMIT") == expected
 
 
-@pytest.mark.parametrize("level", ["READ COMMITTED", "REPEATABLE READ"])
-def test_an_optimistic_writer_cannot_bypass_a_new_trigger(pair, level):
+def test_an_optimistic_writer_cannot_bypass_a_new_trigger(pair):
     one, other = pair
-    run(one, f"BEGIN ISOLATION LEVEL {level}; INSERT INTO t (id) VALUES (1)")
+    run(one, "BEGIN ISOLATION LEVEL REPEATABLE READ; INSERT INTO t (id) VALUES (1)")
     assert run(other, WATCH) is None
     assert run(one, "SELECT count(*) FROM t; COMMIT") == "40001"
     assert run(one, "ROLLBACK; SELECT count(*) FROM t") == [(0,)]

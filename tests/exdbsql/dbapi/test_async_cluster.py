@@ -111,7 +111,7 @@ def test_one_counter_loses_no_increment(tmp_path: Path) -> None:
         assert same_everywhere(made, "SELECT name FROM t") == [("50",)]
 
 
-def test_read_committed_in_one_loop_waits_for_nobody(tmp_path: Path) -> None:
+def test_read_committed_writers_in_one_loop_lose_no_update(tmp_path: Path) -> None:
     with nodes(tmp_path) as made:
         with made.connect(0) as first:
             first.execute("INSERT INTO t VALUES (1, '')")

@@ -31,23 +31,6 @@ def test_refusals_name_their_cause(call, sqlstate, named):
         assert raised.value.sqlstate == sqlstate
 
 
-def test_a_replay_keeps_the_random_values_that_the_client_has_seen(connect):
-    one, two = connect(), connect()
-    two.autocommit = True
-    two.execute("CREATE EXTENSION pgcrypto")
-    two.execute('CREATE EXTENSION "uuid-ossp"')
-    two.execute("CREATE TABLE login (a uuid, b uuid, token bytea, hash text)")
-    two.execute("INSERT INTO t (id, price) VALUES (1, 10)")
-    one.execute("BEGIN ISOLATION LEVEL READ COMMITTED")
-    one.execute("UPDATE t SET price = price + 1 WHERE id = 1")
-    values = "uuid_generate_v1(), uuid_generate_v4(), gen_random_bytes(8), crypt('a', gen_salt('bf', 4))"
-    seen = one.execute(f"INSERT INTO login VALUES ({values}) RETURNING *").fetchall()
-    two.execute("UPDATE t SET price = 100 WHERE id = 1")
-    one.commit()
-    assert two.execute("SELECT * FROM login").fetchall() == seen
-    assert two.execute("SELECT price FROM t").fetchall() == [(101,)]
-
-
 def test_sessions_share_a_plan_but_not_a_threshold(connect):
     one, two = connect(), connect()
     one.execute("CREATE EXTENSION pg_trgm")

@@ -104,10 +104,10 @@ def test_a_reading_descriptor_keeps_its_snapshot(database, con):
     assert run(con, "SELECT loread(0, 9), loread(1, 9), loread(2, 9)").fetchone() == (b"abc", b"z12", b"z1c")
 
 
-def write_own_bytes(connections, locks):
+def write_own_bytes(connections):
     def write(number):
         con = connections[number]
-        run(con, f"SET row_locks = {locks}; SET default_transaction_isolation = 'read committed'")
+        run(con, "SET default_transaction_isolation = 'read committed'")
         for at in range(number, 60, len(connections)):
             run(con, f"BEGIN; SELECT lo_put(1, {at}, 'x'); COMMIT" if at % 2 else f"SELECT lo_put(1, {at}, 'x')")
 
@@ -201,14 +201,14 @@ def test_restart_and_backup(tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("is_disk", "locks"), [(False, "wait"), (True, "optimistic")])
-def test_writers_on_three_nodes(tmp_path, is_disk, locks):
+@pytest.mark.parametrize("is_disk", [False, True])
+def test_writers_on_three_nodes(tmp_path, is_disk):
     with nodes(tmp_path, (1, 1, 1), "CREATE TABLE t (id int PRIMARY KEY)", is_disk=is_disk) as cluster:
         connections = [cluster.connect(node) for node in range(3)]
         for con in connections:
             run(con, "SET read_consistency = 'current'")
         run(con, "SELECT lo_create(1)")
-        write_own_bytes(connections, locks)
+        write_own_bytes(connections)
         cluster.crash(2)
         cluster.start(2)
         cluster.ready(2)

@@ -76,13 +76,6 @@ def test_each_commit_of_a_procedure_ends_an_id(con):
     assert value(con, "SELECT count(DISTINCT tx) FROM event WHERE pg_xact_status(tx) = 'committed'") == 3
 
 
-def test_a_replayed_transaction_keeps_its_id(database, con):
-    own = value(con, "INSERT INTO event VALUES (1); BEGIN ISOLATION LEVEL READ COMMITTED; SELECT txid_current()")
-    run(con, "UPDATE event SET n = n + 1, tx = DEFAULT")
-    run(database.connect(), "UPDATE event SET n = n + 1")
-    assert run(con, "COMMIT; SELECT n, tx, pg_xact_status(tx) FROM event").fetchall() == [(2, own, "committed")]
-
-
 def test_a_snapshot_lists_the_ids_whose_rows_it_lacks(database, con):
     slow, reader = database.connect(), database.connect()
     first = value(slow, "BEGIN; INSERT INTO event VALUES (1) RETURNING tx")

@@ -79,22 +79,6 @@ def test_a_nested_connection_has_its_own_state():
     assert row[1:] == ("1970-01-01 00:00:00+00", expected, "1970-01-01 01:00:00+01")
 
 
-def test_a_replay_has_the_time_zone_and_the_seed_of_its_statement(database):
-    with database.connect() as one, database.connect() as other:
-        one.autocommit = other.autocommit = True
-        one.execute("CREATE TABLE r (id int PRIMARY KEY, n int, shown text, x float)")
-        one.execute("INSERT INTO r VALUES (1, 0)")
-        _, first, second = one.execute("SELECT setseed(1), random(), random(), setseed(1)").fetchone()[:3]
-        one.execute("BEGIN ISOLATION LEVEL READ COMMITTED")
-        one.execute("SET TIME ZONE 1")
-        one.execute("UPDATE r SET n = n + 1, shown = to_timestamp(0), x = random()")
-        one.execute("SET TIME ZONE 2")
-        other.execute("UPDATE r SET n = n + 1")
-        one.execute("COMMIT")
-        row = one.execute("SELECT n, shown, x, random() FROM r").fetchone()
-    assert row == (2, "1970-01-01 01:00:00+01", first, second)
-
-
 @pytest.mark.parametrize(
     "query",
     [

@@ -30,7 +30,8 @@ def cluster(tmp_path_factory):
         yield made
 
 
-def connect(cluster, node, locks, level="read committed"):
+def connect(cluster, node, locks, level=None):
+    level = level or ("read committed" if locks == "wait" else "repeatable read")
     con = cluster.connect(node)
     con.execute(f"SET row_locks = {locks}")
     con.execute(f"SET default_transaction_isolation = '{level}'")
@@ -54,7 +55,7 @@ def outcome(con, *statements):
         ("wait", "serializable", "", {"23P01"}),
         ("wait", "read committed", "ON CONFLICT DO NOTHING", {0}),
         ("optimistic", "repeatable read", "", {"23P01"}),
-        ("optimistic", "read committed", "ON CONFLICT DO NOTHING", {0, "40001"}),
+        ("optimistic", "repeatable read", "ON CONFLICT DO NOTHING", {0, "40001"}),
     ],
 )
 def test_exactly_one_of_simultaneous_bookings_commits(cluster, locks, level, clause, losers):

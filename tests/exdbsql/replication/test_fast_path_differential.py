@@ -115,6 +115,8 @@ class Cluster:
             self.nodes.append(node)
             self.databases.append(Database(f"node{node_id}", replication._engine, replication))
         self.connections = [self.databases[i].connect() for i in (0, 0, 1)]
+        for connection in self.connections:  # READ COMMITTED would wait for a connection of the same thread.
+            connection.session.settings.set_defaults({"lock_timeout": "1"})
         self.with_code = with_code
 
     def do(self, who: int, what: str, values: tuple[Any, ...]) -> Any:

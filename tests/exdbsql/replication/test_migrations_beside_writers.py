@@ -34,7 +34,7 @@ WRITES = {
     "update": ("UPDATE m SET v = 11 WHERE id = 1", [(1, 11), (2, 20)]),
 }
 
-each_level = pytest.mark.parametrize("level", ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"])
+each_level = pytest.mark.parametrize("level", ["REPEATABLE READ", "SERIALIZABLE"])
 each_migration = pytest.mark.parametrize("migration", MIGRATIONS)
 each_write = pytest.mark.parametrize("write", WRITES)
 
@@ -110,11 +110,11 @@ def test_a_write_between_the_copy_and_the_ddl_aborts_the_migration(connections, 
 @each_migration
 @each_write
 def test_a_migration_that_commits_first_aborts_or_keeps_the_write(connections, level, migration, write):
-    """A reload keeps the table. A new row then fits, and READ COMMITTED repeats an update on the reloaded row."""
+    """A reload keeps the table, so a new row still fits."""
     (migrator, writer, reader), (sql, expected) = connections, WRITES[write]
     run(writer, f"BEGIN ISOLATION LEVEL {level}", sql)
     run(migrator, f"BEGIN ISOLATION LEVEL {level}", *MIGRATIONS[migration], "COMMIT")
-    if migration == "reload" and (write == "insert" or level == "READ COMMITTED"):
+    if migration == "reload" and write == "insert":
         writer.commit()
         assert rows(reader) == expected
     else:

@@ -2,6 +2,7 @@
 
 import itertools
 from concurrent.futures import ThreadPoolExecutor
+from itertools import product
 
 import pytest
 
@@ -94,8 +95,10 @@ def test_nodes_count_in_turn_and_agree_on_the_last_value(cons):
     assert in_turn(cons, listed) == [6] * 3
 
 
-@pytest.mark.parametrize("isolation", ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"])
-@pytest.mark.parametrize("row_locks", ["wait", "optimistic"])
+@pytest.mark.parametrize(
+    ("row_locks", "isolation"),
+    [("wait", "READ COMMITTED"), *product(["wait", "optimistic"], ["REPEATABLE READ", "SERIALIZABLE"])],
+)
 def test_open_transactions_count_in_turn(cons, isolation, row_locks):
     for con in cons:
         run(con, f"SET row_locks = {row_locks}")

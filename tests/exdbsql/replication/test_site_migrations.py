@@ -29,11 +29,11 @@ def migrate(request, cluster):
     return by_snapshot if request.param == "snapshot" else lambda script: run(cluster.origin, script)
 
 
-@pytest.fixture(params=["wait", "optimistic"])
-def writer(request, cluster):
+@pytest.fixture
+def writer(cluster):
     con = cluster.absent.connect()
     con.autocommit = True
-    run(con, f"SET row_locks = {request.param}; BEGIN ISOLATION LEVEL READ COMMITTED")
+    con.execute("BEGIN ISOLATION LEVEL READ COMMITTED")
     return con
 
 

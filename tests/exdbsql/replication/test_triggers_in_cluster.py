@@ -51,15 +51,14 @@ def test_a_trigger_writes_other_kinds_of_tables_atomically(cluster):
         assert seen == [[(1,)] * (node == 1), [(1,)], [(11,)], [(None, 11)]]
 
 
-@pytest.mark.parametrize("row_locks", ["wait", "optimistic"])
+@pytest.mark.parametrize("level", ["read committed", "repeatable read"])
 @pytest.mark.parametrize(
     "head",
     ["TRIGGER {} BEFORE UPDATE ON c", "CONSTRAINT TRIGGER {} AFTER UPDATE ON c INITIALLY DEFERRED"],
     ids=["before", "deferred"],
 )
-def test_concurrent_writers_fire_once_for_each_change(cluster, row_locks, head):
-    settings = f"SET row_locks = {row_locks}", "SET default_transaction_isolation = 'read committed'"
-    cons = [connect(cluster, node, *settings) for node in range(3)]
+def test_concurrent_writers_fire_once_for_each_change(cluster, level, head):
+    cons = [connect(cluster, node, f"SET default_transaction_isolation = '{level}'") for node in range(3)]
     cons[0].execute("INSERT INTO c VALUES (1, 0)")
     trigger(cons[0], "audited", head, "INSERT INTO audit VALUES (OLD.n, NEW.n)")
     with ThreadPoolExecutor(3) as pool:

@@ -3,7 +3,7 @@
 import random
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
-from itertools import chain
+from itertools import chain, product
 
 import pytest
 
@@ -46,6 +46,9 @@ class Sessions:
     def set(self, *settings):
         for con in self.all:
             self.run(con, *(f"SET {setting}" for setting in settings))
+
+    def become_optimistic(self):
+        self.set("row_locks = optimistic", "default_transaction_isolation = 'repeatable read'")
 
     def run(self, con, *statements):
         for sql in statements:
@@ -99,17 +102,16 @@ def state_of(call, *arguments):
 def test_a_counter_in_a_trigger(s):
     s.trigger("AFTER INSERT ON item", COUNTED)
     s.trigger("BEFORE UPDATE ON item", COUNTED)
-    total = 0
-    for locks in ("wait", "optimistic"):
-        for level in ("serializable", "repeatable read", "read committed"):
-            s.set(f"row_locks = {locks}", f"default_transaction_isolation = '{level}'")
-            s.repeat(
-                5, "INSERT INTO item (n) VALUES (0)", "UPDATE item SET n = n + 1 WHERE id = (SELECT min(id) FROM item)"
-            )
-            total += 15
-        s.repeat(5, "BEGIN", "INSERT INTO item (n) VALUES (1)", "COMMIT")
-    assert s.run(s.two, "SELECT count(*), sum(n) FROM item") == [(total + 30, total + 30)]
-    assert s.run(s.two, "SELECT n FROM c WHERE id = 3") == [(2 * total + 30,)]
+    modes = [*product(("wait", "optimistic"), ("serializable", "repeatable read")), ("wait", "read committed")]
+    for locks, level in modes:
+        s.set(f"row_locks = {locks}", f"default_transaction_isolation = '{level}'")
+        s.repeat(
+            5, "INSERT INTO item (n) VALUES (0)", "UPDATE item SET n = n + 1 WHERE id = (SELECT min(id) FROM item)"
+        )
+    s.repeat(5, "BEGIN", "INSERT INTO item (n) VALUES (1)", "COMMIT")
+    total = 15 * len(modes)
+    assert s.run(s.two, "SELECT count(*), sum(n) FROM item") == [(total + 15, total + 15)]
+    assert s.run(s.two, "SELECT n FROM c WHERE id = 3") == [(2 * total + 15,)]
 
 
 def test_idioms_under_contention(s):
@@ -213,9 +215,7 @@ def test_a_deadlock_is_detected(s):
     assert s.run(s.two, "SELECT sum(n) FROM c") == [(4,)]
 
 
-@pytest.mark.parametrize("locks", ["wait", "optimistic"])
-def test_a_loop_sees_other_commits(s, locks):
-    s.set(f"row_locks = {locks}")
+def test_a_loop_sees_other_commits(s):
     s.define("FUNCTION ready() RETURNS boolean STABLE", "BEGIN RETURN (SELECT n > 1 FROM c WHERE id = 1); END")
     body = """PERFORM pg_advisory_lock(1); WHILE (SELECT n FROM c WHERE id = 1) = 0 LOOP PERFORM pg_sleep(0.001); END LOOP;
         PERFORM pg_advisory_lock(2); WHILE NOT ready() LOOP END LOOP"""
@@ -238,18 +238,6 @@ def test_a_procedure_runs_again_only_before_it_has_committed(s, commit):
     assert state_of(answer) == "40001" if commit else answer() is None
     assert s.two.take_notices() == ["NOTICE: once"]
     assert s.run(s.two, "SELECT count(*), (SELECT max(n) FROM c) FROM log") == [(1, 1 if commit else 2)]
-
-
-def test_a_replay_repeats_no_effect(s):
-    s.set("row_locks = optimistic")
-    s.trigger(
-        "AFTER INSERT ON item", "BEGIN RAISE NOTICE 'once'; NOTIFY c; INSERT INTO log VALUES (NEW.id);" + COUNTED[5:]
-    )
-    s.run(s.two, "BEGIN", "INSERT INTO item (n) VALUES (0)")
-    s.run(s.one, "INSERT INTO item (n) VALUES (0)")
-    s.run(s.two, "COMMIT")
-    assert s.two.take_notices() == ["NOTICE: once"]
-    assert s.run(s.two, "SELECT log.n, c.n FROM log, c WHERE id = 3 ORDER BY 1") == [(1, 2), (2, 2)]
 
 
 def test_nested_reads_are_serializable(s):
@@ -277,17 +265,15 @@ def test_one_trigger_writes_all_kinds_of_table(s):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("locks", "seed"), [("wait", 1), ("optimistic", 2)])
-def test_random_transfers_keep_their_books(s, locks, seed):
+def test_random_transfers_keep_their_books(s):
     """The outer statement, its routine and a trigger all write, on different snapshots."""
-    s.set(f"row_locks = {locks}")
     s.trigger("AFTER UPDATE ON c", "BEGIN INSERT INTO log VALUES (NEW.n - OLD.n); RETURN NEW; END")
     body = """BEGIN UPDATE c SET n = n - 1 WHERE id = k;
         BEGIN UPDATE c SET n = n + 9 WHERE id = k; RAISE 'undo'; EXCEPTION WHEN raise_exception THEN END; RETURN 1; END"""
     s.define("FUNCTION take(k integer) RETURNS integer", body)
 
     def transfer(con):
-        choice, done = random.Random(seed * 3 + s.all.index(con)), 0
+        choice, done = random.Random(3 + s.all.index(con)), 0
         for _ in range(25):
             source, target = choice.sample((1, 2, 3), 2)
             sql = f"UPDATE c SET n = n + take({source}) WHERE id = {target}"
@@ -330,19 +316,6 @@ def test_a_long_loop_loses_no_update(s, sql, is_committed):
     assert (s.run(s.one, "SELECT sum(n) FROM item"), len(s.two.take_notices())) == ([(105,)], 100)
 
 
-@pytest.mark.parametrize("change", ["UPDATE u SET v = 0 WHERE id = 1", "INSERT INTO u VALUES (0, -5)"])
-def test_a_new_snapshot_finds_a_conflict_among_many_writes(s, change):
-    s.set("row_locks = optimistic")
-    s.run(
-        s.one,
-        "CREATE TABLE u (id integer PRIMARY KEY, v integer UNIQUE)",
-        "INSERT INTO u SELECT g, g FROM generate_series(1, 100) g",
-    )
-    s.run(s.two, "BEGIN", "UPDATE u SET v = -v RETURNING v")
-    s.run(s.one, change)
-    assert state_of(s.run, s.two, "SELECT * FROM u") in ("40001", "23505")
-
-
 def test_ddl_of_others_does_not_replace_the_tables_of_the_calling_statement(s):
     body = "BEGIN PERFORM pg_advisory_xact_lock(1); INSERT INTO own_log VALUES (1); RETURN 1; END"
     s.define("FUNCTION f() RETURNS integer", body)
@@ -354,17 +327,7 @@ def test_ddl_of_others_does_not_replace_the_tables_of_the_calling_statement(s):
     assert s.run(s.two, "COMMIT", "SELECT * FROM own, own_log") == [(1, 1)]
 
 
-def test_a_replay_does_not_use_a_later_search_path(s):
-    s.set("row_locks = optimistic")
-    s.run(s.one, "CREATE SCHEMA other", "CREATE TABLE other.c AS TABLE c")
-    s.trigger("AFTER INSERT ON item", COUNTED)
-    s.run(s.two, "BEGIN", "INSERT INTO item (n) VALUES (0)", "SET search_path = other")
-    s.run(s.one, "UPDATE c SET n = 5")
-    assert state_of(s.run, s.two, "COMMIT") == "40001"
-
-
 def test_a_deferred_trigger_has_its_effects_once(s):
-    s.set("row_locks = optimistic")
     body = "BEGIN RAISE NOTICE 'once'; PERFORM pg_notify('c', NEW.id::text);" + COUNTED[5:]
     s.define("FUNCTION f() RETURNS trigger", body)
     s.run(
@@ -501,7 +464,6 @@ def test_a_cached_plan_follows_the_name_to_an_equal_function(s):
 def test_a_rename_grants_no_execute_to_a_running_statement(s):
     s.define("FUNCTION f() RETURNS int", "BEGIN RETURN 1; END")
     s.run(s.one, "CREATE ROLE ann", "GRANT ALL ON c TO ann", "REVOKE ALL ON FUNCTION f FROM PUBLIC")
-    s.set("row_locks = optimistic")
     s.run(s.one, "ALTER TABLE c ALTER n SET DEFAULT f()", "SELECT pg_advisory_lock(1)")
     s.run(s.two, "SET ROLE ann", "BEGIN")
     finish = s.blocked(s.two, "INSERT INTO c SELECT 4 FROM pg_advisory_lock(1) RETURNING n")

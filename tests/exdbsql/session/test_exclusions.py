@@ -24,8 +24,9 @@ def table(database):
         con.execute(BOOK, (100, 1, 100, 110))
 
 
-def session(database, locks="wait", level="read committed"):
+def session(database, locks="wait", level=None):
     """A connection that has planned `BOOK`."""
+    level = level or ("read committed" if locks == "wait" else "repeatable read")
     con = database.connect()
     con.execute(f"SET row_locks = {locks}")
     con.execute(f"SET default_transaction_isolation = '{level}'")
@@ -172,15 +173,14 @@ def test_a_deferred_constraint_waits_at_the_commit(database, blocked, end, expec
     assert result() == expected
 
 
-@pytest.mark.parametrize("level", LEVELS)
+@pytest.mark.parametrize("level", LEVELS[1:])
 @pytest.mark.parametrize("rows", [1, 100])
 def test_the_first_optimistic_commit_wins(database, level, rows):
     one, two = session(database, "optimistic", level), session(database, "optimistic", level)
     one.execute(BOOK, (1, 1, 1, 5))
     two.executemany(BOOK, [(2, 1, 4, 8), *((200 + i, 2, i, i + 1) for i in range(rows - 1))])
     one.commit()
-    next_step = (two.execute, "SELECT * FROM b WHERE id = 0") if level == "read committed" else (two.commit,)
-    assert outcome(*next_step) == "23P01"
+    assert outcome(two.commit) == "23P01"
     assert one.execute("SELECT id FROM b ORDER BY id").fetchall() == [(1,), (100,)]
 
 

@@ -68,8 +68,10 @@ def history(seed, in_cluster, generated):
             disable_generated_checks(database.engine)
     connections = [databases[at].connect() for at in (0, 0, -1)]
     connections[0].autocommit = True
-    if seed % 2:
-        connections[1].execute("SET default_transaction_isolation = 'read committed'")
+    for connection in connections if seed % 2 else ():
+        connection.session.settings.set_defaults(
+            {"default_transaction_isolation": "read committed", "lock_timeout": "1"}
+        )
     results = []
     for _ in range(700):
         connection, sql = rng.choice(connections), rng.choice(STATEMENTS)

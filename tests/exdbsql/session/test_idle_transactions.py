@@ -7,19 +7,23 @@ import pytest
 
 import exdbsql
 from exdbsql.engine.txn.shared import pruning
-from exdbsql.session.locking.locks import Losses, SessionLocks
+from exdbsql.session.locking.locks import Losses
 from tests.interleaving import at_each_line, intruders
 
 ROWS = 300
 WRITE = "UPDATE t SET price = price + 1 WHERE id = 0"
 
 
-def read_committed(con, locks):
+def read_committed(con):
     con.autocommit = True
     con.execute("SET default_transaction_isolation = 'read committed'")
-    con.execute(f"SET row_locks = {locks}")
     con.execute("SET lock_timeout = 1")
     return con
+
+
+def lose_locks(con):
+    """Let other sessions change the written rows, as an exchange can."""
+    con.session.block.locks.release()
 
 
 def outcome(con, sql):
@@ -38,7 +42,7 @@ def release_always(monkeypatch, *, always=True):
 
 @pytest.fixture
 def other(database):
-    with closing(read_committed(database.connect(), "optimistic")) as con:
+    with closing(read_committed(database.connect())) as con:
         con.execute(f"INSERT INTO t SELECT g, 'old', 0 FROM generate_series(0, {ROWS}) g")
         yield con
 
@@ -64,7 +68,7 @@ def versions_after_update(database, other):
     ],
 )
 def test_an_idle_transaction_keeps_no_versions(database, other, con, script):
-    read_committed(con, "wait").execute("BEGIN")
+    read_committed(con).execute("BEGIN")
     *_, last = [outcome(con, sql) for sql in script.split(";")]
     assert [versions_after_update(database, other) for _ in range(2)] == [0, 0]
     assert outcome(con, "SELECT name FROM t WHERE id = 1") == ("25P02" if last == "22012" else [("old++",)])
@@ -72,7 +76,7 @@ def test_an_idle_transaction_keeps_no_versions(database, other, con, script):
 
 
 def test_an_idle_transaction_does_not_keep_a_truncated_table(database, other, con):
-    read_committed(con, "wait").execute("BEGIN")
+    read_committed(con).execute("BEGIN")
     con.execute("SELECT 1")
     other.execute("INSERT INTO t (id) SELECT generate_series(1000, 6000)")
     other.execute("TRUNCATE t")
@@ -80,7 +84,7 @@ def test_an_idle_transaction_does_not_keep_a_truncated_table(database, other, co
 
 
 def test_a_commit_ends_the_snapshot_that_its_routine_has_moved(database, other):
-    with closing(read_committed(database.connect(), "wait")) as con:
+    with closing(read_committed(database.connect())) as con:
         con.create_function("interfere", [], "integer", lambda: other.execute(WRITE).rowcount)
         con.execute(f"CREATE FUNCTION f() RETURNS void LANGUAGE plpgsql AS 'BEGIN PERFORM interfere(); {WRITE}; END'")
         con.execute("SELECT f()")
@@ -88,7 +92,7 @@ def test_a_commit_ends_the_snapshot_that_its_routine_has_moved(database, other):
 
 
 def test_a_cursor_keeps_its_versions_until_it_is_closed(database, other, con):
-    read_committed(con, "wait").execute("BEGIN")
+    read_committed(con).execute("BEGIN")
     con.execute("CREATE TEMP SEQUENCE s")
     con.execute("DECLARE c CURSOR FOR SELECT name, nextval('s') FROM t")
     assert versions_after_update(database, other) == ROWS
@@ -98,7 +102,7 @@ def test_a_cursor_keeps_its_versions_until_it_is_closed(database, other, con):
 
 
 def test_an_exported_snapshot_keeps_its_versions(database, other, con):
-    read_committed(con, "wait").execute("BEGIN")
+    read_committed(con).execute("BEGIN")
     [(name,)] = con.execute("SELECT pg_export_snapshot()")
     versions_after_update(database, other)
     other.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
@@ -106,15 +110,16 @@ def test_an_exported_snapshot_keeps_its_versions(database, other, con):
     assert outcome(other, "SELECT DISTINCT name FROM t") == [("old",)]
 
 
-@pytest.mark.parametrize("last", ["SELECT 1", "SAVEPOINT s"])
+@pytest.mark.parametrize("last", ["SELECT 1", "COMMIT"])
+@pytest.mark.parametrize("connect", ["embedded"], indirect=True)
 def test_a_pruned_change_of_a_written_row_is_not_lost(database, other, con, last):
-    read_committed(con, "optimistic").execute("BEGIN")
+    read_committed(con).execute("BEGIN")
     con.execute(WRITE)
-    other.execute(WRITE)
+    lose_locks(con)
+    other.execute("UPDATE t SET price = 5 WHERE id = 0")
     assert versions_after_update(database, other) == 0
-    con.execute(last)
-    con.execute("COMMIT")
-    assert outcome(con, "SELECT price FROM t WHERE id = 0") == [(2,)]
+    assert outcome(con, last) == "40001"
+    assert outcome(other, "SELECT price FROM t WHERE id = 0") == [(5,)]
 
 
 @pytest.fixture
@@ -124,8 +129,8 @@ def releasing(database, monkeypatch):
     monkeypatch.setattr(database.engine.placement, "spill_bytes", 1)
     monkeypatch.setattr("exdbsql.engine.txn.large.spilling.UNMEASURED_ROWS", 0)
     with closing(database.connect()) as con, closing(database.connect()) as other:
-        read_committed(con, "wait").execute("CREATE TABLE p (id int PRIMARY KEY)")
-        read_committed(other, "wait").execute(
+        read_committed(con).execute("CREATE TABLE p (id int PRIMARY KEY)")
+        read_committed(other).execute(
             "CREATE TABLE c (id int PRIMARY KEY, u int UNIQUE, p int REFERENCES p INITIALLY DEFERRED)"
             " WITH (storage = disk)"
         )
@@ -151,68 +156,35 @@ def test_set_constraints_finds_its_locks_in_a_new_snapshot(releasing, parent, ex
 
 
 @pytest.mark.rocksdb
-@pytest.mark.parametrize("last_locks", ["wait", "optimistic"])
 @pytest.mark.parametrize(("rival", "expected"), [(1, "40001"), (2, "23505")])
-def test_a_commit_reports_the_conflict_that_keeps_its_released_snapshot(releasing, last_locks, rival, expected):
+def test_a_commit_reports_the_conflict_of_its_released_snapshot(releasing, rival, expected):
     con, other = releasing
-    con.execute("SET row_locks = optimistic")
     con.execute("BEGIN")
     con.execute("UPDATE c SET u = 7 WHERE id = 1")
-    con.execute("SET row_locks = wait")  # This prevents a replay.
-    con.execute(f"SET row_locks = {last_locks}")
+    lose_locks(con)
     other.execute(f"UPDATE c SET u = 7 WHERE id = {rival}")
     release(con, other)
     assert outcome(con, "COMMIT") == expected
 
 
-@pytest.mark.rocksdb
-def test_a_released_upsert_runs_again_if_its_value_was_taken(releasing):
-    con, other = releasing
-    con.execute("SET row_locks = optimistic")
-    con.execute("BEGIN")
-    con.execute("INSERT INTO c VALUES (6, 7) ON CONFLICT (u) DO UPDATE SET u = 9")
-    other.execute("UPDATE c SET u = 7 WHERE id = 2")
-    release(con, other)
-    con.execute("COMMIT")
-    assert outcome(con, "SELECT id, u FROM c WHERE u IS NOT NULL") == [(2, 9)]
-
-
-@pytest.mark.rocksdb
-def test_a_commit_whose_conflict_has_just_ended_changes_no_locked_row(database, releasing, monkeypatch):
-    (con, other), before_commit = releasing, SessionLocks.before_commit
-
-    def free_the_value(*arguments):
-        monkeypatch.setattr(SessionLocks, "before_commit", before_commit)
-        other.execute("UPDATE c SET u = 8 WHERE id = 2")
-        before_commit(*arguments)
-
-    con.execute("SET row_locks = optimistic")
-    con.execute("BEGIN")
-    con.execute("UPDATE c SET u = 7 WHERE id = 1")
-    with closing(database.connect()) as holder:
-        read_committed(holder, "wait").execute("BEGIN")
-        holder.execute("SELECT FROM c WHERE id = 1 FOR UPDATE")
-        other.execute("UPDATE c SET u = 7 WHERE id = 2")
-        release(con, other)
-        monkeypatch.setattr(SessionLocks, "before_commit", free_the_value)
-        assert outcome(con, "COMMIT") == "40001"
-        assert outcome(holder, "SELECT u FROM c WHERE id = 1") == [(None,)]
-
-
 @pytest.mark.slow
 def test_a_release_at_any_line_of_a_transaction_loses_no_update(database, monkeypatch):
     release_always(monkeypatch)
-    monkeypatch.setattr(Losses, "earns_priority", False)
-    con, other = (read_committed(database.connect(), "optimistic") for _ in range(2))
-    con.execute("INSERT INTO t VALUES (0, '', 0)")
-    expected = 0
-    for intruder in intruders(lambda: other.execute(WRITE), lambda: not database.engine.commit_lock.locked()):
+    con, other = (read_committed(database.connect()) for _ in range(2))
+    con.execute("INSERT INTO t VALUES (0, '', 0), (1, '', 0)")
+    mutexes, outcomes = (database.engine.commit_lock, database.locks.local.mutex), []
+
+    def intrude():
+        outcomes.append(outcome(other, WRITE))
+        other.execute("UPDATE t SET price = price + 1 WHERE id = 1")  # This commit releases an idle snapshot.
+
+    for rounds, intruder in enumerate(intruders(intrude, lambda: not any(one.locked() for one in mutexes)), 1):
         con.execute("BEGIN")
         with at_each_line(intruder):
             for sql in (WRITE, WRITE, "COMMIT"):
                 con.execute(sql)
-        expected += 2 + intruder.has_come
-        assert outcome(con, "SELECT price FROM t") == [(expected,)]
+        assert outcome(con, "SELECT price FROM t WHERE id = 0") == [(2 * rounds + outcomes.count(1),)]
+    assert set(outcomes) == {1, "55P03"}
 
 
 SCHEMA = """
@@ -242,16 +214,16 @@ STATEMENTS = [
 DDL = ["ALTER TABLE total ADD IF NOT EXISTS c{a} int", "TRUNCATE total", "CREATE INDEX ON c (p)"]
 
 
-def trace(seed, connect, locks, storage="memory"):
+def trace(seed, connect, statements, storage="memory"):
     """Run random statements in three sessions. `connect` takes the number of the session."""
     rng, seen = random.Random(seed), []
     with ExitStack() as stack:
-        sessions = [read_committed(stack.enter_context(closing(connect(at))), locks) for at in range(3)]
+        sessions = [read_committed(stack.enter_context(closing(connect(at)))) for at in range(3)]
         for sql in SCHEMA.format(storage=storage).split(";\n"):
             sessions[0].execute(sql)
         for _ in range(200):
             con = rng.choice(sessions)
-            sql = rng.choice(STATEMENTS + DDL * (locks == "wait")).format(a=rng.randrange(7), b=rng.randrange(7))
+            sql = rng.choice(statements).format(a=rng.randrange(7), b=rng.randrange(7))
             if con.transaction_state == "failed":
                 sql = rng.choice(["ROLLBACK", "ROLLBACK TO s"])
             elif con.transaction_state == "idle" and con is not sessions[0]:
@@ -280,15 +252,14 @@ SEEDS = [0, *(pytest.param(seed, marks=pytest.mark.slow if seed < 4 else pytest.
 @pytest.mark.sampled
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize("storage", ["memory", "disk"])
-@pytest.mark.parametrize("locks", ["wait", "optimistic"])
-def test_releases_change_no_result(monkeypatch, database, seed, locks, storage):
+def test_releases_change_no_result(monkeypatch, database, seed, storage):
     if storage == "disk" and seed % 2:
         monkeypatch.setattr(database.engine.placement, "spill_bytes", 1)
         monkeypatch.setattr("exdbsql.engine.txn.large.spilling.UNMEASURED_ROWS", 0)
-    check_same_traces(monkeypatch, seed, lambda _: database.connect(), locks, storage)
+    check_same_traces(monkeypatch, seed, lambda _: database.connect(), STATEMENTS + DDL, storage)
 
 
 @pytest.mark.sampled
 @pytest.mark.parametrize("seed", SEEDS)
 def test_releases_change_no_result_in_a_cluster(monkeypatch, nodes, seed):
-    check_same_traces(monkeypatch, seed, lambda at: nodes[at].connect(), "optimistic")
+    check_same_traces(monkeypatch, seed, lambda at: nodes[at].connect(), STATEMENTS)

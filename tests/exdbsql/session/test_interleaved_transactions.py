@@ -42,7 +42,7 @@ CHANGES = [
 ]
 OF_REFERENCES = ["INSERT INTO child VALUES (2, 2)", "DELETE FROM parent", "UPDATE child SET parent = 2"]
 PAIRS = [*product(CHANGES, repeat=2), *product(OF_REFERENCES, repeat=2)]
-LEVELS = ["REPEATABLE READ", "SERIALIZABLE", "READ COMMITTED"]
+LEVELS = ["REPEATABLE READ", "SERIALIZABLE"]
 
 
 def play(con: Connection, script: str) -> list[Any]:
@@ -89,7 +89,7 @@ class Two:
     def _would_wait(self, commits: bool) -> bool:
         """Whether another thread would need a mutex that this one holds.
 
-        A commit uses the lock table only while rows are guarded, for example by the priority of a replay.
+        A commit uses the lock table only while rows are guarded, for example by the priority of a retry.
         """
         needs_table = bool(self._lock_table.guarded) and self._lock_table.mutex.locked()
         return commits and (needs_table or self.engine.commit_lock.locked())

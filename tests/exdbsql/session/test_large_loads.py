@@ -93,7 +93,7 @@ def create_as(connection, first, last):
         ("SET row_locks = wait", "BEGIN;\nTRUNCATE t", copy),
         (TRIGGERS, "BEGIN ISOLATION LEVEL SERIALIZABLE", copy),
         ("SET row_locks = wait;\nALTER TABLE t ADD FOREIGN KEY (p) REFERENCES t", "BEGIN", insert),
-        ("SET row_locks = optimistic", "BEGIN ISOLATION LEVEL READ COMMITTED;\nSAVEPOINT a", insert_often),
+        ("SET row_locks = optimistic", "BEGIN;\nSAVEPOINT a", insert_often),
         ("SELECT 1", "BEGIN", create_as),
         (PARTITIONS, "BEGIN", copy),
     ],
@@ -149,15 +149,14 @@ def test_an_older_snapshot_sees_no_load(con, open_folder):
 
 
 @pytest.mark.sampled
-@pytest.mark.parametrize("level", ["READ COMMITTED", "REPEATABLE READ"])
 @pytest.mark.parametrize("load_wins", [False, True])
 @pytest.mark.parametrize(
     "rival", ["INSERT INTO t VALUES (599, 0, 2, 's')", "INSERT INTO t VALUES (0, -599, 2, 's')", "DELETE FROM p"]
 )
-def test_only_the_first_of_two_colliding_commits_succeeds(con, open_folder, level, load_wins, rival):
+def test_only_the_first_of_two_colliding_commits_succeeds(con, open_folder, load_wins, rival):
     other = open_folder()
     for connection, sql in ((con, INSERT.format(1, 600)), (other, rival)):
-        run(connection, f"SET row_locks = optimistic;\nBEGIN ISOLATION LEVEL {level};\n{sql}")
+        run(connection, f"SET row_locks = optimistic;\nBEGIN ISOLATION LEVEL REPEATABLE READ;\n{sql}")
     winner, loser = (con, other) if load_wins else (other, con)
     winner.execute("COMMIT")
     with pytest.raises(exdbsql.Error) as caught:

@@ -5,11 +5,8 @@ import pytest
 import exdbsql
 
 NOTE = "INSERT INTO notes VALUES (?, 0)"
-
-
-@pytest.fixture(params=["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"])
-def level(request):
-    return request.param
+WAITING = [("wait", level) for level in ("READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE")]
+OPTIMISTIC = [("optimistic", level) for level in ("REPEATABLE READ", "SERIALIZABLE")]
 
 
 @pytest.fixture
@@ -22,11 +19,12 @@ def other(database):
         yield con
 
 
-@pytest.fixture(params=["optimistic", "wait"])
-def con(request, database, other, level):
+@pytest.fixture(params=WAITING + OPTIMISTIC, ids="-".join)
+def con(request, database, other):
+    locks, level = request.param
     with database.connect() as con:
         con.autocommit = True
-        con.execute(f"SET row_locks = {request.param}")
+        con.execute(f"SET row_locks = {locks}")
         con.execute(f"SET default_transaction_isolation = '{level}'")
         yield con
 
@@ -101,7 +99,7 @@ def test_it_is_undone_with_the_outer_statement(con, other, undone):
     assert (ids(other, "t"), ids(other, "notes")) == ([1], [1, 2, 3])
 
 
-@pytest.mark.parametrize("con", ["wait"], indirect=True)
+@pytest.mark.parametrize("con", WAITING, indirect=True, ids="-".join)
 @pytest.mark.parametrize(
     "outer",
     [

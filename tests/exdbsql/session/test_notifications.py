@@ -54,19 +54,6 @@ def test_a_failed_statement_sends_nothing(listener, arguments):
     assert arrived(listener) == ["next"]
 
 
-@pytest.mark.sampled
-def test_a_replay_sends_once_and_never_a_stale_payload(listener, con):
-    update = "UPDATE t SET price = price + 1"
-    listener.execute("INSERT INTO t (id) VALUES (1)")
-    run(con, f"BEGIN ISOLATION LEVEL READ COMMITTED; {update} RETURNING pg_notify('a', id::text)")
-    listener.execute(update)
-    run(con, f"COMMIT; BEGIN ISOLATION LEVEL READ COMMITTED; {update} RETURNING pg_notify('a', price::text)")
-    listener.execute(update)
-    with pytest.raises(exdbsql.ConflictError):
-        con.commit()
-    assert arrived(listener) == ["1"]
-
-
 def test_concurrent_senders_arrive_in_commit_order(listener, connect):
     def send(con):
         con.autocommit = True

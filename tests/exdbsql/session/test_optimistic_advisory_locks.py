@@ -140,10 +140,9 @@ def made(tmp_path_factory):
         yield made
 
 
-@pytest.mark.parametrize("isolation", ["REPEATABLE READ", "READ COMMITTED"])
-def test_the_lock_catches_up_even_for_local_reads(made, monkeypatch, isolation):
+def test_the_lock_catches_up_even_for_local_reads(made, monkeypatch):
     with closing(made.connect(1)) as con, closing(made.connect(0)) as writer:
-        for sql in "DELETE FROM t", "SET read_consistency = local", f"BEGIN ISOLATION LEVEL {isolation}":
+        for sql in "DELETE FROM t", "SET read_consistency = local", "BEGIN":
             con.execute(sql)
         locks = con.session.coordination
         follow, queue = locks.after_explicit_lock, made.node(1)._listener._request_queue
@@ -187,9 +186,8 @@ def test_random_transactions_on_two_nodes_number_without_repetition(made, seed):
 
 
 @pytest.mark.parametrize("ddl", ["CREATE INDEX ON log (x)", "ALTER TABLE log ADD y int", "TRUNCATE log"])
-def test_read_committed_after_ddl_fails_if_it_must_keep_its_snapshot(con, other, ddl):
+def test_the_lock_fails_if_ddl_must_keep_the_snapshot(con, other, ddl):
     other.execute("CREATE TABLE log (x int)")
-    con.execute("SET TRANSACTION ISOLATION LEVEL READ COMMITTED")
     con.execute(ddl)
     other.execute("INSERT INTO log VALUES (1)")
     with pytest.raises(exdbsql.ConflictError, match="last holder"):

@@ -94,8 +94,6 @@ def test_a_foreign_key_action_runs_as_the_owner_of_the_referencing_table(admin, 
     bob.run(f"BEGIN ISOLATION LEVEL {isolation}")
     bob.run("DELETE FROM parent WHERE name = 'a'")
     bob.run("UPDATE parent SET name = 'c' WHERE name = 'b'")
-    if isolation == "READ COMMITTED":
-        ann.run("UPDATE child SET id = 7")  # makes the other transaction repeat its statements
     assert rows(bob, "SELECT current_user") == [("bob",)]
     bob.run("COMMIT")
     assert rows(ann, "SELECT * FROM (SELECT name FROM child) AS a, checked") == [("ann", "c")]

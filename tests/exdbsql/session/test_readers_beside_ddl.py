@@ -48,7 +48,7 @@ def test_the_reader_keeps_its_rows(sessions, change, rows):
         for condition in ("v = 5", "id = 2") * 2:
             assert reader.execute(f"SELECT * FROM rest WHERE {condition}").fetchall() == rows[1:2]
     reader.commit()
-    assert reader.session.engine.table("rest").former is None
+    assert reader.session.engine.table("rest").identity.past == ()
     assert reader.execute("SELECT * FROM rest WHERE id = 2").fetchall() == []
 
 

@@ -95,7 +95,7 @@ def test_a_list_of_index_values_is_changed_completely(con, autocommit):
 
 
 @pytest.mark.sampled
-@pytest.mark.parametrize("locks", ["optimistic", "wait"])
+@pytest.mark.parametrize(("locks", "level"), [("optimistic", "REPEATABLE READ"), ("wait", "READ COMMITTED")])
 @pytest.mark.parametrize(
     ("before", "after", "states"),
     [
@@ -108,7 +108,7 @@ def test_a_list_of_index_values_is_changed_completely(con, autocommit):
         ("SET LOCAL session_replication_role = replica", "SELECT 1", [None, None, None]),
     ],
 )
-def test_a_deletion_leaves_deferred_references_to_the_commit(con, locks, before, after, states):
+def test_a_deletion_leaves_deferred_references_to_the_commit(con, locks, level, before, after, states):
     def outcome(sql):
         try:
             con.execute(sql)
@@ -120,7 +120,7 @@ def test_a_deletion_leaves_deferred_references_to_the_commit(con, locks, before,
     for sql in (f"SET row_locks = {locks}", "INSERT INTO plain VALUES (1), (2)", "INSERT INTO late VALUES (1, 1)"):
         con.execute(sql)
     assert [outcome(f"DELETE FROM plain WHERE id = {key}") for key in (2, 1, 1)] == [None, "23503", "23503"]
-    con.execute("BEGIN ISOLATION LEVEL READ COMMITTED")
+    con.execute(f"BEGIN ISOLATION LEVEL {level}")
     con.execute(before)
     assert [outcome(sql) for sql in ("DELETE FROM plain WHERE id = 1", after, "COMMIT")] == states
 
@@ -315,14 +315,3 @@ def test_an_assigned_float_ignores_the_decimal_context_of_the_program(con):
         found = [str(con.execute(sql, (value,)).fetchone()[0]) for value in (1.0, 1234.5, 1234.565, -0.005, -1e-300)]
         assert state_of(con, sql, (1e9,)) == "22003"
     assert found == ["1.00", "1234.50", "1234.57", "-0.01", "0.00"]
-
-
-def test_a_change_that_found_no_row_does_not_prevent_a_replay(database, con):
-    con.execute("BEGIN ISOLATION LEVEL READ COMMITTED")
-    assert con.execute("DELETE FROM plain WHERE id = 1").rowcount == 0
-    con.execute("UPDATE t SET price = price + 1 WHERE id = 1")
-    with connect(database) as other:
-        other.execute("INSERT INTO plain VALUES (1)")
-        other.execute("UPDATE t SET price = 10")
-    con.execute("COMMIT")
-    assert con.execute("SELECT price FROM t JOIN plain USING (id)").fetchall() == [(11,)]

@@ -70,7 +70,7 @@ def test_a_row_from_before_the_ddl_of_another_session(s):
 
 @pytest.mark.parametrize("read", ["TABLE account INTO e", "e := (SELECT ROW(a.*) FROM account a)"])
 def test_a_record_that_was_read_without_locks(s, read):
-    s.set("row_locks = optimistic")
+    s.become_optimistic()
     s.run(s.one, *TABLE[:3], "SELECT pg_advisory_lock(1)")
     body = f"{read}; PERFORM pg_advisory_xact_lock(1); r := e; INSERT INTO log VALUES (r.balance)"
     finish = s.blocked(s.two, f"DO $$ DECLARE r account; e record; BEGIN {body}; END $$")
@@ -86,11 +86,12 @@ def test_a_record_that_was_read_without_locks(s, read):
         ("optimistic", "INSERT INTO account VALUES (e.*)"),
         ("optimistic", "EXECUTE 'INSERT INTO account SELECT ($1).*' USING e"),
         ("optimistic", "MERGE INTO account USING (SELECT) s ON false WHEN NOT MATCHED THEN INSERT VALUES (e.*)"),
-        ("DEFAULT", "INSERT INTO account SELECT e.*"),
+        ("wait", "INSERT INTO account SELECT e.*"),
     ],
 )
 def test_a_record_is_not_inserted_into_moved_columns(s, locks, insert):
-    s.set(f"row_locks = {locks}")
+    if locks == "optimistic":
+        s.become_optimistic()
     s.run(s.one, *TABLE[:3], "SELECT pg_advisory_lock(1)")
     body = f"TABLE account INTO e; e.id := 2; INSERT INTO log VALUES (1); COMMIT; PERFORM pg_advisory_xact_lock(1); {insert}"
     block = f"DO $$ DECLARE e record; BEGIN {body}; END $$"
@@ -103,7 +104,7 @@ def test_a_record_is_not_inserted_into_moved_columns(s, locks, insert):
 
 @pytest.mark.parametrize(("change", "row"), [("DROP legacy, ADD n int", (5050, 7)), ("ADD n int", (0, 5050, 7))])
 def test_an_autocommit_call_inserts_its_record_by_column(s, change, row):
-    s.set("row_locks = optimistic")
+    s.become_optimistic()
     s.run(s.one, *TABLE[:3], "SELECT pg_advisory_lock(1)")
     body = "TABLE account INTO e; e.id := 2; PERFORM pg_advisory_xact_lock(1); INSERT INTO account SELECT e.*"
     finish = s.blocked(s.two, f"DO $$ DECLARE e record; BEGIN {body}; END $$")

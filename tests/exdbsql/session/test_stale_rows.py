@@ -44,21 +44,22 @@ def values(con):
 
 
 @pytest.mark.parametrize(
-    ("locks", "change"),
+    ("level", "change"),
     [
-        ("wait", "UPDATE t SET v = v + 1 WHERE id = 2 AND hiding(v) > 0"),
-        ("optimistic", "UPDATE t SET v = v + 1 WHERE id = 2 AND hiding(v) > 0"),
-        ("optimistic", "UPDATE t SET v = hiding(v) + 1 WHERE id = 2"),
-        ("optimistic", "INSERT INTO t VALUES (2, 0) ON CONFLICT (id) DO UPDATE SET v = hiding(t.v) + 1"),
+        ("read committed", "UPDATE t SET v = v + 1 WHERE id = 2 AND hiding(v) > 0"),
+        ("repeatable read", "UPDATE t SET v = v + 1 WHERE id = 2 AND hiding(v) > 0"),
+        ("repeatable read", "UPDATE t SET v = hiding(v) + 1 WHERE id = 2"),
+        ("repeatable read", "INSERT INTO t VALUES (2, 0) ON CONFLICT (id) DO UPDATE SET v = hiding(t.v) + 1"),
     ],
 )
-def test_a_volatile_routine_behind_a_stable_one_loses_no_update(con, locks, change):
-    con.execute(f"SET row_locks = {locks}")
+def test_a_volatile_routine_behind_a_stable_one_loses_no_update(con, level, change):
+    con.execute(f"SET default_transaction_isolation = '{level}'")
     con.execute(change)
     assert values(con) == [10, 121]
 
 
 def test_a_routine_in_the_condition_of_a_trigger_loses_no_update(con):
+    con.execute("SET default_transaction_isolation = 'repeatable read'")  # READ COMMITTED would have locked row 2.
     con.execute(
         "CREATE TRIGGER g AFTER UPDATE ON t FOR EACH ROW WHEN (new.id = 1 AND moving(1) > 0) EXECUTE FUNCTION nothing()"
     )
@@ -67,11 +68,9 @@ def test_a_routine_in_the_condition_of_a_trigger_loses_no_update(con):
 
 
 @pytest.mark.sampled
-@pytest.mark.parametrize("locks", ["wait", "optimistic"])
 @pytest.mark.parametrize("routine", ["moving", "hiding"])
 @pytest.mark.parametrize("strength", ["UPDATE", "SHARE"])
-def test_a_locking_query_returns_the_version_that_it_locks(con, locks, routine, strength):
-    con.execute(f"SET row_locks = {locks}")
+def test_a_locking_query_returns_the_version_that_it_locks(con, routine, strength):
     con.execute("BEGIN")
     assert con.execute(f"SELECT {routine}(v) FROM t WHERE id = 2 FOR {strength}").fetchall() == [(120,)]
 

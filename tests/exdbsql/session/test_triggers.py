@@ -186,22 +186,14 @@ def test_privileges(con):
     assert logged(con) == ["br 1"]
 
 
-def test_a_replayed_transaction_fires_its_deferred_events_once(database, con):
-    opened(con, "INSERT INTO t VALUES (1, 0)", READ_COMMITTED)
-    con.execute("CREATE CONSTRAINT TRIGGER d AFTER UPDATE ON t INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION note()")
-    opened(con, "BEGIN", "UPDATE t SET n = n + 1")
-    with database.connect() as other:
-        opened(other, "UPDATE t SET n = 10")
-    con.execute("COMMIT")
-    assert sorted(logged(con)) == ["d 0 10", "d 10 11"]
-
-
 def test_a_concurrent_child_is_not_deleted_without_its_trigger(database, con):
     watch(con, "DELETE", "ar")
-    opened(con, "INSERT INTO parent VALUES (1)", READ_COMMITTED, "BEGIN", "DELETE FROM parent")
+    opened(con, "INSERT INTO parent VALUES (1)", "BEGIN", "DELETE FROM parent")
     with database.connect() as other:
         opened(other, "INSERT INTO t VALUES (1, 5, 1)")
-    con.execute("COMMIT")
+    with pytest.raises(exdbsql.ConflictError):
+        con.execute("COMMIT")
+    con.execute("DELETE FROM parent")
     assert (logged(con), con.execute("SELECT * FROM t").fetchall()) == (["ar 5"], [])
 
 

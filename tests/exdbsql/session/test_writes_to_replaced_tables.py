@@ -6,9 +6,8 @@ from contextlib import closing, suppress
 import pytest
 
 import exdbsql
-from exdbsql.session.transactions.transaction_block import TransactionBlock
 
-LEVELS = ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"]
+LEVELS = ["REPEATABLE READ", "SERIALIZABLE"]
 READS = ["SELECT e FROM t WHERE id = 1", "SELECT max(e) FROM t", "SELECT newest()"]
 WRITE = "UPDATE t SET e = e || 'b' WHERE id = 1"
 
@@ -60,23 +59,6 @@ def test_a_write_between_the_version_of_ddl_and_its_dictionary(sessions, read, m
         written[0].result()
     with suppress(exdbsql.ConflictError):
         assert writer.execute(read).fetchall() == [("ab",)]
-
-
-@pytest.mark.parametrize("sessions", ["READ COMMITTED"], indirect=True)
-@pytest.mark.parametrize("read", READS)
-def test_ddl_just_before_the_snapshot_of_a_replay(sessions, read, monkeypatch):
-    writer, other = sessions
-    writer.execute(WRITE)
-    other.execute("UPDATE t SET e = 'x'")
-
-    def start_after_ddl(block, start=TransactionBlock.start):
-        monkeypatch.undo()
-        other.execute("ALTER TABLE t DROP spare")
-        return start(block)
-
-    monkeypatch.setattr(TransactionBlock, "start", start_after_ddl)
-    with pytest.raises(exdbsql.ConflictError):
-        writer.execute(read)
 
 
 @pytest.mark.parametrize("sessions", ["REPEATABLE READ"], indirect=True)

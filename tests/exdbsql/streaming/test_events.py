@@ -102,14 +102,6 @@ def test_a_message_outside_a_transaction_survives_a_rollback(outbox):
     assert numbered(outbox) == [(lsn, {"action": "M", "transactional": False, "prefix": "p", "content": "b"})]
 
 
-def test_a_replayed_transaction_sends_its_events_once(database, outbox):
-    run(outbox, f"BEGIN ISOLATION LEVEL READ COMMITTED; {EMIT}(true, 'p', 'a'); UPDATE o SET u = u + 1")
-    run(outbox, f"{EMIT}(false, 'p', 'b'); {BRIEF}")
-    run(database.connect(), "UPDATE o SET u = 20")
-    run(outbox, "COMMIT")
-    assert brief(outbox) == "Mb B U9 C B Ma U9 I1 D1 C"
-
-
 def test_a_commit_fails_if_another_has_taken_the_value_of_its_transient_row(database, outbox):
     for value, outcome in (2, nullcontext()), (1, pytest.raises(exdbsql.ConflictError)):
         run(outbox, f"BEGIN; {BRIEF}")

@@ -106,8 +106,7 @@ def test_a_chain_of_unique_values_needs_no_delete(database):
     assert keys(con) == list(range(1500, 0, -1))
 
 
-@pytest.mark.parametrize("begin", ["", "BEGIN ISOLATION LEVEL READ COMMITTED;"])
-def test_a_statement_that_the_node_repeats_keeps_its_changes(database, monkeypatch, begin):
+def test_a_statement_that_the_node_repeats_keeps_its_changes(database, monkeypatch):
     con, confirm = database.connect(), slots.SessionSlots.confirm
     run(con, f"{TABLE}; CREATE TABLE c AS SELECT 0 AS n; {CREATE}; INSERT INTO t VALUES (1); INSERT INTO t VALUES (2)")
     with ThreadPoolExecutor(1) as pool:
@@ -118,7 +117,7 @@ def test_a_statement_that_the_node_repeats_keeps_its_changes(database, monkeypat
             pool.submit(run, database.connect(), "UPDATE c SET n = 10").result()
 
         monkeypatch.setattr(slots.SessionSlots, "confirm", conflict)
-        assert run(con, f"{begin} UPDATE c SET n = n + (SELECT count(*) FROM {GET}); COMMIT; TABLE c") == [(12,)]
+        assert run(con, f"UPDATE c SET n = n + (SELECT count(*) FROM {GET}); TABLE c") == [(12,)]
 
 
 def test_a_slot_survives_a_crash_and_no_backup_has_it(tmp_path):

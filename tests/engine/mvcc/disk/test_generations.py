@@ -108,13 +108,14 @@ def test_a_statement_keeps_its_snapshot_while_its_routines_take_newer_ones(conne
 
 def test_a_released_snapshot_follows_ddl_after_its_generation_is_gone(connect):
     old = connect("BEGIN ISOLATION LEVEL REPEATABLE READ", "TABLE t")
-    txn = connect("BEGIN ISOLATION LEVEL READ COMMITTED", "UPDATE t SET v = 9 WHERE id = 299").session.block.transaction
+    block = connect("BEGIN ISOLATION LEVEL READ COMMITTED", "UPDATE t SET v = 9 WHERE id = 299").session.block
+    txn = block.transaction
+    block.locks.release()  # The DDL and the exchanges of another node do not wait for these locks.
     update_each(writer := connect())
     old.execute("ROLLBACK")
     update_each(writer)
     (overlay,) = txn.overlays
     writer.execute("ALTER TABLE t ADD z int")
-    overlay.store.successor = writer.session.engine.table("t"), lambda row: (*row, None)
     _check_unchanged(txn, overlay)
     update_each(writer, [299])
     with pytest.raises(ConflictError, match="299"):
