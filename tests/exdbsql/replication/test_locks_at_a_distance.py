@@ -102,13 +102,13 @@ def test_held_rows_cost_few_requests_and_no_spare_row_is_locked(sessions, monkey
     assert len(requests) == trips
 
 
-@pytest.mark.parametrize("row_locks", ["wait", "optimistic"])
+@pytest.mark.parametrize(("row_locks", "level"), [("wait", "READ COMMITTED"), ("optimistic", "REPEATABLE READ")])
 @pytest.mark.parametrize(("held", "sizes"), [(0, [1]), (10, [1, 17]), (500, [1, 17, 145, 437])])
-def test_a_near_node_reads_ahead_only_after_a_held_row(sessions, monkeypatch, row_locks, held, sizes):
+def test_a_near_node_reads_ahead_only_after_a_held_row(sessions, monkeypatch, row_locks, level, held, sizes):
     near, far = sessions
     far.execute("ROLLBACK")
     far.execute(f"SET row_locks = {row_locks}")
-    far.execute("BEGIN")
+    far.execute(f"BEGIN ISOLATION LEVEL {level}")
     hold(near, held)
     requests = count_requests(monkeypatch, 0)
     assert far.execute(NEXT.format(1)).fetchall() == [(held + 1,)]

@@ -8,11 +8,11 @@ import pytest
 import exdbsql
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.query.runtime import row_locks
 from exdbsql.engine.txn import commits
 from exdbsql.engine.txn.certifying.serialized_read_set import MAX_GUARDED
 from exdbsql.engine.txn.commits import read_set_of
 from exdbsql.replication.replicator import Replication
+from exdbsql.session.locking import locked_rows
 from exdbsql.session.locking.locks import SessionLocks
 from waiting import eventually
 
@@ -227,7 +227,8 @@ def test_a_cursor_omits_a_row_that_it_has_written_in_the_replacement(sessions):
 def test_an_incomplete_list_of_rows_is_sent_as_a_scan(sessions, monkeypatch):
     holder, _ = sessions
     sent = []
-    monkeypatch.setattr(row_locks, "room_for", lambda *_: MAX_GUARDED + 1)
+    for limit in "room_for", "most_keys":
+        monkeypatch.setattr(locked_rows, limit, lambda *_: MAX_GUARDED + 1)
     monkeypatch.setattr(commits, "read_set_of", lambda *arguments: sent.extend(read_set_of(*arguments)) or (*sent,))
     holder.execute(f"INSERT INTO duty SELECT generate_series(2, {3 * MAX_GUARDED}), 0")
     lock_rows(holder, "SELECT 1")
@@ -235,15 +236,14 @@ def test_an_incomplete_list_of_rows_is_sent_as_a_scan(sessions, monkeypatch):
     assert [reads.whole for reads in sent] == [True]
 
 
-@pytest.mark.parametrize(("change", "expected"), [("turn = 1", [(1, 1)]), ("id = 5", None)])
+@pytest.mark.parametrize(("change", "expected"), [("turn = 1", [(1, 1)]), ("id = 5", [(5, 0)])])
 def test_a_change_between_two_replacements_is_not_lost(databases, sessions, change, expected):
     holder, other = sessions
     open_cursor(holder)
     for statement in FOREIGN_KEY, f"UPDATE duty SET {change} WHERE id = 1", FOREIGN_KEY:
         other.execute(statement)
     databases[0].catch_up()
-    with nullcontext() if expected else pytest.raises(exdbsql.ConflictError):
-        assert holder.execute("FETCH ALL FROM c").fetchall() == expected
+    assert holder.execute("FETCH ALL FROM c").fetchall() == expected
 
 
 @pytest.mark.parametrize("option", ["NOWAIT", "SKIP LOCKED"])

@@ -464,11 +464,14 @@ def test_a_cached_plan_follows_the_name_to_an_equal_function(s):
 def test_a_rename_grants_no_execute_to_a_running_statement(s):
     s.define("FUNCTION f() RETURNS int", "BEGIN RETURN 1; END")
     s.run(s.one, "CREATE ROLE ann", "GRANT ALL ON c TO ann", "REVOKE ALL ON FUNCTION f FROM PUBLIC")
-    s.run(s.one, "ALTER TABLE c ALTER n SET DEFAULT f()", "SELECT pg_advisory_lock(1)")
+    s.become_optimistic()
+    s.run(s.one, "SET synchronous_commit = 'all'", "ALTER TABLE c ALTER n SET DEFAULT f()")
+    s.two.create_function(
+        "meanwhile", [], "integer", lambda: s.pool.submit(s.run, s.one, "ALTER FUNCTION f RENAME TO g").result()
+    )
     s.run(s.two, "SET ROLE ann", "BEGIN")
-    finish = s.blocked(s.two, "INSERT INTO c SELECT 4 FROM pg_advisory_lock(1) RETURNING n")
-    s.run(s.one, "ALTER FUNCTION f RENAME TO g", "SELECT pg_advisory_unlock(1)")
-    assert state_of(finish) == "42501"
+    assert state_of(s.run, s.two, "INSERT INTO c SELECT coalesce(meanwhile(), 4) RETURNING n") == "42501"
+    assert s.run(s.one, "SELECT g()") == [(1,)]
 
 
 def test_a_temporary_trigger_reports_its_dropped_function(s):

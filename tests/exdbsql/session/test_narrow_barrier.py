@@ -70,20 +70,26 @@ ONE = [(1,)]
 
 
 class Lagging:
-    """A node that holds a lease, receives entries, and applies them only when a reader waits."""
+    """A node that holds a lease, receives entries, and applies them only when a reader or a lock waits for them."""
 
     def __init__(self, made, writer):
         self.made, self.writer, self.barriers = made, writer, 0
         self.node = made.node(LAGGING)
         self.replica = self.node._runtime.replica
         self.is_held = False
+        locks = made.databases[LAGGING].locks.cluster
         reads, begin, apply_to = self.node.reads, self.node.reads.begin, self.replica.applier.apply_to
 
         def counted_begin(**options):
             self.barriers, self.is_held = self.barriers + 1, False
             return begin(**options)
 
-        reads.begin = counted_begin
+        def uncounted_acquire(*arguments, acquire=locks.acquire):
+            if self.replica.core.applied < self.replica.core.read_index():
+                self.is_held = False  # A grant waits for these entries, but is no barrier.
+            return acquire(*arguments)
+
+        reads.begin, locks.acquire = counted_begin, uncounted_acquire
         self.replica.applier.apply_to = lambda last: None if self.is_held else apply_to(last)
 
     def catch_up(self):
@@ -140,9 +146,8 @@ def lagging(cluster):
 
 @pytest.fixture
 def con(lagging):
-    """It takes no locks, because a grant would bring the node up to date."""
     with closing(connect(lagging.made)) as con:
-        con.execute("SET row_locks = optimistic; SET sequence_allocation = blocks")
+        con.execute("SET sequence_allocation = blocks")
         yield con
 
 
@@ -452,11 +457,11 @@ def test_a_lock_wait_ends_a_barrier(lagging, client):
     with connect(lagging.made) as holder, lagging.lease(is_valid=False):
         holder.execute("INSERT INTO l VALUES (1)")
         holder.execute("BEGIN; SELECT FROM l FOR UPDATE")
-        client.send(query("SET row_locks = wait") + query("SELECT id + 1 FROM l FOR UPDATE") + query("TABLE a"))
+        client.send(query("SELECT id + 1 FROM l FOR UPDATE") + query("TABLE a"))
         eventually(lambda: holder.execute("SELECT FROM pg_locks WHERE NOT granted").rowcount)
         lagging.commit(WRITE_A)
         holder.execute("ROLLBACK")
-        assert client.values(3) == ["2", "1"]
+        assert client.values(2) == ["2", "1"]
         holder.execute("DELETE FROM l")
 
 
@@ -468,7 +473,7 @@ def test_a_sleep_ends_the_barrier_of_a_nested_utility_statement(lagging, client)
 
 
 def test_a_wait_for_a_table_lock_ends_the_barrier_of_its_statement(lagging, client):
-    client.send(query("SET row_locks = wait; SET read_consistency = linearizable"))
+    client.send(query("SET read_consistency = linearizable"))
     client.values(1)
     with connect(lagging.made) as holder, lagging.lease(is_valid=False):
         holder.execute("SET read_consistency = local; BEGIN; LOCK l")
