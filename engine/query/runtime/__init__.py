@@ -10,7 +10,7 @@ import math
 from collections import Counter, defaultdict
 from decimal import Decimal, localcontext
 from itertools import compress, islice, product
-from operator import itemgetter
+from operator import add, itemgetter
 from typing import Final
 
 from exdbsql.engine.query.runtime import (
@@ -36,7 +36,7 @@ from exdbsql.schema.values.infinity import midnight
 from exdbsql.schema.values.session_zone import with_zone, without_zone
 
 _EXPORTING: Final = aggregation, arithmetic, datetimes, letter_case, ordering, relations, text
-_OF_PYTHON: Final = Counter, Decimal, compress, defaultdict, islice, itemgetter, localcontext, math, product
+_OF_PYTHON: Final = Counter, Decimal, add, compress, defaultdict, islice, itemgetter, localcontext, math, product
 _OF_WINDOWS: Final = SortColumn, Windowed, WindowFrame
 _OTHERS: Final = give_way, ranges.ranges, regexp_ilike, regexp_like, sum_real, table_digest, with_zone, without_zone
 

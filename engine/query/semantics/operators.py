@@ -383,10 +383,12 @@ def concatenation(context: StatementContext, node: syntax.Node, left: Expr, righ
             return Call(sides[0].type, left.nullable or right.nullable, "||", "concatenated({0}, {1})", tuple(sides))
         raise no_operator(context, node, "||", sides)
     texts = tuple(convert(e, TEXT) for e in sides)
-    # A literal adds no more than the statement's own length, so it needs no size check.
-    has_literal = any(isinstance(e, Const) or (isinstance(e, Param) and e.slot < len(context.literals)) for e in texts)
-    template = "({0} + {1})" if has_literal else "concatenated({0}, {1})"
-    return Call(TEXT, any(e.nullable for e in texts), "||", template, texts)
+    function = "concatenated"
+    for at, e in enumerate(texts):
+        if isinstance(e, Const) or (isinstance(e, Param) and e.slot < len(context.literals)):
+            # A literal of ASCII adds no more than the statement's own length, so it needs no size check.
+            function = f"(add if {{{at}}}.isascii() else concatenated)"
+    return Call(TEXT, any(e.nullable for e in texts), "||", function + "({0}, {1})", texts)
 
 
 def restated_pattern(restate: Callable[..., str], args: tuple[Expr, ...]) -> Expr:

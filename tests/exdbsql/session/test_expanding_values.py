@@ -245,8 +245,11 @@ def test_no_step_expands_a_value_without_a_check(connection, case):
 )
 def test_a_computed_text_counts_with_its_widest_character(expression):
     with closing(exdb.connect()) as limited:
+        limited.autocommit = True
         limited.execute("SET work_mem = '18MB'")
-        assert limited.execute(f"SELECT length({expression}) >= 5000000", ("b",)).fetchone() == (True,)
-        with pytest.raises(exdb.Error) as raised:
-            limited.execute(f"SELECT length({expression})", ("\N{BOMB}",))
-        assert raised.value.sqlstate == "53200"
+        query = f"SELECT length({expression}) >= 5000000"
+        assert limited.execute(query, ("b",)).fetchone() == (True,)
+        for statement in (query, ("\N{BOMB}",)), (query.replace("?", "'\N{BOMB}'"),):
+            with pytest.raises(exdb.Error) as raised:
+                limited.execute(*statement)
+            assert raised.value.sqlstate == "53200"
