@@ -47,6 +47,11 @@ def lock_rows(
         while give_way() and (some := list(islice(rest, KEYS_PER_REQUEST))):
             newest.update(lock_rows(txn, store, some, mode, snapshot))
         return newest
+    if txn.isolation != READ_COMMITTED:
+        _check_unchanged(txn, store, keys, mode, snapshot)  # No wait could prevent this error.
+        txn.locker.lock([(rows_of(store), keys, mode)])
+        _check_unchanged(txn, store, keys, mode, snapshot)
+        return {}
     txn.locker.lock([(rows_of(store), keys, mode)])
     if store.changed_at <= snapshot and not store.is_obsolete:
         return {}
@@ -54,12 +59,15 @@ def lock_rows(
     if changed and (count := len(txn.newer_rows or ())) > _SINGLE_ROWS and count > room_for(txn, changed.items()):
         txn.summarize_newer(store)
     for key, row in changed.items():
-        if txn.isolation != READ_COMMITTED:
-            raise constraints.write_conflict(store, key, None)
         txn.note_newer(store, key, row)
     if gone := {key for key, row in changed.items() if row is None}:  # Their locks would delay new rows.
         txn.locker.unlock([(rows_of(store), gone, mode)], txn.locker.position - 1)
     return changed
+
+
+def _check_unchanged(txn: Transaction, store: StoredTable, keys: Collection[Key], mode: int, snapshot: int) -> None:
+    if (store.changed_at > snapshot or store.is_obsolete) and (rows := changed_rows(txn, store, keys, mode, snapshot)):
+        raise constraints.write_conflict(store.identity.current, next(iter(rows)), None)
 
 
 def current_version(store: StoredTable) -> StoredTable:
@@ -91,6 +99,13 @@ def changed_rows(
             if not mode & (KEY_SHARE | PROBE) or _concerns(current, mode, store.get(key, snapshot), row):
                 changed[key] = row
     return changed
+
+
+def with_same_unique_values(store: StoredTable, keys: Collection[Key], snapshot: int) -> list[Key]:
+    """The keys of the rows that others have changed without an effect on KEY_SHARE."""
+    current = current_version(store)
+    changed = {*store.changed_keys(snapshot, keys), *current.changed_keys(snapshot, keys)}
+    return [key for key in changed if not _concerns(current, KEY_SHARE, store.get(key, snapshot), current.newest(key))]
 
 
 def _own_writes(txn: Transaction, store: StoredTable) -> Container[Key]:
@@ -139,14 +154,20 @@ def lock_and_follow(
     txn: Transaction, store: StoredTable, keys: Collection[Key], mode: int, snapshot: int
 ) -> dict[Key, tuple[Key, Row | None]]:
     """Call `lock_rows` and `follow_moves`. Other rows that have taken some of the keys do not stay locked."""
-    position = txn.locker.position
-    if not ((changed := lock_rows(txn, store, keys, mode, snapshot)) or store.identity.moves):
+    position, kept = txn.locker.position, kept_keys(store, keys, snapshot) if store.identity.moves else keys
+    if not ((changed := lock_rows(txn, store, kept, mode, snapshot)) or store.identity.moves):
         return {}
     newest = follow_moves(txn, store, keys, changed, mode, snapshot)
     own = _own_writes(txn, store)
     if left := {key for key in newest.keys() - {new for new, _ in newest.values()} if key not in own}:
         txn.locker.unlock([(rows_of(store), left, mode)], position)
     return newest
+
+
+def kept_keys(store: StoredTable, keys: Collection[Key], snapshot: int) -> list[Key]:
+    """The keys that still stand for their rows of `snapshot`, as far as this node knows."""
+    moved = moved_keys(store, keys, snapshot)
+    return [key for key in keys if key not in moved]
 
 
 def follow_moves(

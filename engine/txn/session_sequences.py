@@ -26,7 +26,6 @@ from exdbsql.schema.sqlstate import (
 )
 from exdbsql.schema.structures.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.threads.preemption import give_way, preempted
-from exdbsql.schema.values.date_style import DateStyle
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.routine_host import RoutineHost
@@ -50,9 +49,6 @@ class SessionSettings(Protocol):
     @property
     def state(self) -> object:
         """A value that equals an earlier one only if the settings and the current role are the same."""
-
-    def date_style(self) -> DateStyle:
-        """The time zone and the formats."""
 
     def get(self, name: str) -> str:
         """The value; ProgrammingError 42704 for an unknown name."""

@@ -692,7 +692,7 @@ class Transaction(Reads):
                 if not self._has_read_newest(store, key):
                     raise constraints.write_conflict(store, key, None)
             if store.checked_indexes and (  # locked values are left to the commit
-                self.catalog or (not self.takes_locks and (self.released or constraints.may_collide(overlay, snapshot)))
+                self.catalog or (not self.takes_locks and constraints.may_collide(overlay, snapshot))
             ):
                 constraints.check_still_unique(overlay, self.deferral.deferred_of(store))
 

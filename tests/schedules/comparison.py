@@ -72,7 +72,10 @@ ERROR_RULES: dict[str, Callable[[Difference], bool]] = {
     "transactions.md: WHERE CURRENT OF fails with 0A000 after an UPDATE of the primary key": lambda d: (
         d.ours == "ERROR 0A000"
         and "CURRENT OF" in d.sql
-        and any(" SET id " in sql for _, sql in d.case.steps[: d.end] if sql != d.sql)
+        and any(" SET id " in sql for step, (_, sql) in enumerate(d.case.steps[: d.end], 1) if step != d.step)
+    ),
+    "locks.md: FOR KEY SHARE NOWAIT fails where PostgreSQL waits": lambda d: (
+        d.ours == "ERROR 55P03" and d.sql.endswith("KEY SHARE NOWAIT") and d.end > d.step
     ),
 }
 WAIT_RULES: dict[str, Callable[[Difference], bool]] = {

@@ -21,7 +21,7 @@ from exdbsql.engine.query.ir.plan import RowLock
 from exdbsql.engine.txn.certifying.moved_rows import moved_keys
 from exdbsql.engine.txn.large.pending_rows import BATCH_BYTES
 from exdbsql.engine.txn.row_locker import RowLocker
-from exdbsql.engine.txn.row_locks import changed_rows, lock_and_follow
+from exdbsql.engine.txn.row_locks import changed_rows, kept_keys, lock_and_follow, with_same_unique_values
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ConflictError, OperationalError
@@ -159,8 +159,7 @@ class QueryLocks:
     def _locked_in(self, table: LockedTable, rows: list[Row], newer: dict[int, dict[int, Row]]) -> list[Row]:
         """The result rows whose row in one store is now locked. See `_surviving` for `newer`."""
         txn, store, mode = self._txn, table.store, ROW_STRENGTHS[table.clause.strength]
-        if self._reader is not txn:
-            rows = self._without_own_changes(table, rows)
+        rows = self._without_own_changes(table, rows)
         if table.clause.option and rows:
             rows = self._claimed(rows, table, mode)
         keys = list(map(table.key, rows))
@@ -178,13 +177,17 @@ class QueryLocks:
         return rows
 
     def _without_own_changes(self, table: LockedTable, rows: list[Row]) -> list[Row]:
-        overlay = self._txn.by_table.get(table.store.identity.current)
-        if self._txn.takes_locks and self._reader is not self._txn and overlay is not None:
-            return [row for row in rows if not self._is_own_change(table.store, overlay.writes, table.key(row))]
-        return rows
+        """Omit the rows of a cursor that its transaction has changed since the query began, as PostgreSQL does."""
+        store, overlay = table.store, self._txn.by_table.get(table.store.identity.current)
+        if not self._txn.takes_locks or self._reader is self._txn or overlay is None:
+            return rows
+        written = [key for key in map(table.key, rows) if self._is_own_change(store, overlay.writes, key)]
+        own = set(kept_keys(store, written, self._snapshot))
+        if ROW_STRENGTHS[table.clause.strength] == KEY_SHARE:  # PostgreSQL looks no further than such a change.
+            own.difference_update(with_same_unique_values(store, own, self._snapshot))
+        return [row for row in rows if table.key(row) not in own]
 
     def _is_own_change(self, store: StoredTable, writes: Mapping[Key, Row | None], key: Key) -> bool:
-        """Whether this transaction has changed a row since the query began. PostgreSQL then omits the row."""
         if key in writes:
             earlier = self._reader.get(store, key)  # Each read of a spilled row makes a copy.
             return writes[key] is not earlier if isinstance(writes, dict) else writes[key] != earlier
@@ -193,7 +196,9 @@ class QueryLocks:
     def _claimed(self, rows: list[Row], table: LockedTable, mode: int) -> list[Row]:
         """The rows that can be locked without a wait."""
         txn, store, keys = self._txn, table.store, list(map(table.key, rows))
-        if txn.locker.claim(txn, store, keys, mode) and self._claims_moved(store, keys, mode):
+        if txn.locker.claim(txn, store, kept_keys(store, keys, self._snapshot), mode) and self._claims_moved(
+            store, keys, mode
+        ):
             return rows
         if not table.clause.skips:
             raise OperationalError(
@@ -208,7 +213,7 @@ class QueryLocks:
 
     def _claims_moved(self, store: StoredTable, keys: list[Key], mode: int) -> bool:
         """Claim the new keys of the rows that have moved, which `lock_and_follow` would wait for."""
-        moved = moved_keys(store, keys, self._snapshot) if store.identity.moves else {}
+        moved = moved_keys(store, keys, self._snapshot)
         targets = [key for key in moved.values() if key is not None]
         return not targets or self._txn.locker.claim(self._txn, store, targets, mode)
 
@@ -268,7 +273,7 @@ class SkippingLocks(QueryLocks):
             table = next(table.by_leaf(offered[:1]))[0]
         mode, after = ROW_STRENGTHS[table.clause.strength], txn.locker.applied_since(self._since or 0)
         rows = self._without_own_changes(table, offered)
-        if after and txn.takes_locks and txn.isolation == READ_COMMITTED:
+        if after and txn.isolation == READ_COMMITTED:
             rows = self._without_obsolete(table, rows, mode)
         verdicts = txn.locker.claim_first(txn, table.store, list(map(table.key, rows)), mode, count, after)
         self._ahead[: len(offered)] = rows[len(verdicts) :]

@@ -3,8 +3,7 @@
 A transaction is *bulk* once it has written `BULK_BYTES` to spilled buffers. From then on:
 
 1. Without waiting locks, it locks no new keys or values. The commit finds a collision.
-2. Optimistic READ COMMITTED does not run its statements again after a conflict.
-3. SERIALIZABLE counts very many reads of one table as a scan.
+2. SERIALIZABLE counts very many reads of one table as a scan.
 
 A load into a partitioned table has one write buffer for each leaf.
 """
@@ -32,7 +31,7 @@ if TYPE_CHECKING:
 
 BULK_BYTES: Final = 1 << 20
 MOST_KEYS: Final = 20_000
-"""The limit of rule 3, and of other keys that a transaction keeps in memory."""
+"""The limit of rule 2, and of other keys that a transaction keeps in memory."""
 
 UNMEASURED_ROWS: Final = 32
 """Without a memory limit, a buffer is measured only after it has gained more keys."""

@@ -11,8 +11,8 @@ others have changed. When old versions accumulate, the pruning thread finds thes
 3. The pruning thread holds the commit lock. It sets `Transaction.released`, and then tests whether the session is idle.
    A session becomes busy, and then tests `released`. If that is set, it waits for the lock before it changes its writes.
 4. Cursors, unfinished results, exported snapshots and open large objects keep their versions.
-5. After DDL, `refresh` may decline to move the snapshot. The pruning thread therefore moves it instead, but only if
-   waiting locks protect the tables and `refresh` would do the same.
+5. After DDL, `refresh` may decline to move the snapshot. The pruning thread therefore moves it instead, if `refresh`
+   would do the same.
 """
 
 from collections.abc import Iterable
@@ -205,7 +205,7 @@ def _note_stale_keys(txn: Transaction, released: Released) -> bool:
 def _move(database: EngineState, txn: Transaction) -> bool:
     """Rule 5. A catalog that must follow other DDL does so before `refresh`, without waiting."""
     is_current = txn.catalog is None or txn.catalog.base is database.dictionary
-    if not (txn.takes_locks and is_current) or txn.newer_rows or not txn.may_move():
+    if not is_current or txn.newer_rows or not txn.may_move():
         return False
     if txn.has_one_snapshot:
         txn.has_one_snapshot, txn.first_snapshot = False, txn.snapshot

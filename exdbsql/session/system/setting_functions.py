@@ -9,7 +9,6 @@ from exdbsql.commands.configuration.setting_types import number_text
 from exdbsql.commands.configuration.settings import Settings
 from exdbsql.engine.query.functions.preset_settings import SETTINGS as PRESET
 from exdbsql.schema.threads.preemption import blocking
-from exdbsql.schema.values.date_style import DateStyle
 from exdbsql.session.system.activity import Activity
 from exdbsql.session.transactions.transaction_block import TransactionBlock
 
@@ -34,10 +33,6 @@ class SettingFunctions:
         """A value that equals an earlier one only if the settings and the current role are the same."""
         settings = self._settings
         return settings.current_user, settings.values.session, settings.values.local
-
-    def date_style(self) -> DateStyle:
-        """The time zone and the formats."""
-        return self._settings.date_style()
 
     def get(self, name: str) -> str:
         """The value; ProgrammingError 42704 for an unknown name."""
