@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import sys
 import unicodedata
+from collections.abc import Iterator
 from functools import partial
 from typing import Any, Final
 
@@ -12,7 +13,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, beyond_range, invalid_argument, value_too_large
 from exdbsql.schema.lexer.identifiers import quote_name, quote_text
 from exdbsql.schema.memory.long_texts import substituted
-from exdbsql.schema.memory.size_limits import SMALL, byte_length, check_size
+from exdbsql.schema.memory.size_limits import SMALL, byte_length, check_size, check_width, checked_join
 from exdbsql.schema.threads.preemption import give_way, preempted, yielding
 from exdbsql.schema.types.sql_types import INTEGER
 from exdbsql.schema.types.text_types import value_to_text
@@ -44,8 +45,6 @@ def format_text(template: str | None, *values: Any) -> str | None:
 
     def piece(found: re.Match[str]) -> str:
         nonlocal total
-        if preempted:
-            give_way()
         position, minus, width, width_position, kind = found.groups()
         if found.group() == "%%":
             return "%"
@@ -61,9 +60,18 @@ def format_text(template: str | None, *values: Any) -> str | None:
         total += max(abs(size), len(shown))
         if total > SMALL:
             check_size(total)
+            check_width(abs(size), (shown,))
         return shown.ljust(abs(size)) if minus or size < 0 else shown.rjust(size)
 
-    return _SPECIFIER.sub(piece, template)
+    def pieces() -> Iterator[str]:
+        end = 0
+        for found in _SPECIFIER.finditer(template):
+            yield template[end : found.start()]
+            yield piece(found)
+            end = found.end()
+        yield template[end:]
+
+    return checked_join("", pieces())
 
 
 def _number(digits: str) -> int:
