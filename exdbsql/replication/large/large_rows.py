@@ -73,7 +73,7 @@ def check_rows(writes: Writes, limit: int) -> None:
 
 def check_written(store: StoredTable, writes: Writes, size: int, limit: int) -> None:
     """Like `check_rows`, for a statement's rows that take `size` bytes in memory. It encodes only the wide ones."""
-    wide = limit // 2  # Text in UTF-8 takes at most twice its size in memory.
+    wide = limit // 2  # The UTF-8 of a text is at most twice as large as the text in memory.
     if size > wide and store.kind is TableKind.REPLICATED and (size_of := store.size_of) is not None:
         check_rows({key: row for key, row in yielding(writes.items()) if row and size_of(row) > wide}, limit)
 
