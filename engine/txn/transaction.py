@@ -661,11 +661,6 @@ class Transaction(Reads):
             self.check_writes(overlay)
         return True
 
-    @property
-    def lacks_versions(self) -> bool:
-        """Whether pruning has passed the snapshot, so that no row may be read before `refresh` succeeds."""
-        return self.released is not None and self.released.version > self.snapshot
-
     def await_release(self) -> None:
         """Wait for a thread that may be reading the writes, to release the snapshot."""
         if self.released is not None and (self.has_writes or self.emptied):

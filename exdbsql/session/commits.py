@@ -140,16 +140,16 @@ class Committer:
         """Deferred triggers and the locks of a commit read rows, for which the old snapshot may lack versions or tables."""
         if transaction.catalog is not None or transaction.emptied:
             transaction.await_release()
-            return
-        try:
+        else:
             self._block.refresh_snapshot(transaction)
-        except ConflictError:  # The commit makes the same checks, but reports a taken value as a violation.
-            if transaction.deferred_events is not None:
-                raise
 
     def _commit_any(self, transaction: Transaction) -> None:
         if transaction.released is not None:
-            self._replace_snapshot(transaction)
+            try:
+                self._replace_snapshot(transaction)
+            except ConflictError as conflict:
+                self._locks.lost(transaction, conflict)
+                raise
         if transaction.deferred_events is not None:
             self.fire_deferred(transaction)
         if transaction.catalog is None:

@@ -26,7 +26,7 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.overlay import changed_among
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn.commits import changes_of, check_commit
+from exdbsql.engine.txn.commits import changes_of
 from exdbsql.engine.txn.lock_needs import commit_needs, deferred_needs, rows_of
 from exdbsql.engine.txn.reading.read_set import ReadSet
 from exdbsql.engine.txn.transaction import Transaction
@@ -266,7 +266,6 @@ class SessionLocks(StatementLocks):
         if not self.waits:
             self._lock_for_commit(transaction)
         elif self._engine.code.has_deferrable:
-            self._require_versions(transaction)
             self.lock_deferred(transaction)
             outgoing = transaction.links.outgoing
             verify_deferred_parents(
@@ -278,19 +277,6 @@ class SessionLocks(StatementLocks):
                 if store.kind is TableKind.DISTRIBUTED:
                     keys = reads.keys & self._held_keys(rows_of(store), CLAIM)
                     self._claimed.update((store.definition.id, key) for key in keys)
-
-    def _require_versions(self, transaction: Transaction) -> None:
-        """Finding the locks reads rows. A transaction that still lacks their versions has met a conflict in `refresh`.
-
-        The checks of the commit name that conflict. If it has ended meanwhile, the transaction still fails.
-        """
-        if transaction.lacks_versions:
-            engine, changes = self._engine, changes_of(transaction)
-            with engine.commit_lock:
-                check_commit(changes, transaction, transaction, engine.links, engine.code, engine.head[0])
-            raise ConflictError(
-                "could not serialize access due to concurrent update", hint="Run the transaction again."
-            )
 
     def _lock_for_commit(self, transaction: Transaction) -> None:
         began, stores = monotonic(), [store for store in transaction.by_table if transaction.is_shared(store)]

@@ -141,7 +141,8 @@ def releasing(database, monkeypatch):
 def release(con, other):
     for _ in range(3):
         other.execute("UPDATE c SET p = NULL WHERE id > 1")
-    assert con.session.block.transaction.lacks_versions
+    transaction = con.session.block.transaction
+    assert transaction.released.version > transaction.snapshot
 
 
 @pytest.mark.rocksdb
