@@ -333,10 +333,10 @@ class Transaction(Reads):
     def check_written_tables(self, names: Collection[str]) -> None:
         """Raise ConflictError if DDL has replaced one of these tables after the transaction wrote to it.
 
-        The snapshot can include that DDL: a transaction that `began_during_ddl` may have written to the former table.
+        The snapshot can include that DDL: a transaction that `began_during_ddl` may have written to an earlier version.
         """
         for store in filter(None, map(self.definitions.tables.get, names)) if self.by_table else ():
-            if self.has_written_former(store):
+            if self.has_written_earlier_version(store):
                 raise constraints.altered_table_conflict(store.name)
 
     def can_read(self, store: StoredTable) -> bool:

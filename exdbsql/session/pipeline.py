@@ -5,6 +5,9 @@ docs/internals/architecture.md, and the comments below have their numbers:
 
     3 catch up -> 4 plan -> 5 authorize -> 6 lock the tables and take the snapshot -> 7 run -> 8 commit
 
+The first statement of a transaction ends step 6 in `_execute`, after it has bound its parameters, because invalid
+parameters must not open a transaction. `_check_versions` runs there too, because it needs the snapshot.
+
 A step may find that DDL has outdated the plan. It raises `DefinitionsChanged`, and the statement starts over at step 3.
 Most steps cost one test if the session does not need them. Statements without a plan use :mod:`.utility_steps`, and
 those of routines use :mod:`.routines.statements`.
@@ -265,12 +268,12 @@ class Pipeline:
                 self._consistency.before_snapshot(planned.uses_replicated, planned)
             elif self._consistency.lags and planned.writes_replicated and locks.queued_by is None:
                 self._consistency.before_replicated_write()
+        # A repeated INSERT keeps the snapshot against which its queued locks are checked.
         if (
             transaction is not None
             and transaction.snapshot != self._engine.head[0]
             and transaction.isolation == READ_COMMITTED
-            and locks.queued_by
-            is None  # A repeated INSERT keeps the snapshot against which its queued locks are checked.
+            and locks.queued_by is None
         ):
             self._access.renew_snapshot(transaction)
         if planned.dictionary is not self._plans.catalog.dictionary:

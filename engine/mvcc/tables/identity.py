@@ -8,7 +8,7 @@ no more commits, and goes on answering reads.
 | Who still has an obsolete version | What happens |
 |---|---|
 | A reader | It continues with the rows of its snapshot. |
-| A holder of row locks, or a waiter | It continues with `current` if that `has_rows_of` its version. Other DDL excludes it. |
+| A holder of row locks, or a waiter | It continues with `current` if the DDL has kept all keys and values. Other DDL waits for its locks. |
 | A writer | It fails (`StoredTable.writable_from`), unless it can follow another node's DDL (:mod:`exdbsql.engine.ddl.remote_ddl`). |
 
 A new statement of an old snapshot finds its rows in `past` (:mod:`exdbsql.engine.ddl.snapshot_catalog`).

@@ -265,7 +265,7 @@ class Reference:
     def parent_key_seen(self, reads: Reads, value: Value) -> Key | None:
         """The key of the referenced row that the transaction sees, or None."""
         one = self if self.tree is None else self.for_value(value)
-        _refuse_made_anew(one.parent, reads)
+        _check_version(one.parent, reads)
         index, reorder = one.parents.index, one.parents.reorder
         wanted = value if reorder is None else reorder(value)
         if index.is_primary:
@@ -274,7 +274,7 @@ class Reference:
 
     def children_seen(self, reads: Reads, values: Mapping[Value, object]) -> Iterable[tuple[Value, Key, Row]]:
         """(value, key, row) of the referencing rows that the transaction sees. They may be read on demand."""
-        _refuse_made_anew(self.child, reads)
+        _check_version(self.child, reads)
         lookup, read = self.children, self.child_value
         if lookup is None:
             return self._search_children(reads, values)
@@ -381,9 +381,9 @@ class Reference:
         )
 
 
-def _refuse_made_anew(store: StoredTable, reads: Reads) -> None:
-    """What `Transaction.check_tables` does for the tables that a statement names."""
-    if store.since > reads.snapshot or reads.has_written_former(store):
+def _check_version(store: StoredTable, reads: Reads) -> None:
+    """Raise ConflictError if DDL has added this version after the snapshot or the writes, as `check_tables` does."""
+    if store.since > reads.snapshot or reads.has_written_earlier_version(store):
         raise altered_table_conflict(store.name)
 
 

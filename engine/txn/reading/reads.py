@@ -68,11 +68,11 @@ class Reads(View):
     _database: ReadState
     position: int
 
-    def has_written_former(self, store: StoredTable) -> bool:
-        """Whether the transaction has written to a table that DDL has since replaced by this one."""
+    def has_written_earlier_version(self, store: StoredTable) -> bool:
+        """Whether the transaction has written to a version of this table that DDL has since replaced."""
         for written, overlay in self.by_table.items():
-            is_former = written.is_obsolete and written is not store and written.definition.id == store.definition.id
-            if is_former and overlay.writes:
+            is_earlier = written.is_obsolete and written is not store and written.definition.id == store.definition.id
+            if is_earlier and overlay.writes:
                 return True
         return False
 

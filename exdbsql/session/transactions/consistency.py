@@ -96,7 +96,7 @@ class Consistency:
         self._is_due = False
         """Whether the running statement has gone without the barrier for its definitions."""
         self._plans_first = self._is_deferred = False
-        """Whether rule 3 applies to optimistic transactions, and whether it has postponed the barrier of the running statement."""
+        """Whether rule 3 applies to optimistic transactions, and whether it has postponed this statement's barrier."""
         self._has_lagged = False
         """Whether a transaction has failed because its snapshot lagged. The next one then begins with a barrier."""
         self._snapshot_lags, self.sync = False, True

@@ -351,7 +351,7 @@ def test_every_way_to_read_is_remembered(db: Database) -> None:
     ways = {name for name, value in vars(Reads).items() if callable(value) and not name.startswith("_")}
     arguments = {"get_many_items": ([1],), "search": ([], 1, False)}
     ways.remove("fixed_columns")  # It only converts a result of `columns`.
-    ways.remove("has_written_former")  # It reads no row.
+    ways.remove("has_written_earlier_version")  # It reads no row.
     for name in ways - vars(SerializableTransaction).keys():
         txn, table = db.begin(isolation=SERIALIZABLE), db.tables["t"]
         getattr(txn, name)(table, *arguments.get(name, ()))
