@@ -333,10 +333,10 @@ class Transaction(Reads):
     def check_written_tables(self, names: Collection[str]) -> None:
         """Raise ConflictError if DDL has replaced one of these tables after the transaction wrote to it.
 
-        The snapshot can include that DDL: a transaction that `began_during_ddl` may have written to the former table.
+        The snapshot can include that DDL: a transaction that `began_during_ddl` may have written to an earlier version.
         """
         for store in filter(None, map(self.definitions.tables.get, names)) if self.by_table else ():
-            if self.has_written_former(store):
+            if self.has_written_earlier_version(store):
                 raise constraints.altered_table_conflict(store.name)
 
     def can_read(self, store: StoredTable) -> bool:
@@ -660,11 +660,6 @@ class Transaction(Reads):
         for overlay in self.by_table.values():
             self.check_writes(overlay)
         return True
-
-    @property
-    def lacks_versions(self) -> bool:
-        """Whether pruning has passed the snapshot, so that no row may be read before `refresh` succeeds."""
-        return self.released is not None and self.released.version > self.snapshot
 
     def await_release(self) -> None:
         """Wait for a thread that may be reading the writes, to release the snapshot."""
