@@ -38,8 +38,8 @@ class OpenQuery:
     def __init__(
         self, txn: Transaction, run: Run, values: tuple[Any, ...], tables: Collection[str], statement: PreparedStatement
     ) -> None:
-        self._pin = SnapshotPin(txn)
         self.tables, self.has_more, self.has_effects = tables, True, bool(statement.has_effects.get())
+        self._pin = SnapshotPin(txn, has_effects=self.has_effects)
         self.is_timed = bool(statement.is_timed.get())
         self._txn, self._start = txn, StatementStart(txn)
         self._rows: Iterator[Row] | None = in_turn(partial(run, txn, values))

@@ -176,8 +176,10 @@ def has_checked_snapshot(transaction: Transaction) -> bool:
 def check_shared_rows(transaction: Transaction) -> None:
     """Raise ConflictError if a locked, unwritten row has changed after the snapshot, or its table is gone."""
     shared, snapshot = transaction.shared or {}, transaction.snapshot
-    if transaction.takes_locks and any(
-        one.is_obsolete or (one in transaction.unlisted_locks and one.changed_at > snapshot) for one in shared
+    if any(
+        (one.is_obsolete and transaction.takes_locks)
+        or (one in transaction.unlisted_locks and one.changed_at > snapshot)
+        for one in shared
     ):  # The listed keys cannot tell, so the rows are compared again.
         shared = transaction.locker.shared_reads(transaction)
     for store, reads in shared.items():

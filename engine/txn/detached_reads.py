@@ -33,9 +33,11 @@ class SnapshotPin:
 
     Attributes:
         locker: that of the transaction. It identifies the session, which may outlive the transaction.
+        may_wait_for_rows: as for a transaction. It is false unless the query `has_effects`, such as row locks.
     """
 
-    def __init__(self, transaction: Transaction) -> None:
+    def __init__(self, transaction: Transaction, *, has_effects: bool = False) -> None:
+        self.may_wait_for_rows = has_effects and transaction.may_wait_for_rows
         self.snapshot, self.locker = transaction.snapshot, getattr(transaction, "locker", None)
         self.is_open = False
         self._engine = transaction._database

@@ -595,6 +595,11 @@ class Transaction(Reads):
             return with_current_roles(self.temporary.dictionary.access, self.below.access)
         return self.below.access
 
+    @property
+    def may_wait_for_rows(self) -> bool:
+        """Whether it may lock rows that others have changed since its snapshot, and so needs `TableIdentity.moves`."""
+        return not self.is_read_only and (self.takes_locks or self.isolation == READ_COMMITTED)
+
     def use_temporary(self, temporary: PrivateCatalog | None) -> None:
         """Set the visible temporary tables, before the first statement."""
         self.temporary = self.temporary_before = temporary

@@ -22,7 +22,6 @@ from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.integrity.constraints import write_conflict
 from exdbsql.schema.errors import ConflictError
-from exdbsql.schema.isolation.isolation_levels import READ_COMMITTED
 from exdbsql.schema.threads.preemption import yielding
 
 Origins = dict[Key, Key | None]
@@ -70,8 +69,8 @@ def record_deletions(
 ) -> None:
     """Add the deleted keys of a commit to `TableIdentity.moves`, because a later commit may insert them again.
 
-    Call this after the version is published, so that `holders` has all older snapshots. Only READ COMMITTED goes on
-    with a changed row. A table without a primary key does not reuse its row IDs.
+    Call this after the version is published, so that `holders` has all older snapshots. A table without a primary
+    key does not reuse its row IDs.
     """
     if store.key_of is None or not (writes.deletions if type(writes) is SpilledWrites else None in writes.values()):
         return
@@ -89,10 +88,10 @@ def record_deletions(
 
 
 def _needed_floors(holders: Mapping[SnapshotHolder, int]) -> Iterator[int]:
-    """Yield the version after which each READ COMMITTED transaction needs deletions. Its cursors may be older."""
+    """Yield the version after which each holder that may lock a row needs deletions. Its cursors may be older."""
     for holder, floor in dict(holders).items():
-        if getattr(holder, "isolation", None) == READ_COMMITTED:
-            yield 0 if getattr(holder, "has_updatable_cursors", False) else floor
+        if getattr(holder, "may_wait_for_rows", False):
+            yield 0 if getattr(holder, "has_updatable_cursors", False) else min(floor, holder.snapshot)
 
 
 def _has_targets(moves: object) -> bool:

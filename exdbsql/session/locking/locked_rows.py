@@ -80,7 +80,7 @@ class LockedRows(dict[tuple[StoredTable, Key], Row | None]):
             if type(key) is _Batch:
                 yield locked, self._compare_batch(transaction, locked, key)
                 continue
-            if locked.is_committed and (store := current_version(locked)).newest(key) != row:
+            if locked.is_committed and not is_identical((store := current_version(locked)).newest(key), row):
                 raise constraints.read_conflict(store, key, None)
             single.setdefault(locked, []).append(key)
         yield from single.items()

@@ -57,7 +57,7 @@ def test_a_deleted_row_stays_deleted_when_its_key_is_reused(place, spills):
     assert store.identity.moves == []
 
 
-def test_deletions_are_kept_only_beside_read_committed(database):
+def test_deletions_are_kept_only_beside_transactions_that_lock(database):
     reader = database.begin(isolation="repeatable read")
     changed(database, "DELETE FROM t").commit()
     assert (reader.count(database.table("t")), database.table("t").identity.moves) == (3, [])

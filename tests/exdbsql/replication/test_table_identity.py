@@ -160,3 +160,41 @@ def test_a_savepoint_releases_the_rows(sessions, monkeypatch):
     holder.execute("INSERT INTO result VALUES (2)")
     holder.execute("COMMIT")
     assert holder.execute("TABLE result").fetchall() == [(2,)]
+
+
+@pytest.mark.parametrize("moment", ["before its checks", "before its entry"])
+def test_an_optimistic_commit_finds_a_change_of_an_unlisted_row(sessions, commit_beside, monkeypatch, moment):
+    monkeypatch.setattr(locked_rows, "room_for", lambda *_: 0)
+    monkeypatch.setattr(locked_rows, "most_keys", lambda _: 10)
+    holder = sessions[0]
+    holder.execute("INSERT INTO duty SELECT generate_series(2, 200), 0")
+    holder.execute("SET row_locks = optimistic")
+    holder.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
+    for first in 1, 51, 101, 151:
+        holder.execute("SELECT * FROM duty WHERE id >= ? AND id < ? FOR SHARE", (first, first + 50)).fetchall()
+    holder.execute("INSERT INTO result VALUES (1)")
+    with pytest.raises(exdbsql.ConflictError):
+        commit_beside(moment, "UPDATE duty SET turn = 1 WHERE id = 200")
+
+
+def test_a_cursor_over_a_subquery_skips_a_reinserted_row_after_many_deletions(sessions):
+    holder, other = sessions
+    holder.execute("INSERT INTO duty SELECT generate_series(2, 70), 0")
+    holder.execute("BEGIN ISOLATION LEVEL READ COMMITTED")
+    holder.execute("DECLARE c CURSOR FOR SELECT * FROM (TABLE duty) s WHERE id = 1 FOR UPDATE")
+    for sql in DELETE, "INSERT INTO duty VALUES (1, 9)":
+        other.execute(sql)
+    holder.execute("TABLE result")
+    for key in range(2, 70):
+        other.execute("DELETE FROM duty WHERE id = ?", (key,))
+    assert holder.execute("FETCH ALL FROM c").fetchall() == []
+
+
+def test_key_share_under_repeatable_read_refuses_a_reinserted_row(sessions):
+    holder, other = sessions
+    for sql in "SET row_locks = wait", "BEGIN ISOLATION LEVEL REPEATABLE READ", "TABLE duty":
+        holder.execute(sql)
+    for sql in DELETE, "INSERT INTO duty VALUES (1, 9)":
+        other.execute(sql)
+    with pytest.raises(exdbsql.ConflictError):
+        holder.execute("SELECT * FROM duty FOR KEY SHARE").fetchall()
