@@ -170,17 +170,19 @@ def _check_deferred(database: EngineState, transaction: Transaction, catalog: Pr
     """Check the deferrable constraints that the later checks miss.
 
     Those lack the exclusion indexes of created tables, and skip NOT VALID foreign keys to altered tables. They also
-    trust a foreign key that is immediate, although other DDL can make it so at any time before this commit.
+    trust a foreign key that is immediate, although other DDL can make it so at any time before this commit. After
+    `defers_key_change`, they would report a violation as a conflict.
     """
     for store, writes in changes:
         for index in store.exclusions if store.definition.id not in catalog.shared else ():
             if index.key.deferrable:
                 constraints.check_index(transaction.by_table[store], index, transaction.snapshot)
-        if altered := catalog.altered.get(store.definition.id):
+        if (altered := catalog.altered.get(store.definition.id)) or transaction.defers_key_change:
+            origin, has_other_keys = (altered.origin, altered.has_other_stored_keys) if altered else (store, False)
             for one in catalog.links.incoming.get(store, ()):
                 is_unchecked = _may_be_retimed(database, transaction, one) or transaction.deferral.is_deferred(one.key)
-                if is_unchecked and (altered.has_other_stored_keys or may_remove_parents(one, writes)):
-                    check_new_orphans(transaction, one.whole or one, database.links.incoming.get(altered.origin, ()))
+                if is_unchecked and (has_other_keys or may_remove_parents(one, writes)):
+                    check_new_orphans(transaction, one.whole or one, database.links.incoming.get(origin, ()))
 
 
 def _may_be_retimed(database: EngineState, transaction: Transaction, reference: Reference) -> bool:

@@ -88,7 +88,7 @@ def changed_rows(
     """The newest values of the rows that others have changed. KEY_SHARE and PROBE regard only unique values."""
     current, written = current_version(store), store.changed_keys(snapshot, keys)
     if current is not store:  # No version lists all changes, so the rows are compared too.
-        listed = {*written, *current.changed_keys(snapshot, keys)}
+        listed = _changed(store, keys, snapshot)
         written = [
             key for key in yielding(keys) if key in listed or not is_identical(store.newest(key), current.newest(key))
         ]
@@ -103,9 +103,13 @@ def changed_rows(
 
 def with_same_unique_values(store: StoredTable, keys: Collection[Key], snapshot: int) -> list[Key]:
     """The keys of the rows that others have changed without an effect on KEY_SHARE."""
-    current = current_version(store)
-    changed = {*store.changed_keys(snapshot, keys), *current.changed_keys(snapshot, keys)}
+    current, changed = current_version(store), _changed(store, keys, snapshot)
     return [key for key in changed if not _concerns(current, KEY_SHARE, store.get(key, snapshot), current.newest(key))]
+
+
+def _changed(store: StoredTable, keys: Collection[Key], since: int) -> set[Key]:
+    """The keys that commits have written in this version of a table or in the current one."""
+    return {key for one in {store, store.identity.current} for key in one.changed_keys(since, keys)}
 
 
 def _own_writes(txn: Transaction, store: StoredTable) -> Container[Key]:
@@ -154,8 +158,15 @@ def lock_and_follow(
     txn: Transaction, store: StoredTable, keys: Collection[Key], mode: int, snapshot: int
 ) -> dict[Key, tuple[Key, Row | None]]:
     """Call `lock_rows` and `follow_moves`. Other rows that have taken some of the keys do not stay locked."""
+    if not txn.is_shared(store):
+        return {}
     position, kept = txn.locker.position, kept_keys(store, keys, snapshot) if store.identity.moves else keys
-    if not ((changed := lock_rows(txn, store, kept, mode, snapshot)) or store.identity.moves):
+    before_wait = txn._database.head[0]
+    changed = lock_rows(txn, store, kept, mode, snapshot)
+    if mode == KEY_SHARE and txn.isolation == READ_COMMITTED and txn._database.head[0] > before_wait:
+        # As in PostgreSQL, a change counts if its transaction has held the row FOR UPDATE, and so has caused the wait.
+        changed = {**changed, **{key: store.identity.current.newest(key) for key in _changed(store, kept, before_wait)}}
+    if not (changed or store.identity.moves):
         return {}
     newest = follow_moves(txn, store, keys, changed, mode, snapshot)
     own = _own_writes(txn, store)

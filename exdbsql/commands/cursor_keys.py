@@ -56,8 +56,8 @@ class KeyedQuery(NamedTuple):
 class KeyChanges:
     """Detects the rows that have left their primary keys after a cursor was opened.
 
-    Other transactions can change a key unless the cursor locks its rows. The tables keep the record of those changes
-    while this object exists and `is_open`.
+    Other transactions can change a key, even if the cursor has locked the row, because ROLLBACK TO releases locks. The
+    tables keep the record of those changes while this object exists and `is_open`.
     """
 
     def __init__(self, txn: Transaction, *, locks_rows: bool) -> None:
@@ -66,9 +66,15 @@ class KeyChanges:
         current = (store for store in txn.origins if txn.definitions.tables.get(store.name) is store)
         self._origins = {store.definition.id: dict(txn.origins[store]) for store in current}
         txn.has_updatable_cursors = True
-        self._sees_others = not locks_rows and txn.isolation == READ_COMMITTED
+        self._sees_others, self._locks_rows = txn.isolation == READ_COMMITTED, locks_rows
         if self._sees_others:
             txn._database.snapshots.keep(self, txn.snapshot)
+        self.note_new_rows()
+
+    def note_new_rows(self) -> None:
+        """Call this after the query has computed rows. Locked rows have their newest keys, not those of the snapshot."""
+        if self._locks_rows and (txn := self._txn()) is not None:
+            self._snapshot = txn._database.head[0]
 
     @property
     def is_open(self) -> bool:

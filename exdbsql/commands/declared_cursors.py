@@ -179,6 +179,8 @@ def _fetch(session: CommandSession, cursor: OpenCursor, statement: Fetch) -> Ans
         )
     if result.more is not None and (needed := _needed(statement, cursor.position))[0] > len(result):
         session.run_cancellable(result.load, *needed)
+        if cursor.key_changes:
+            cursor.key_changes.note_new_rows()
     passed, position = _move(len(result), cursor.position, statement)
     if not statement.rows:
         cursor.position = position

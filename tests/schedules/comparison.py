@@ -1,10 +1,9 @@
 """Compares a decided schedule with PostgreSQL, and names the rules of the manual that explain a difference.
 
 1. The first step that differs must match a rule. Otherwise the schedule fails.
-2. If only waits differ, each of them must match a rule.
-3. If the step has an error that a rule explains, both servers run the schedule again with a failure in its place.
+2. Both servers then run the schedule again with a failure in the place of that step.
 
-No rule accepts a row or a row count that differs.
+Only the `ROW_RULES` accept a step that succeeds on both servers with different rows.
 """
 
 import re
@@ -39,6 +38,30 @@ class Difference:
         return self.actual.results[self.step - 1]
 
     @property
+    def theirs(self) -> str:
+        return self.case.postgresql.results[self.step - 1]
+
+    @property
+    def only_we_wait(self) -> bool:
+        """Whether exdbsql waits for this step, or longer than PostgreSQL."""
+        return self.actual.waits.get(self.step, self.step) > self.end
+
+    @property
+    def only_they_wait(self) -> bool:
+        """Whether PostgreSQL waits for this step, or longer than exdbsql."""
+        return 0 < self.actual.waits.get(self.step, self.step) < self.end
+
+    def beside_waiter(self, pattern: str) -> bool:
+        """Whether an earlier step that matches a pattern still waits on PostgreSQL."""
+        waits = self.case.postgresql.waits.items()
+        return any(step < self.step < end and re.search(pattern, self.case.steps[step - 1][1]) for step, end in waits)
+
+    def after(self, pattern: str) -> bool:
+        """Whether another step that matches a pattern is sent before this one ends."""
+        steps = enumerate(self.case.steps[: self.end], 1)
+        return any(re.search(pattern, sql) for step, (_, sql) in steps if step != self.step)
+
+    @property
     def start(self) -> int:
         """The first step of the transaction."""
         number = self.case.steps[self.step - 1][0]
@@ -69,20 +92,57 @@ ERROR_RULES: dict[str, Callable[[Difference], bool]] = {
     "locks.md: above READ COMMITTED, ON CONFLICT fails with 40001 for a deleted row": lambda d: (
         d.is_snapshot_conflict and "ON CONFLICT" in d.sql and d.follows("DELETE", "UPDATE")
     ),
+    "locks.md: above READ COMMITTED, a rewrite of a table that others have changed fails with 40001": lambda d: (
+        d.is_snapshot_conflict
+        and d.sql == "COMMIT"
+        and d.after("DROP COLUMN")
+        and d.follows("UPDATE", "DELETE", "INSERT")
+    ),
     "transactions.md: WHERE CURRENT OF fails with 0A000 after an UPDATE of the primary key": lambda d: (
-        d.ours == "ERROR 0A000"
-        and "CURRENT OF" in d.sql
-        and any(" SET id " in sql for step, (_, sql) in enumerate(d.case.steps[: d.end], 1) if step != d.step)
+        d.ours == "ERROR 0A000" and "CURRENT OF" in d.sql and d.after(" SET id ")
     ),
     "locks.md: FOR KEY SHARE NOWAIT fails where PostgreSQL waits": lambda d: (
         d.ours == "ERROR 55P03" and d.sql.endswith("KEY SHARE NOWAIT") and d.end > d.step
+    ),
+    "locks.md: a foreign key accepts a row that was inserted again during its wait": lambda d: (
+        d.theirs == "ERROR 23503" and d.ours == "INSERT 0 1" and d.end > d.step and d.after("parent .*again|SET id ")
+    ),
+    "locks.md: a change waits before it checks its new row": lambda d: d.theirs == "ERROR 23514" and d.only_we_wait,
+    "testing.md: PostgreSQL fails because of an outdated cache or pending trigger events": lambda d: (
+        d.theirs in ("ERROR XX000", "ERROR 42804", "ERROR 55006") and d.after("^ALTER|^INSERT INTO child")
     ),
 }
 WAIT_RULES: dict[str, Callable[[Difference], bool]] = {
     "locks.md: in a cluster, a duplicate key can fail without waiting": lambda d: (
         d.target == "cluster" and d.ours == "ERROR 23505" and d.step not in d.actual.waits
     ),
+    "locks.md: a duplicate key waits for a change that has locked the row and then skipped it": lambda d: (
+        d.theirs == "ERROR 23505" and d.only_we_wait and d.after(" SET id ")
+    ),
+    "locks.md: a new type of a key does not lock the referencing tables": lambda d: (
+        d.only_they_wait and ("parent ALTER id TYPE" in d.sql or ("child" in d.sql and d.after("parent ALTER id TYPE")))
+    ),
+    "locks.md: a waiting ADD FOREIGN KEY already holds the referenced table": lambda d: (
+        d.only_we_wait and d.beside_waiter("FOREIGN KEY")
+    ),
+    "locks.md: a subquery locks nothing if no row needs it": lambda d: (
+        d.only_they_wait and d.ours == "UPDATE 0" and "FOR UPDATE)" in d.sql
+    ),
 }
+ROW_RULES: dict[str, Callable[[Difference], bool]] = {
+    "locks.md: SKIP LOCKED can get a row that a waiting statement is going to lock": lambda d: (
+        d.sql.endswith("SKIP LOCKED") and d.beside_waiter(" FOR ")
+    ),
+    "locks.md: FOR KEY SHARE can return another version of a row with the same unique values": lambda d: (
+        (d.sql.endswith("FOR KEY SHARE") or (d.sql.startswith("FETCH") and d.after("^DECLARE .* FOR KEY SHARE")))
+        and _without_last_column(d.ours) == _without_last_column(d.theirs)
+        and d.ours != d.theirs
+    ),
+}
+
+
+def _without_last_column(result: str) -> str:
+    return re.sub(r",\w+\]", "]", result)
 
 
 @dataclass
@@ -96,19 +156,14 @@ class Verdict:
 def compare(
     target: Target, case: Case, postgresql: Callable[[], Target], timeout_s: float = runner.TIMEOUT_S
 ) -> Verdict:
-    """Run a decided case. PostgreSQL is needed only after an explained error."""
+    """Run a decided case. PostgreSQL is needed only after an explained difference."""
     verdict = Verdict()
     while (actual := runner.run(target, case, case.postgresql, timeout_s)) != case.postgresql:
         expected = case.postgresql
         steps = [step for step in range(1, len(case.steps) + 1) if actual.describe(step) != expected.describe(step)]
         # A step that waits has its effect when the wait ends.
         steps.sort(key=lambda step: (min(trace.waits.get(step) or step for trace in (expected, actual)), -step))
-        differences = [Difference(case, actual, target.name, step) for step in steps]
-        if actual.outcomes() == expected.outcomes():
-            if all(rules := [_rule(WAIT_RULES, difference) for difference in differences]):
-                verdict.rules += rules
-                break
-        elif differences and (rule := _rule(ERROR_RULES, first := differences[0])):
+        if steps and (rule := _rule(first := Difference(case, actual, target.name, steps[0]))):
             verdict.rules.append(rule)
             changed = list(case.steps)
             changed[first.step - 1] = changed[first.step - 1][0], failing(first.sql)[0]
@@ -119,7 +174,8 @@ def compare(
     return verdict
 
 
-def _rule(rules: dict[str, Callable[[Difference], bool]], difference: Difference) -> str | None:
+def _rule(difference: Difference) -> str | None:
+    rules = ERROR_RULES | WAIT_RULES | ROW_RULES
     return next((name for name, applies in rules.items() if applies(difference)), None)
 
 

@@ -219,11 +219,11 @@ class LockOwner:
     def _is_sequence(self, relation_id: int) -> bool:
         return self._engine.dictionary.sequence_by_id(relation_id) is not None
 
-    def _lock_order(self, request: LockRequest) -> float:
-        """Parents precede their partitions, and sequences come last, as in DDL."""
+    def _lock_order(self, request: LockRequest) -> tuple[float, int]:
+        """Parents precede their partitions, and sequences come last, as in DDL. The strongest mode of each is first."""
         dictionary = self._engine.dictionary
         table = dictionary.table_by_id(_relation_of(request))
-        return inf if table is None else len(ancestors_of(dictionary, table))
+        return inf if table is None else len(ancestors_of(dictionary, table)), -request.mode
 
     def _request_weak(self, requests: Iterable[tuple[LockRequest, bool]]) -> bool:
         for request, cluster_wide in requests:

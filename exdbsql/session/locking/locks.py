@@ -77,9 +77,11 @@ class Losses:
     Attributes:
         rows: the keys that the next attempt locks, by table.
         lease_s: the lease for the next attempt.
+        isolation: the level of the last attempt.
     """
 
     def __init__(self) -> None:
+        self.isolation = ""
         self.rows: dict[StoredTable, set[Hashable]] = {}
         self.lease_s = 0.0
         self._count = self._expired = 0
@@ -88,7 +90,7 @@ class Losses:
 
     def add(self, transaction: Transaction, contested: StoredTable, *, is_guarded: bool) -> None:
         """Record a conflict. `is_guarded` means that other transactions already queue for its rows."""
-        self._lost_at = monotonic()
+        self._lost_at, self.isolation = monotonic(), transaction.isolation
         duration_s = self._lost_at - self._began_at
         self._expired += self._is_due and duration_s > self.lease_s
         self._count += 1
@@ -230,10 +232,10 @@ class SessionLocks(StatementLocks):
 
     # Transactions
 
-    def before_snapshot(self) -> None:
+    def before_snapshot(self, isolation: str) -> None:
         """Give a retry its priority. Call it before a transaction begins, if there are `losses`."""
         losses, self._has_lost = self.losses, False
-        if losses is None or not losses.is_recent:
+        if losses is None or not losses.is_recent or losses.isolation != isolation:
             self.losses = None
             return
         if losses.earns_priority:

@@ -174,7 +174,7 @@ class TransactionBlock:
         """An engine's transaction with the block's modes."""
         modes = self.modes
         if self.locks.losses is not None:
-            self.locks.before_snapshot()
+            self.locks.before_snapshot(modes.isolation)
         if modes.isolation == SERIALIZABLE:
             transaction = self._engine.begin(modes.read_only, SERIALIZABLE)
             transaction.given_values = self.given_values
