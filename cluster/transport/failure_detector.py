@@ -49,10 +49,10 @@ class FailureDetector:
     def overdue_s(self, peer: Peer, has_leader: bool = True) -> float:
         """The silence from which a connected peer is reported as silent.
 
-        A node without a leader asks the voters for their votes, so it expects an answer sooner.
+        A node without a leader cannot write, so it allows less. An idle link may be pinged only after one interval.
         """
         unasked_s = _times(peer).control_ping * self._timeout_s if peer.is_one_way else 0.0
-        return max(unasked_s + (2 if has_leader else 1) * self._ping_s, SHORTEST_SILENCE_S)
+        return max(unasked_s + (2 if has_leader else 1.5) * self._ping_s, SHORTEST_SILENCE_S)
 
     def check(self, peer: Peer, now: float, stalled_s: float) -> float:
         """Ping or close the peer's connections. Return the silence for which one was closed, or 0.

@@ -89,7 +89,8 @@ class KeyChanges:
         """
         for one in subtree_of(txn.dictionary, table):
             store = txn.table(one.name)
-            present = moved_keys(store, (key,), self._snapshot).get(key, key) if self._sees_others else key
+            moved = moved_keys(store, (key,), self._snapshot, may_depart=True) if self._sees_others else {}
+            present = moved.get(key, key)
             origin, origins = self._origins.get(one.id, {}).get(key, key), txn.origins.get(store, {})
             if origin is None:  # The row came while a bulk change recorded no origins, so its fate is unknown.
                 if origins.get(key) is not None or txn.get(store, key) is None:

@@ -111,8 +111,13 @@ def with_origins_of(model: Mapping[Key, Row | None], writes: Mapping[Key, Row | 
     return MovingWrites(writes, model.origins) if isinstance(model, MovingWrites) else writes
 
 
-def moved_keys(store: StoredTable, keys: Collection[Key], snapshot: int) -> dict[Key, Key | None]:
-    """The present keys of those rows of a snapshot that have moved. A deleted row has None, even if its key is in use."""
+def moved_keys(
+    store: StoredTable, keys: Collection[Key], snapshot: int, *, may_depart: bool = False
+) -> dict[Key, Key | None]:
+    """The present keys of those rows of a snapshot that have moved. A deleted row has None, even if its key is in use.
+
+    A row that has departed raises ConflictError, or with `may_depart` counts as deleted.
+    """
     commits, moved = store.identity.moves, dict[Key, Key | None]()
     if not commits or commits[-1][0] <= snapshot:
         return moved
@@ -123,7 +128,9 @@ def moved_keys(store: StoredTable, keys: Collection[Key], snapshot: int) -> dict
         if targets.get(UNRECORDED) is _DEPARTED and (changed := store.changed_keys(snapshot, origins)):
             raise write_conflict(store, changed[0], None)
         step = {origins.pop(key): targets[key] for key in origins.keys() & targets.keys()}
-        if any(key is _DEPARTED for key in step.values()):
+        if may_depart:
+            step = {origin: None if key is _DEPARTED else key for origin, key in step.items()}
+        elif any(key is _DEPARTED for key in step.values()):
             raise ConflictError(
                 "tuple to be locked was already moved to another partition due to concurrent update",
                 hint="Run the transaction again.",

@@ -62,10 +62,10 @@ def transport_at(now, watch_due):
     )
 
 
-def test_a_node_without_a_leader_counts_no_peer_that_was_silent_for_an_election_timeout():
-    transport = transport_at(1.1, 1.5)
+def test_a_node_without_a_leader_counts_no_peer_that_was_silent_for_more_than_a_ping_needs():
+    transport = transport_at(1.6, 2.0)
     assert TcpTransport.silences(transport, True) == {}
-    assert TcpTransport.silences(transport, False) == {1: 1.1}
+    assert TcpTransport.silences(transport, False) == {1: 1.6}
 
 
 def test_a_pause_of_this_process_is_no_silence_of_its_peers():
