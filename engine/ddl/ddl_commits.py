@@ -57,7 +57,7 @@ from exdbsql.engine.txn.shared.state import EngineState
 from exdbsql.engine.txn.system.stream_events import guarded_values
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.waivers import refuse_distributed_orphans, waivers_of
-from exdbsql.engine.txn.writes.references import check_new_orphans
+from exdbsql.engine.txn.writes.references import check_new_orphans, check_unchanged_children
 from exdbsql.schema.changes.sealing import is_sealed
 from exdbsql.schema.errors import ConflictError, Error
 from exdbsql.schema.model.changed_objects import changed_tables
@@ -177,12 +177,15 @@ def _check_deferred(database: EngineState, transaction: Transaction, catalog: Pr
         for index in store.exclusions if store.definition.id not in catalog.shared else ():
             if index.key.deferrable:
                 constraints.check_index(transaction.by_table[store], index, transaction.snapshot)
-        if (altered := catalog.altered.get(store.definition.id)) or transaction.defers_key_change:
-            origin, has_other_keys = (altered.origin, altered.has_other_stored_keys) if altered else (store, False)
+        if altered := catalog.altered.get(store.definition.id):
             for one in catalog.links.incoming.get(store, ()):
                 is_unchecked = _may_be_retimed(database, transaction, one) or transaction.deferral.is_deferred(one.key)
-                if is_unchecked and (has_other_keys or may_remove_parents(one, writes)):
-                    check_new_orphans(transaction, one.whole or one, database.links.incoming.get(origin, ()))
+                if is_unchecked and (altered.has_other_stored_keys or may_remove_parents(one, writes)):
+                    check_new_orphans(transaction, one.whole or one, database.links.incoming.get(altered.origin, ()))
+        elif transaction.defers_key_change:
+            for one in catalog.links.incoming.get(store, ()):
+                if transaction.deferral.is_deferred(one.key):
+                    check_unchanged_children(transaction, one)
 
 
 def _may_be_retimed(database: EngineState, transaction: Transaction, reference: Reference) -> bool:

@@ -164,7 +164,7 @@ def lock_and_follow(
     before_wait = txn._database.head[0]
     changed = lock_rows(txn, store, kept, mode, snapshot)
     if mode == KEY_SHARE and txn.isolation == READ_COMMITTED and txn._database.head[0] > before_wait:
-        # As in PostgreSQL, a change counts if its transaction has held the row FOR UPDATE, and so has caused the wait.
+        # The holder of a FOR UPDATE lock may have changed the row. A wait does not tell for which of the keys it was.
         changed = {**changed, **{key: store.identity.current.newest(key) for key in _changed(store, kept, before_wait)}}
     if not (changed or store.identity.moves):
         return {}

@@ -598,7 +598,8 @@ class Transaction(Reads):
     @property
     def may_wait_for_rows(self) -> bool:
         """Whether it may lock rows that others have changed since its snapshot, and so needs `TableIdentity.moves`."""
-        return not self.is_read_only and (self.takes_locks or self.isolation == READ_COMMITTED)
+        may_write = not self.is_read_only or self.has_updatable_cursors  # ROLLBACK TO can undo READ ONLY.
+        return may_write and (self.takes_locks or self.isolation == READ_COMMITTED)
 
     def use_temporary(self, temporary: PrivateCatalog | None) -> None:
         """Set the visible temporary tables, before the first statement."""

@@ -3,7 +3,7 @@
 1. The first step that differs must match a rule. Otherwise the schedule fails.
 2. Both servers then run the schedule again with a failure in the place of that step.
 
-Only the `ROW_RULES` accept a step that succeeds on both servers with different rows.
+Only the `ROW_RULES` accept different rows from a step that succeeds on both servers at the same moment.
 """
 
 import re
@@ -12,12 +12,13 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace
 
 from . import runner
-from .cases import Case, Trace, side_by_side
+from .cases import UNFINISHED, Case, Trace, side_by_side
 from .deciding import ENDINGS, decided, failing
 from .generator import AGAIN
 from .targets import REPEATABLE_READ, Target
 
 DDL = ("ALTER", "CREATE", "DROP", "TRUNCATE")
+CHANGES = ("UPDATE", "DELETE", "INSERT")
 
 
 @dataclass
@@ -50,6 +51,12 @@ class Difference:
     def only_they_wait(self) -> bool:
         """Whether PostgreSQL waits for this step, or longer than exdbsql."""
         return 0 < self.actual.waits.get(self.step, self.step) < self.end
+
+    @property
+    def is_overtaken(self) -> bool:
+        """Whether another change of rows can commit between the ends of this step on the two servers."""
+        first, last = sorted((self.end, self.actual.waits.get(self.step) or self.step))
+        return any(sql.startswith(CHANGES) for sql in _committed(self.case, first, last, self.step))
 
     def beside_waiter(self, pattern: str) -> bool:
         """Whether an earlier step that matches a pattern still waits on PostgreSQL."""
@@ -93,10 +100,7 @@ ERROR_RULES: dict[str, Callable[[Difference], bool]] = {
         d.is_snapshot_conflict and "ON CONFLICT" in d.sql and d.follows("DELETE", "UPDATE")
     ),
     "locks.md: above READ COMMITTED, a rewrite of a table that others have changed fails with 40001": lambda d: (
-        d.is_snapshot_conflict
-        and d.sql == "COMMIT"
-        and d.after("DROP COLUMN")
-        and d.follows("UPDATE", "DELETE", "INSERT")
+        d.is_snapshot_conflict and d.sql == "COMMIT" and d.after("DROP COLUMN") and d.follows(*CHANGES)
     ),
     "transactions.md: WHERE CURRENT OF fails with 0A000 after an UPDATE of the primary key": lambda d: (
         d.ours == "ERROR 0A000" and "CURRENT OF" in d.sql and d.after(" SET id ")
@@ -114,16 +118,18 @@ ERROR_RULES: dict[str, Callable[[Difference], bool]] = {
 }
 WAIT_RULES: dict[str, Callable[[Difference], bool]] = {
     "locks.md: in a cluster, a duplicate key can fail without waiting": lambda d: (
-        d.target == "cluster" and d.ours == "ERROR 23505" and d.step not in d.actual.waits
+        d.target == "cluster" and d.ours == "ERROR 23505" and d.step not in d.actual.waits and d.only_they_wait
     ),
     "locks.md: a duplicate key waits for a change that has locked the row and then skipped it": lambda d: (
         d.theirs == "ERROR 23505" and d.only_we_wait and d.after(" SET id ")
     ),
     "locks.md: a new type of a key does not lock the referencing tables": lambda d: (
-        d.only_they_wait and ("parent ALTER id TYPE" in d.sql or ("child" in d.sql and d.after("parent ALTER id TYPE")))
+        d.only_they_wait
+        and ("parent ALTER id TYPE" in d.sql or ("child" in d.sql and d.after("parent ALTER id TYPE")))
+        and (d.ours == d.theirs or d.is_overtaken)
     ),
     "locks.md: a waiting ADD FOREIGN KEY already holds the referenced table": lambda d: (
-        d.only_we_wait and d.beside_waiter("FOREIGN KEY")
+        d.only_we_wait and d.beside_waiter("FOREIGN KEY") and (d.ours == d.theirs or d.is_overtaken)
     ),
     "locks.md: a subquery locks nothing if no row needs it": lambda d: (
         d.only_they_wait and d.ours == "UPDATE 0" and "FOR UPDATE)" in d.sql
@@ -131,12 +137,16 @@ WAIT_RULES: dict[str, Callable[[Difference], bool]] = {
 }
 ROW_RULES: dict[str, Callable[[Difference], bool]] = {
     "locks.md: SKIP LOCKED can get a row that a waiting statement is going to lock": lambda d: (
-        d.sql.endswith("SKIP LOCKED") and d.beside_waiter(" FOR ")
+        d.sql.endswith("SKIP LOCKED")
+        and d.beside_waiter(re.search(r" FROM \w+ ", d.sql)[0] + ".*FOR ")
+        and "ERROR" not in d.ours + d.theirs
+        and d.ours.count("[") >= d.theirs.count("[")
     ),
     "locks.md: FOR KEY SHARE can return another version of a row with the same unique values": lambda d: (
         (d.sql.endswith("FOR KEY SHARE") or (d.sql.startswith("FETCH") and d.after("^DECLARE .* FOR KEY SHARE")))
         and _without_last_column(d.ours) == _without_last_column(d.theirs)
         and d.ours != d.theirs
+        and d.follows("UPDATE", "INSERT")
     ),
 }
 
@@ -175,6 +185,8 @@ def compare(
 
 
 def _rule(difference: Difference) -> str | None:
+    if difference.ours in ("ERROR XX000", UNFINISHED):
+        return None
     rules = ERROR_RULES | WAIT_RULES | ROW_RULES
     return next((name for name, applies in rules.items() if applies(difference)), None)
 

@@ -227,11 +227,27 @@ def check_all(txn: Transaction, references: Iterable[Reference]) -> None:
             check_parents(txn, reference, (row for row in rows if read(row) not in waived))
         for store in filter(txn.by_table.__contains__, reference.parent_stores):
             one = reference if store is reference.parent else reference.to_leaf(store)
-            for changes in row_changes(txn, store):
-                gone = {one.parent_value(old): row for _, old, row in changes if old}
-                check_children(txn, one, {v: row for v, row in gone.items() if not (one.is_null(v) or v in waived)})
+            for gone in _replaced_values(txn, one):
+                check_children(txn, one, gone)
             if (former := _references_before_copy(txn, store)) is not None:
                 check_new_orphans(txn, reference, former)
+
+
+def _replaced_values(txn: Transaction, reference: Reference) -> Iterator[Gone]:
+    """Yield batches of the referenced values whose rows the transaction has written, except the waived ones."""
+    waived = waivers_of(txn).get(reference.name, ())
+    for changes in row_changes(txn, reference.parent):
+        gone = {reference.parent_value(old): row for _, old, row in changes if old}
+        yield {value: row for value, row in gone.items() if not (reference.is_null(value) or value in waived)}
+
+
+def check_unchanged_children(txn: Transaction, reference: Reference) -> None:
+    """Raise 23503 if a row that no other transaction has changed references a removed value. This takes no locks."""
+    for gone in _replaced_values(txn, reference):
+        missing = {value: new for value, new in gone.items() if reference.parent_key_seen(txn, value) is None}
+        for value, key, _ in yielding(reference.children_seen(txn, missing)) if missing else ():
+            if not (reference.child.is_obsolete or reference.child.changed_since(key, txn.snapshot)):
+                raise reference.remaining_child(value)
 
 
 def _references_before_copy(txn: Transaction, store: StoredTable) -> Sequence[Reference] | None:

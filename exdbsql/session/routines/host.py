@@ -405,7 +405,7 @@ class SessionHost:
             statement.sql,
             statement.shape,
             ResultRows(rows, more, area=work_area(txn), scrolls=True),
-            scroll is not False,
+            scroll is not False and not keyed.locks_rows,
             keys=keyed.keys,
             key_changes=keyed.key_changes(txn),
             dictionary=plan.dictionary,
