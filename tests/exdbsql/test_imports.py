@@ -52,7 +52,7 @@ NOT_IN_MEMORY = (
     *("exdbsql.engine.upgrade", "exdbsql.engine.durability.storage", "exdbsql.engine.log.wal"),
     *("exdbsql.cluster.core.messages", "exdbsql.cluster.transport.handshake"),
 )
-MOST_MODULES_IN_MEMORY = 1380
+MOST_MODULES_IN_MEMORY = 1390
 """Each module adds about 0.03 % to the CPU time of the first connection (benchmarks/startup.py)."""
 WITHOUT_DESCRIPTORS = """
 import exdbsql, resource

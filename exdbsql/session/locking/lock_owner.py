@@ -16,6 +16,7 @@ from contextlib import suppress
 from math import inf
 from time import monotonic, time
 from typing import TYPE_CHECKING, Any, Final
+from weakref import ref
 
 from greenlet import getcurrent
 
@@ -90,7 +91,8 @@ class LockOwner:
         in_routine: whether a routine is running. Its statements share the timeout and cancellation of the outer one.
         on_wait: called when a wait begins.
         check_long_wait: raises an error if a long wait can never end.
-        last_caller: the greenlet, or that of the thread, that has last asked for a lock.
+        last_caller: the greenlet, or that of the thread, that has last asked for a lock. The reference is weak, because
+            greenlet frees that of an ended thread unless it finds a referrer, and it cannot find a frozen one.
         while_waiting: called repeatedly during a wait for a lock, or None.
         verifies: whether the session may hold table or advisory locks, which a commit must verify.
         grants: counts the granted requests.
@@ -145,7 +147,7 @@ class LockOwner:
         self.weak, self.contested = self._holder.entries, manager.weak.contested
         self.on_wait: Callable[[], None] = lambda: None
         self.check_long_wait: Callable[[], None] = lambda: None
-        self.last_caller: object = None
+        self.last_caller: Callable[[], object] = lambda: None
         self._wait_member: Callable[[], None] = lambda: None
         self.while_waiting: Callable[[], None] | None = None
 
@@ -197,7 +199,7 @@ class LockOwner:
                 if mode != ACCESS_SHARE_LOCK and self._is_replicated(table):
                     self.enter_epoch(awaits_start=True)
                     break
-        self.active, self.last_caller = True, getcurrent()
+        self.active, self.last_caller = True, ref(getcurrent())
         self.weak[wanted] = None
         return not self.contested or self._lock_contested(wanted)
 
@@ -328,7 +330,7 @@ class LockOwner:
 
     def _request(self, locks: Locks, requests: Sequence[LockRequest]) -> bool:
         outcome: object = None
-        timer, self.last_caller = None, getcurrent()
+        timer, self.last_caller = None, ref(getcurrent())
         try:
             if locks is self._local:
                 outcome = locks.acquire(requests)

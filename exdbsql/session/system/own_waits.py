@@ -30,7 +30,7 @@ def refuse_own_wait(session: Session) -> None:
     for pid in reached:
         reached += [one for one in blocking_pids(database, pid, contested) if one not in reached]
         holder = database.pids.sessions.get(pid)
-        if holder is not None and holder.coordination.last_caller is caller and not holder.is_running:
+        if holder is not None and holder.coordination.last_caller() is caller and not holder.is_running:
             raise OperationalError(
                 "deadlock detected: the lock is held by an idle connection of the same thread",
                 sqlstate=sqlstate.DEADLOCK_DETECTED,

@@ -1,6 +1,8 @@
 """An embedded call does not hang behind an idle connection that only its own thread could use."""
 
 import asyncio
+import subprocess
+import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
@@ -108,3 +110,25 @@ def test_read_committed_waits_whatever_the_setting_says(connections):
         holder.commit()
         assert result.result() == [(2,)]
     assert holder.execute(UPDATE).rowcount == 1  # Its next transaction is optimistic again, and does not wait.
+
+
+ENDED_THREADS = """
+import gc, threading, time, exdbsql
+connection = exdbsql.connect()
+connection.execute("CREATE TABLE t (id int)")
+connection.commit()
+connection.execute("BEGIN ISOLATION LEVEL READ COMMITTED")
+for _ in range(20):
+    gc.freeze()
+    (thread := threading.Thread(target=connection.execute, args=["INSERT INTO t VALUES (1)"])).start()
+    thread.join()
+    time.sleep(0.01)
+    gc.unfreeze()
+    gc.collect()
+print(connection.execute("SELECT count(*) FROM t").fetchone()[0])
+"""
+
+
+def test_a_frozen_connection_survives_the_end_of_its_last_thread():
+    done = subprocess.run([sys.executable, "-c", ENDED_THREADS], capture_output=True, text=True, check=False)
+    assert (done.returncode, done.stdout) == (0, "20\n"), done.stderr
