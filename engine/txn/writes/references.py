@@ -243,10 +243,12 @@ def _replaced_values(txn: Transaction, reference: Reference) -> Iterator[Gone]:
 
 def check_unchanged_children(txn: Transaction, reference: Reference) -> None:
     """Raise 23503 if a row that no other transaction has changed references a removed value. This takes no locks."""
+    if reference.child.is_obsolete or not reference.child.is_committed:
+        return  # After DDL, the table does not tell what others have changed. The commit's later checks decide.
     for gone in _replaced_values(txn, reference):
         missing = {value: new for value, new in gone.items() if reference.parent_key_seen(txn, value) is None}
         for value, key, _ in yielding(reference.children_seen(txn, missing)) if missing else ():
-            if not (reference.child.is_obsolete or reference.child.changed_since(key, txn.snapshot)):
+            if not reference.child.changed_since(key, txn.snapshot):
                 raise reference.remaining_child(value)
 
 
