@@ -86,8 +86,9 @@ def changed_rows(
     txn: Transaction, store: StoredTable, keys: Collection[Key], mode: int, snapshot: int
 ) -> dict[Key, Row | None]:
     """The newest values of the rows that others have changed. KEY_SHARE and PROBE regard only unique values."""
-    current, written = current_version(store), store.changed_keys(snapshot, keys)
-    if current is not store:  # No version lists all changes, so the rows are compared too.
+    if (current := current_version(store)) is store:
+        written = store.changed_keys(snapshot, keys)
+    else:  # No version lists all changes, so the rows are compared too.
         listed = _changed(store, keys, snapshot)
         written = [
             key for key in yielding(keys) if key in listed or not is_identical(store.newest(key), current.newest(key))

@@ -196,9 +196,8 @@ class QueryLocks:
     def _claimed(self, rows: list[Row], table: LockedTable, mode: int) -> list[Row]:
         """The rows that can be locked without a wait."""
         txn, store, keys = self._txn, table.store, list(map(table.key, rows))
-        if txn.locker.claim(txn, store, kept_keys(store, keys, self._snapshot), mode) and self._claims_moved(
-            store, keys, mode
-        ):
+        kept = kept_keys(store, keys, self._snapshot)
+        if txn.locker.claim(txn, store, kept, mode) and self._claims_moved(store, keys, mode):
             return rows
         if not table.clause.skips:
             raise OperationalError(

@@ -76,9 +76,8 @@ def record_deletions(
         return
     if next(_needed_floors(holders), None) is None:
         return
-    if (
-        length := len(store.identity.moves)
-    ) >= _FEW_COMMITS and length.bit_count() == 1:  # Other snapshots may delay pruning.
+    length = len(store.identity.moves)
+    if length >= _FEW_COMMITS and length.bit_count() == 1:  # Other snapshots may delay pruning.
         floor = min(_needed_floors(holders), default=version)
         store.identity.moves = [one for one in store.identity.moves if one[0] > floor or _has_targets(one[1])]
     if type(writes) is SpilledWrites:

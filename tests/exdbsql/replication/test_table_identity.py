@@ -10,6 +10,7 @@ from exdbsql.session.locking import locked_rows
 from exdbsql.session.locking.locks import SessionLocks
 from waiting import eventually
 
+# pytest finds the fixtures among these by their names, so they look unused.
 from .test_unwritten_locked_rows import FOREIGN_KEY, commit_beside, databases, lock_rows, place, sessions  # noqa: F401
 
 # ruff: noqa: F811 - the imported fixtures are arguments
